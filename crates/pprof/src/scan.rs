@@ -3,6 +3,8 @@
 //! Tables may come in any order, repeated numbers packed or not, unknown fields anywhere; of a repeated scalar the last wins.
 //! Nothing is checked here but the wire format itself: see `validate`.
 
+use fearless_simd::Level;
+
 use crate::error::DecodeError;
 use crate::reader::{BYTES, Fault, Reader};
 use crate::short_varints;
@@ -316,7 +318,7 @@ impl RawProfile {
     /// The ids are `bytes[1..=len]`.
     #[inline(never)]
     fn packed_ids(&mut self, bytes: &[u8], len: usize) -> Result<(), Fault> {
-        if !short_varints::read(bytes, len, &mut self.stack_locations) {
+        if !short_varints::read(Level::new(), bytes, len, &mut self.stack_locations) {
             let mut ids = Reader::new(&bytes[1..=len]);
             while !ids.is_empty() {
                 self.stack_locations.push(self.stack_ids.short(ids.varint()?));

@@ -1,44 +1,68 @@
 //! Runs of varints with one or two bytes: the ids in stacks, which are most of a large profile.
 //!
-//! Lengths follow no pattern, so a branch for each varint is often mispredicted. Here a first loop computes, for each byte, the number that would end
-//! there; the compiler turns it into vector instructions. A second loop keeps the numbers that do end there, without a branch.
+//! Lengths follow no pattern, so a branch for each varint is often mispredicted. Here vector instructions compute, for each byte, the number that
+//! would end there, and then keep the numbers that do end there.
 
-/// Bytes that are decoded together.
-const LANES: usize = 16;
+use fearless_simd::prelude::*;
+use fearless_simd::{Level, dispatch, u8x16};
+
+/// Bytes that are decoded together. Most stacks fit, so the end of the loop is predictable.
+const RUN: usize = 64;
+/// Single fields that are read in one call.
+const FIELDS_MAX: usize = 32;
 
 /// Appends the numbers in `bytes[1..=len]`. Returns false and appends nothing if one is longer than two bytes or is cut short.
 ///
-/// `bytes[0]` must end a varint, as the length before a packed field does. [`LANES`] bytes must follow the numbers, and are ignored;
+/// `bytes[0]` must end a varint, as the length before a packed field does. [`RUN`] bytes must follow the numbers, and are ignored;
 /// without them the result is false too.
 #[inline(always)]
-pub(crate) fn read(bytes: &[u8], len: usize, out: &mut Vec<u32>) -> bool {
-    if bytes.len() <= len + LANES || bytes[len] >= 0x80 {
-        return false;
-    }
-    let start = out.len();
-    let mut end = start;
-    out.resize(start + len + LANES, 0);
-    let room = &mut out[..];
-    for at in (0..len).step_by(LANES) {
-        let before: &[u8; LANES] = bytes[at..].first_chunk().expect("the length is checked above");
-        let own: &[u8; LANES] = bytes[at + 1..].first_chunk().expect("the length is checked above");
-        let used = u128::from_le_bytes([0x80; LANES]) >> (8 * (at + LANES).saturating_sub(len));
-        let more = u128::from_le_bytes(*own);
-        if u128::from_le_bytes(*before) & more & used != 0 {
-            out.truncate(start);
+pub(crate) fn read(level: Level, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> bool {
+    bytes.len() > len + RUN && bytes[len] < 0x80 && dispatch!(level, simd => read_runs(simd, bytes, len, out))
+}
+
+#[inline(always)]
+fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> bool {
+    let first = out.len();
+    for at in (0..len).step_by(RUN) {
+        let run = bytes[at..].first_chunk().expect("the caller has checked the length");
+        let start = out.len();
+        out.extend_from_slice(&[0; RUN]);
+        let more = decode(simd, run, out.last_chunk_mut().expect("added above"));
+        let used = u64::MAX >> (at + RUN).saturating_sub(len);
+        if more & (more << 1 | u64::from(run[0] >> 7)) & used != 0 {
+            out.truncate(first);
             return false;
         }
-        end += keep(before, own, (!more & used) >> 7, room[end..].first_chunk_mut().expect("room for each byte"));
+        out.truncate(start + (!more & used).count_ones() as usize);
     }
-    out.truncate(end);
     true
+}
+
+/// Writes the numbers that end in `run[1..]`. The result has a bit for each of these bytes that does not end a number.
+#[inline(always)]
+fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u64 {
+    let (mut more, mut count) = (0, 0);
+    for at in [0, 16, 32, 48] {
+        let before = u8x16::from_slice(simd, &run[at..][..16]).widen();
+        let own = u8x16::from_slice(simd, &run[at + 1..][..16]);
+        more |= own.cast_signed().simd_lt(0).to_bitmask() << at;
+        let own = own.widen();
+        for (before, own) in [(before.0, own.0), (before.1, own.1)] {
+            let ends = own.cast_signed().simd_lt(0x80);
+            let ending = before.cast_signed().simd_lt(0x80).select(own, before & 0x7f | own << 7);
+            let (low, high) = ending.compress(ends).widen();
+            low.combine(high).store_slice(&mut numbers[count..count + 8]);
+            count += ends.to_bitmask().count_ones() as usize;
+        }
+    }
+    more
 }
 
 /// Appends some of the short numbers that follow as single fields with this number, which must be below 16. Returns the bytes after them.
 #[inline(never)]
 pub(crate) fn read_unpacked<'a>(mut bytes: &'a [u8], field: u8, out: &mut Vec<u32>) -> &'a [u8] {
     let start = out.len();
-    out.extend_from_slice(&[0; 2 * LANES]);
+    out.extend_from_slice(&[0; FIELDS_MAX]);
     let mut count = 0;
     for number in &mut out[start..] {
         (*number, bytes) = match bytes {
@@ -53,28 +77,6 @@ pub(crate) fn read_unpacked<'a>(mut bytes: &'a [u8], field: u8, out: &mut Vec<u3
     bytes
 }
 
-/// Writes the numbers that end in `own`, and returns how many they are. `ends` has 1 in each byte that ends a number.
-#[inline(always)]
-fn keep(before: &[u8; LANES], own: &[u8; LANES], ends: u128, room: &mut [u32; LANES]) -> usize {
-    let mut numbers = [0; LANES];
-    ending_at(before, own, &mut numbers);
-    // Each byte becomes the sum of those up to it.
-    let counts = ends.wrapping_mul(u128::from_le_bytes([1; LANES]));
-    for (number, place) in numbers.into_iter().zip((counts << 8).to_le_bytes()) {
-        room[usize::from(place) % LANES] = number.into();
-    }
-    counts.to_le_bytes()[LANES - 1].into()
-}
-
-/// Inlined, it is taken apart into scalar instructions.
-#[inline(never)]
-fn ending_at(before: &[u8; LANES], own: &[u8; LANES], numbers: &mut [u16; LANES]) {
-    for lane in 0..LANES {
-        let (before, own) = (u16::from(before[lane]), u16::from(own[lane]));
-        numbers[lane] = if before < 0x80 { own } else { before & 0x7f | own << 7 };
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -87,11 +89,25 @@ mod tests {
         bytes
     }
 
+    /// The same with the instructions of this processor and with those of the oldest one.
     fn decoded(packed: &[u8], behind: &[u8]) -> Option<Vec<u32>> {
-        let mut out = vec![7];
-        let is_read = read(&[&[0x7f], packed, behind].concat(), packed.len(), &mut out);
-        assert!(out[0] == 7 && (is_read || out.len() == 1));
-        is_read.then(|| out.split_off(1))
+        let [best, oldest] = [Level::new(), Level::baseline()].map(|level| {
+            let mut out = vec![7];
+            let is_read = read(level, &[&[0x7f], packed, behind].concat(), packed.len(), &mut out);
+            assert!(out[0] == 7 && (is_read || out.len() == 1));
+            is_read.then(|| out.split_off(1))
+        });
+        assert_eq!(best, oldest);
+        best
+    }
+
+    #[test]
+    fn a_number_may_lie_across_two_runs() {
+        for before in 0..=2 * RUN {
+            let numbers = |last: u32| [vec![1; before], vec![last]].concat();
+            assert_eq!(decoded(&packed(&numbers(300)), &[0xff; RUN]), Some(numbers(300)));
+            assert_eq!(decoded(&packed(&numbers(1 << 14)), &[0; RUN]), None);
+        }
     }
 
     proptest! {
@@ -104,7 +120,7 @@ mod tests {
                 [&numbers.iter().flat_map(|number| packed(&[8, *number])).collect::<Vec<u8>>(), behind].concat()
             };
             let (bytes, mut out) = (fields(&numbers), Vec::new());
-            let (taken, left) = numbers.split_at(numbers.len().min(2 * LANES));
+            let (taken, left) = numbers.split_at(numbers.len().min(FIELDS_MAX));
             prop_assert_eq!(read_unpacked(&bytes, 1, &mut out), fields(left));
             prop_assert_eq!(out, taken);
         }
@@ -112,7 +128,7 @@ mod tests {
         #[test]
         fn short_numbers_are_read_and_others_left(
             mut numbers in prop::collection::vec(prop_oneof![0u32..128, 0u32..1 << 14], 0..80),
-            behind: [u8; LANES],
+            behind: [u8; RUN],
             place: prop::sample::Index,
         ) {
             prop_assert_eq!(decoded(&packed(&numbers), &behind), Some(numbers.clone()));

@@ -2,19 +2,22 @@
 //!
 //! Several at a time, because nearly all have one byte or two, and which has how many is anybody's guess: a branch for each would often be guessed wrong.
 
+use fearless_simd::prelude::*;
+use fearless_simd::{Level, dispatch, u16x8};
+
 use super::numbers::Numbers;
 use crate::reader::{Fault, Reader};
 
-/// Items that are written together. A `u8` counts their bytes, which saves the checks of bounds.
-const RUN: usize = 112;
+/// Items that are written together.
+const RUN: usize = 64;
 const OUT_OF_RANGE: Fault = "a stack names a location that is not there";
 
 /// Appends all items.
-pub(super) fn write(out: &mut Vec<u8>, items: &[u32]) {
+pub(super) fn write(level: Level, out: &mut Vec<u8>, items: &[u32]) {
     let Some((first, rest)) = items.split_first() else { return };
     write_any(out, &[*first], &[0]);
     for (items, before) in rest.chunks(RUN).zip(items.chunks(RUN)) {
-        if !write_short(out, items, before) {
+        if !dispatch!(level, simd => write_short(simd, out, items, before)) {
             write_any(out, items, before);
         }
     }
@@ -29,29 +32,30 @@ fn write_any(out: &mut Vec<u8>, items: &[u32], before: &[u32]) {
 }
 
 /// Appends a whole run, unless one of its distances needs more than two bytes. The compiler turns the first loop into vector instructions.
-fn write_short(out: &mut Vec<u8>, items: &[u32], before: &[u32]) -> bool {
+#[inline(always)]
+fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32]) -> bool {
     let (Some(items), Some(before)) = (items.first_chunk::<RUN>(), before.first_chunk::<RUN>()) else { return false };
-    let (mut pairs, mut lengths, mut too_far) = ([0u16; RUN], [0u8; RUN], 0);
+    let (mut pairs, mut too_far) = ([0u16; RUN], 0);
     for at in 0..RUN {
         let delta = items[at].wrapping_sub(before[at]);
         too_far |= delta.wrapping_add(1 << 13) >> 14 | (items[at] | before[at]) >> 31;
         let delta = (delta as i16) << 1 ^ delta as i16 >> 15;
         pairs[at] = delta.wrapping_add(delta & 0x3f80) as u16 | u16::from(delta >= 0x80) << 7;
-        lengths[at] = 1 + u8::from(delta >= 0x80);
     }
     if too_far != 0 {
         return false;
     }
-    let (mut bytes, mut len) = ([0; 257], 0);
-    for (pairs, lengths) in pairs.as_chunks::<8>().0.iter().zip(lengths.as_chunks().0) {
-        // Each byte becomes the sum of those up to it.
-        let ends = (u64::from_le_bytes(*lengths) + len).wrapping_mul(0x0101_0101_0101_0101);
-        for (pair, start) in pairs.iter().zip((ends << 8 | len).to_le_bytes()) {
-            bytes[start.into()..][..2].copy_from_slice(&pair.to_le_bytes());
-        }
-        len = ends >> 56;
+    let start = out.len();
+    out.extend_from_slice(&[0; 2 * RUN]);
+    let (bytes, mut len) = (&mut out[start..], 0);
+    for pairs in pairs.as_chunks::<8>().0 {
+        let pairs = u16x8::from_slice(simd, pairs);
+        // The first byte of each pair, and the second unless it is 0.
+        let kept = (pairs | 1).to_bytes().simd_ne(0);
+        pairs.to_bytes().compress(kept).store_slice(&mut bytes[len..len + 16]);
+        len += kept.to_bitmask().count_ones() as usize;
     }
-    out.extend_from_slice(&bytes[..len as usize]);
+    out.truncate(start + len);
     true
 }
 
@@ -96,7 +100,12 @@ mod tests {
             ]
         ) {
             let mut bytes = Vec::new();
-            write(&mut bytes, &items);
+            write_any(&mut bytes, &items, &[&[0], &items[..]].concat());
+            for level in [Level::new(), Level::baseline()] {
+                let mut in_runs = Vec::new();
+                write(level, &mut in_runs, &items);
+                prop_assert_eq!(&in_runs, &bytes);
+            }
             let mut reader = Reader::new(&bytes);
             prop_assert_eq!(read(&mut reader, items.len(), u32::MAX as usize), Ok(items.clone()));
             prop_assert!(reader.is_empty());

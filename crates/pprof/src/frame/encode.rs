@@ -1,5 +1,7 @@
 //! Writes the bytes of a frame. `codec` describes and reads them.
 
+use fearless_simd::Level;
+
 use super::codec::VERSION;
 use super::numbers::Numbers;
 use super::{Frame, Function, Mapping, ValueType, deltas};
@@ -26,7 +28,7 @@ impl Frame {
             self.encode_locations(out);
             self.encode_stack_lengths(out);
         });
-        deltas::write(out, &self.stack_locations);
+        deltas::write(Level::new(), out, &self.stack_locations);
         Numbers::append(out, |out| {
             self.encode_groups(out);
             self.encode_samples(out);
