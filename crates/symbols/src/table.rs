@@ -130,7 +130,11 @@ impl SymbolTable {
             let first = start;
             let locations = &frame.stack_locations[first..ends[ends.len() - 1] as usize];
             translated.clear();
-            translated.extend(locations.iter().map(|location| ids[*location as usize].to_le_bytes()));
+            // Eight at a time, because the compiler does not unroll a loop that checks bounds.
+            let id = |location: u32| ids[location as usize].to_le_bytes();
+            let (eights, rest) = locations.as_chunks::<8>();
+            translated.extend(eights.iter().flat_map(|eight| eight.map(id)));
+            translated.extend(rest.iter().copied().map(id));
             prints.extend(ends.iter().map(|end| {
                 let stack = std::mem::replace(&mut start, *end as usize) - first..*end as usize - first;
                 fingerprint::of(translated[stack].as_flattened())

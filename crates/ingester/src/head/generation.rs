@@ -156,8 +156,14 @@ impl Scratch {
         new.clear();
         let sample = |at: &u64| *at as u32 as usize;
         let value = |at: &u64| frame.sample_values[sample(at) * columns + column];
-        self.kept.clone_from(&self.order);
-        self.kept.retain(|at| value(at) != 0);
+        // Without a branch: in a heap profile, zeros follow no pattern.
+        self.kept.resize(self.order.len(), 0);
+        let (kept, mut count) = (&mut self.kept[..], 0);
+        for at in &self.order {
+            kept[count] = *at;
+            count += usize::from(value(at) != 0);
+        }
+        self.kept.truncate(count);
         new.stacks.extend(self.kept.iter().map(|at| (at >> 32) as u32));
         new.values.extend(self.kept.iter().map(value));
         if !frame.sample_spans.is_empty() {

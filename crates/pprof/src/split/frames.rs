@@ -182,6 +182,12 @@ impl FrameWriter {
         let (mut starts, mut sets) = (vec![0; series + 1], vec![0; series]);
         let known = split.sets.iter().map(|set| series_of_group[set.group as usize]);
         known.filter(|at| *at != ABSENT).for_each(|at| sets[at as usize] += 1);
+        self.order.clear();
+        // As nearly always, one series takes all samples.
+        if sets == [split.sets.len() as u32] {
+            self.order.extend(0..normalised.sample_count() as u32);
+            return Order { starts: vec![0, self.order.len()], sets };
+        }
         for at in normalised.sample_sets.iter().map(series_of).filter(|at| *at != ABSENT) {
             starts[at as usize + 1] += 1;
         }
@@ -189,7 +195,6 @@ impl FrameWriter {
             starts[at] += starts[at - 1];
         }
         let mut next = starts.clone();
-        self.order.clear();
         self.order.resize(starts.last().copied().unwrap_or(0), 0);
         for (sample, set) in normalised.sample_sets.iter().enumerate() {
             let at = series_of(set);
@@ -416,7 +421,17 @@ impl FrameWriter {
 /// Replaces indexes up to the first one that the map lacks, and returns its position.
 #[inline(always)]
 fn translate(indexes: &mut [u32], map: &[u32]) -> Option<usize> {
-    for (at, index) in indexes.iter_mut().enumerate() {
+    // Four at a time, because the compiler does not unroll a loop that can end early.
+    let mut done = 0;
+    for four in indexes.as_chunks_mut::<4>().0 {
+        let known = four.map(|index| map[index as usize]);
+        if known.contains(&ABSENT) {
+            break;
+        }
+        *four = known;
+        done += 4;
+    }
+    for (at, index) in (done..).zip(&mut indexes[done..]) {
         match map[*index as usize] {
             ABSENT => return Some(at),
             known => *index = known,
