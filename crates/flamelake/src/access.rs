@@ -84,8 +84,10 @@ pub(crate) fn access(path: &str) -> Access {
 }
 
 fn listed(path: &str) -> Option<Access> {
+    // Most differ in their first letter, which is quicker to compare than a text.
+    let similar = PATHS.iter().filter(|(known, _)| known.as_bytes().get(1) == path.as_bytes().get(1));
     let fits = |known: &str| path == known || (known.len() > 1 && known.ends_with('/') && path.starts_with(known));
-    let known = PATHS.iter().filter(|(known, _)| fits(known)).max_by_key(|(known, _)| known.len());
+    let known = similar.filter(|(known, _)| fits(known)).max_by_key(|(known, _)| known.len());
     known.map(|(_, access)| *access)
 }
 

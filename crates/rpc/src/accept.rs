@@ -40,8 +40,7 @@ impl Capabilities {
 }
 
 fn is_token(text: &str) -> bool {
-    let separators = "()<>@,;:\\\"/[]?=";
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic() && !separators.contains(byte as char))
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-*+.!#$%&'^_`{|}~".contains(&byte))
 }
 
 fn unquote(value: &str) -> Option<String> {

@@ -1,30 +1,26 @@
 //! What one port serves: RPC methods, plain HTTP routes, health and reflection, under the layers that all of them share.
 
-use std::any::Any;
 use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::middleware::{self, Next};
+use axum::extract::Request;
+use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use flamelake_model::StatusError;
-use http::{StatusCode, header};
+use http::StatusCode;
 use tonic::server::NamedService;
-use tower_http::catch_panic::CatchPanicLayer;
-use tracing::error;
 
-use crate::accept::Capabilities;
-use crate::auth::{self, Guard};
+use crate::auth::Guard;
 use crate::connect::{self, Engine};
 use crate::content_type::{ContentType, Protocol};
 use crate::health::WATCH;
-use crate::measure::measure;
+use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
-use crate::service::{refuse, serve};
-use crate::{AllowedHosts, Health, HttpError, RpcRouter, ServerConfig, Tenancy, browser, reflection};
+use crate::service::serve;
+use crate::{AllowedHosts, Health, RpcRouter, ServerConfig, Tenancy, reflection};
 
 /// Collects what a port serves.
 #[derive(Debug, Default)]
@@ -103,23 +99,10 @@ impl App {
         if !self.descriptor_sets.is_empty() {
             routes = routes.merge(reflection::routes(&self.descriptor_sets)?);
         }
-        routes = routes.fallback(not_found);
-        if let Some(guard) = self.guard {
-            routes = routes.layer(middleware::from_fn_with_state((guard, tenancy), auth::check));
-        }
-        let panics = metrics.panics();
-        // Outermost first. As one layer, because axum boxes each layer and clones the box for each request.
-        let layers = (
-            middleware::from_fn_with_state(Arc::new(metrics.clone()), measure),
-            middleware::from_fn_with_state(self.hosts, check_headers),
-            CatchPanicLayer::custom(move |panic: Box<dyn Any + Send>| {
-                panics.inc();
-                error!(panic = connect::panic_text(&*panic), "handler panicked");
-                HttpError::from(connect::panicked()).into_response()
-            }),
-        );
+        let layers = Arc::new(Layers { metrics: metrics.clone(), hosts: self.hosts, guard: self.guard, tenancy });
+        let layers = middleware::from_fn_with_state(layers, Layers::pass);
         // Puts routes and layers together now and not with each request.
-        Ok(routes.layer(layers).with_state(()))
+        Ok(routes.fallback(not_found).layer(layers).with_state(()))
     }
 }
 
@@ -131,19 +114,6 @@ fn rpc_routes(router: RpcRouter, config: &ServerConfig, tenancy: Tenancy, metric
         let engine = engine.clone();
         routes.route(path, any(move |request: Request<Body>| serve(engine.clone(), get, otlp, request)))
     })
-}
-
-/// Refuses requests of foreign web pages, and an `Accept` header that is none (docs/compatibility/wire.md#headers).
-async fn check_headers(State(hosts): State<AllowedHosts>, request: Request, next: Next) -> Response {
-    if let Some(response) = browser::refusal(&hosts, &request) {
-        return refuse(request, response).await;
-    }
-    if request.headers().contains_key(header::ACCEPT)
-        && let Err(message) = Capabilities::from_headers(request.headers())
-    {
-        return (StatusCode::BAD_REQUEST, message).into_response();
-    }
-    next.run(request).await
 }
 
 /// Plain text, which Connect clients read as `unimplemented`; gRPC clients are told in their own words.

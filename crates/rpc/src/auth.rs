@@ -15,7 +15,7 @@ mod view;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{MatchedPath, State};
+use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -128,8 +128,7 @@ impl Guard {
     }
 
     /// By its token.
-    fn admit(&self, tenancy: Tenancy, path: &str, headers: &HeaderMap) -> Result<Admitted, StatusError> {
-        let wants = (self.access)(path);
+    fn admit(&self, tenancy: Tenancy, wants: Access, headers: &HeaderMap) -> Result<Admitted, StatusError> {
         let known = self.identify(headers, wants);
         if wants == Access::Open {
             // It may still tell more to those whom it knows.
@@ -174,8 +173,8 @@ impl Guard {
     }
 
     /// By where it comes from.
-    fn admit_without_token(&self, request: &Request<Body>) -> Result<Admitted, StatusError> {
-        let is_for_operators = match (self.access)(request.uri().path()) {
+    fn admit_without_token(&self, wants: Access, request: &Request<Body>) -> Result<Admitted, StatusError> {
+        let is_for_operators = match wants {
             Access::Needs(right) => right.is_of_operators(),
             Access::Open | Access::AnyToken => false,
         };
@@ -265,14 +264,11 @@ fn denied(message: String) -> StatusError {
 }
 
 /// The layer.
-pub(crate) async fn check(
-    State((guard, tenancy)): State<(Guard, Tenancy)>,
-    mut request: Request<Body>,
-    next: Next,
-) -> Response<Body> {
+pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
+    let wants = (guard.access)(request.uri().path());
     let admitted = match guard.tokens {
-        Some(_) => guard.admit(tenancy, request.uri().path(), request.headers()),
-        None => guard.admit_without_token(&request),
+        Some(_) => guard.admit(tenancy, wants, request.headers()),
+        None => guard.admit_without_token(wants, &request),
     };
     let Admitted { tenants, token } = match admitted {
         Ok(admitted) => admitted,
@@ -285,7 +281,7 @@ pub(crate) async fn check(
     };
     let shown = guard.shown(&request, token.as_ref());
     request.extensions_mut().insert(shown);
-    let change = audit::Change::of((guard.access)(request.uri().path()), &request, token.as_ref(), tenants.as_ref());
+    let change = audit::Change::of(wants, &request, token.as_ref(), tenants.as_ref());
     // Whoever named no tenant is told how, if it comes to that.
     let names_none = tenancy == Tenancy::Multi && token.is_some() && tenants.is_none();
     let asked = names_none.then(|| (request.method().clone(), request.headers().clone()));

@@ -28,7 +28,7 @@ use crate::codec::Codec;
 use crate::content_encoding::{ContentEncoding, EncodingError};
 use crate::metrics::ServerMetrics;
 use crate::router::{HeaderCheck, Route, RpcRouter};
-use crate::{HttpError, RequestContext, RequestMemory, Tenancy, Tenants};
+use crate::{HttpError, RequestContext, RequestMemory, Tenancy, Tenants, small_gzip};
 
 const DIAGNOSTICS_HEADER: HeaderName = HeaderName::from_static("x-pyroscope-collect-diagnostics");
 
@@ -268,7 +268,7 @@ impl CompressionProvider for Gzip {
     }
 
     fn compress(&self, data: &[u8]) -> Result<Bytes, ConnectError> {
-        self.0.compress(data)
+        small_gzip::wrap(data).map_or_else(|| self.0.compress(data), Ok)
     }
 
     fn decompressor<'a>(&self, _: &'a [u8]) -> Result<Box<dyn std::io::Read + 'a>, ConnectError> {

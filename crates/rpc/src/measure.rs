@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use axum::body::Body;
-use axum::extract::{MatchedPath, State};
-use axum::middleware::Next;
+use axum::extract::MatchedPath;
 use axum::response::IntoResponse as _;
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
@@ -21,11 +20,11 @@ use crate::bounded_body::{BodyFault, BodyShare};
 use crate::metrics::{DURATION_SECONDS, GaugeGuard, ServerMetrics};
 use crate::{HttpError, connect};
 
-/// Measures a request and makes it a span; the outermost layer but for nothing.
-pub(crate) async fn measure(
-    State(metrics): State<Arc<ServerMetrics>>,
+/// Measures how `next` answers a request, and makes that a span.
+pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
+    metrics: &ServerMetrics,
     request: Request<Body>,
-    next: Next,
+    next: impl FnOnce(Request<Body>) -> F,
 ) -> Response<Body> {
     let method = method_label(request.method());
     let route = request.extensions().get::<MatchedPath>().cloned();
@@ -36,7 +35,7 @@ pub(crate) async fn measure(
     let span = span_of(&request, method, route);
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
 
-    let response = next.run(request.map(|body| Body::new(Counted::new(body, received)))).instrument(span.clone()).await;
+    let response = next(request.map(|body| Body::new(Counted::new(body, received)))).instrument(span.clone()).await;
     let response = match share.as_ref().map(|share| (share.memory().refusal(), share.fault())) {
         Some((Some(error), _)) => refused_memory(&error, response),
         Some((None, Some(fault))) => fault_of_client(fault, response),

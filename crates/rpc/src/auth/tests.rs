@@ -40,7 +40,7 @@ fn ask(guard: &Guard, tenancy: Tenancy, path: &str, token: Option<&str>, tenant:
     if let Some(tenant) = tenant {
         headers.insert(TENANT_HEADER, tenant.parse().unwrap());
     }
-    match guard.admit(tenancy, path, &headers).map(|admitted| admitted.tenants) {
+    match guard.admit(tenancy, (guard.access)(path), &headers).map(|admitted| admitted.tenants) {
         Ok(Some(tenants)) => tenants.to_str().unwrap().to_owned(),
         Ok(None) => "-".to_owned(),
         Err(error) => error.code.name().to_owned(),
@@ -130,6 +130,7 @@ async fn without_tokens(
     path: &str,
     header: Option<(&str, &str)>,
 ) -> (u16, bool) {
+    use axum::extract::State;
     use axum::routing::any;
     use tower::ServiceExt as _;
 
@@ -139,7 +140,8 @@ async fn without_tokens(
     };
     let routes = ["/open", "/push", "/query", "/settings", "/delete", "/admin"].into_iter();
     let routes = routes.fold(axum::Router::new(), |routes, path| routes.route(path, any(show)));
-    let routes = routes.layer(axum::middleware::from_fn_with_state((guard.clone(), Tenancy::Single), check));
+    let layer = async |State(guard): State<Guard>, request, next| check(&guard, Tenancy::Single, request, next).await;
+    let routes = routes.layer(axum::middleware::from_fn_with_state(guard.clone(), layer));
     let mut request =
         Request::builder().method(method).uri(path).extension(Caller { address: address.parse().unwrap() });
     if let Some((name, value)) = header {

@@ -1,0 +1,54 @@
+//! What every request of a port passes before its handler, outermost first: measurement, checks of headers, the net for panics, and the guard.
+//!
+//! They are one layer of axum, because axum clones and boxes everything below a layer for each request.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
+use futures::FutureExt as _;
+use http::StatusCode;
+use tracing::error;
+
+use crate::accept::Capabilities;
+use crate::auth::{self, Guard};
+use crate::measure::measure;
+use crate::metrics::ServerMetrics;
+use crate::service::refuse;
+use crate::{AllowedHosts, HttpError, Tenancy, browser, connect};
+
+/// The settings of one port.
+#[derive(Debug)]
+pub(crate) struct Layers {
+    pub(crate) metrics: ServerMetrics,
+    pub(crate) hosts: AllowedHosts,
+    pub(crate) guard: Option<Guard>,
+    pub(crate) tenancy: Tenancy,
+}
+
+impl Layers {
+    pub(crate) async fn pass(State(layers): State<Arc<Self>>, request: Request, next: Next) -> Response {
+        measure(&layers.metrics, request, |request| layers.check(request, next)).await
+    }
+
+    async fn check(&self, request: Request, next: Next) -> Response {
+        if let Some(response) = browser::refusal(&self.hosts, &request) {
+            return refuse(request, response).await;
+        }
+        // See docs/compatibility/wire.md#headers.
+        if let Err(message) = Capabilities::from_headers(request.headers()) {
+            return (StatusCode::BAD_REQUEST, message).into_response();
+        }
+        let guarded = match &self.guard {
+            Some(guard) => auth::check(guard, self.tenancy, request, next).left_future(),
+            None => next.run(request).right_future(),
+        };
+        AssertUnwindSafe(guarded).catch_unwind().await.unwrap_or_else(|panic| {
+            self.metrics.panics().inc();
+            error!(panic = connect::panic_text(&*panic), "handler panicked");
+            HttpError::from(connect::panicked()).into_response()
+        })
+    }
+}

@@ -1,0 +1,40 @@
+//! Gzip without compression, for small replies such as the one to each push.
+//!
+//! They fit into one packet anyway, and the compression libraries prepare their tables for each message, even at level 0.
+
+use bytes::Bytes;
+use flate2::Crc;
+
+const BYTES_MAX: u16 = 512;
+/// RFC 1952: deflate, without a name, a time or an operating system.
+const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+/// RFC 1951, section 3.2.4.
+const LAST_STORED_BLOCK: u8 = 1;
+
+/// `None` if the message is large enough to be compressed.
+pub(crate) fn wrap(message: &[u8]) -> Option<Bytes> {
+    let len = u16::try_from(message.len()).ok().filter(|len| *len <= BYTES_MAX)?;
+    let mut crc = Crc::new();
+    crc.update(message);
+    let lengths = [len, !len].map(u16::to_le_bytes);
+    let trailer = [crc.sum(), len.into()].map(u32::to_le_bytes);
+    Some([&HEADER[..], &[LAST_STORED_BLOCK], lengths.as_flattened(), message, trailer.as_flattened()].concat().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+
+    #[test]
+    fn a_gzip_reader_returns_every_small_message() {
+        let bytes: Vec<u8> = (0..=BYTES_MAX).map(|at| at as u8).collect();
+        for len in 0..bytes.len() {
+            let mut plain = Vec::new();
+            flate2::read::MultiGzDecoder::new(&wrap(&bytes[..len]).unwrap()[..]).read_to_end(&mut plain).unwrap();
+            assert_eq!(plain, bytes[..len]);
+        }
+        assert_eq!(wrap(&bytes), None);
+    }
+}
