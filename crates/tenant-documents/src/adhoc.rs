@@ -110,7 +110,7 @@ impl AdHocProfiles {
         let file = Bytes::from(file);
         let types = self.read(file.clone()).await?;
         let kept = self.store.add(tenant, &request.name, file).await?;
-        answer(kept, types, None, nodes).await
+        off_thread(move || answer(kept, &types, None, nodes)).await
     }
 
     async fn get(
@@ -120,8 +120,8 @@ impl AdHocProfiles {
     ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (kept, file) = self.store.get(tenant, &request.id).await?;
-        let types = self.read(file).await?;
-        answer(kept, types, request.profile_type, nodes).await
+        let read = self.reader(file);
+        off_thread(move || answer(kept, &read()?, request.profile_type.as_deref(), nodes)).await
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::AdHocProfilesListResponse, StatusError> {
@@ -166,8 +166,13 @@ impl AdHocProfiles {
     }
 
     async fn read(&self, file: Bytes) -> Result<Vec<Typed>, StatusError> {
+        off_thread(self.reader(file)).await
+    }
+
+    /// The work of reading a file, for another thread.
+    fn reader(&self, file: Bytes) -> impl FnOnce() -> Result<Vec<Typed>, StatusError> + Send + use<> {
         let formats = Arc::clone(&self.formats);
-        off_thread(move || trees::of(formats(&file).map_err(StatusError::invalid_argument)?)).await
+        move || trees::of(formats(&file).map_err(StatusError::invalid_argument)?)
     }
 
     fn nodes(&self, tenant: &TenantId, asked: Option<i64>) -> Result<MaxNodes, StatusError> {
@@ -177,25 +182,22 @@ impl AdHocProfiles {
     }
 }
 
-async fn answer(
+fn answer(
     kept: Kept,
-    types: Vec<Typed>,
-    wanted: Option<String>,
+    types: &[Typed],
+    wanted: Option<&str>,
     nodes: MaxNodes,
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
-    off_thread(move || {
-        let chosen = trees::chosen(&types, wanted.as_deref().filter(|word| !word.is_empty()))?;
-        let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
-        Ok(v1::AdHocProfilesGetResponse {
-            id: kept.id,
-            name: kept.name,
-            uploaded_at: kept.uploaded_at_ms,
-            profile_type: chosen.word.clone(),
-            profile_types: types.iter().map(|one| one.word.clone()).collect(),
-            flamebearer_profile: json(&Document::still(graph.into(), &chosen.profile_type))?,
-        })
+    let chosen = trees::chosen(types, wanted.filter(|word| !word.is_empty()))?;
+    let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
+    Ok(v1::AdHocProfilesGetResponse {
+        id: kept.id,
+        name: kept.name,
+        uploaded_at: kept.uploaded_at_ms,
+        profile_type: chosen.word.clone(),
+        profile_types: types.iter().map(|one| one.word.clone()).collect(),
+        flamebearer_profile: json(&Document::still(graph.into(), &chosen.profile_type))?,
     })
-    .await
 }
 
 fn json(document: &Document) -> Result<String, StatusError> {
