@@ -98,7 +98,7 @@ async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusErr
     AllIngesters { members: members.ingesters(), partial: false, patience: None }.query(&request).await.map(found)
 }
 
-async fn ask_gateways(members: Arc<Members>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
+async fn ask_gateways(members: Arc<dyn StoreGateways>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
     let blocks = blocks.iter().map(|block| (*block).to_owned()).collect();
     let request =
         StoreGatewayQuery { tenant: TenantId::parse("t").unwrap(), blocks, query: query(), set_missing_aside: false };
@@ -158,4 +158,24 @@ async fn partial_results_name_who_was_not_reached() {
     };
     let asked = ShardedGateways::new(members([("a", &[DOWN; 3])]), true).query(request).await.unwrap();
     assert_eq!(asked.stats.set_aside, ["no store-gateway answers for block 0, 1: down"]);
+}
+
+/// A ring that has no store-gateway until a query waits for one.
+#[derive(Default)]
+struct Late(std::sync::OnceLock<Arc<Members>>);
+
+#[async_trait]
+impl StoreGateways for Late {
+    fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
+        self.0.get().map_or_else(Vec::new, |members| members.for_block(block))
+    }
+
+    async fn until_readable(&self) {
+        self.0.get_or_init(|| members([("a", &[])]));
+    }
+}
+
+#[tokio::test]
+async fn a_query_waits_for_the_first_gateway() {
+    assert_eq!(ask_gateways(Arc::new(Late::default()), &["0"]).await.unwrap(), ("a:0".to_owned(), 1));
 }
