@@ -358,12 +358,8 @@ impl Server {
     }
 
     /// CPU time of the process so far. Unlike the time of an answer, it does not include waiting for a core.
-    pub fn cpu_time(&self) -> anyhow::Result<Duration> {
-        const TICK: Duration = Duration::from_millis(10);
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()?))?;
-        let (_, after_name) = stat.rsplit_once(") ").context("no name of the process")?;
-        let user_and_system = after_name.split(' ').skip(11).take(2);
-        Ok(TICK * user_and_system.map(str::parse::<u32>).sum::<Result<u32, _>>()?)
+    pub async fn cpu_time(&self) -> anyhow::Result<Duration> {
+        Ok(Duration::from_secs_f64(self.metric("process_cpu_seconds_total").await?))
     }
 
     fn status_bytes(&self, name: &str) -> anyhow::Result<u64> {

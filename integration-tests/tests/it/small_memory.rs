@@ -142,9 +142,9 @@ async fn small_requests_that_become_large_are_refused_at_once() -> anyhow::Resul
         // The least of three: the first request also pays for fresh pages.
         let mut fastest = Duration::MAX;
         for _ in 0..3 {
-            let before = server.cpu_time()?;
+            let before = server.cpu_time().await?;
             let (status, _, answer) = client.post(path, &headers, packed.clone()).await.with_context(|| what)?;
-            fastest = fastest.min(server.cpu_time()? - before);
+            fastest = fastest.min(server.cpu_time().await? - before);
             let answer = String::from_utf8_lossy(&answer);
             ensure!([429, 503].contains(&status), "{what}: {status} {answer}");
             ensure!(answer.chars().any(|char| char.is_ascii_digit()), "{what}: no limit is named: {answer}");
@@ -200,9 +200,9 @@ async fn debug_information_that_unpacks_to_gigabytes_is_refused() -> anyhow::Res
     // More than the process may hold, and less than the bound of unpacked sections.
     let uploaded = client.post("/debuginfo.v1alpha1.DebuginfoService/Upload/abcd", &[], elf(250 * MIB)).await?;
     ensure!(uploaded.0 == 200, "{uploaded:?}");
-    let before = server.cpu_time()?;
+    let before = server.cpu_time().await?;
     let (status, answer) = client.json(&format!("{SERVICE}/UploadFinished"), &json!({"gnuBuildId": "abcd"})).await?;
-    let used = server.cpu_time()? - before;
+    let used = server.cpu_time().await? - before;
     ensure!(used < CPU_TIME_MAX, "the refusal took {used:?} of CPU time");
     ensure!((status, &answer["code"]) == (429, &json!("resource_exhausted")), "{status} {answer}");
     ensure!(answer["message"].as_str().is_some_and(|text| text.contains("memory")), "{answer}");
