@@ -43,9 +43,9 @@ struct Args {
     /// Spread the profiles evenly over the last hours [default: each pod sends one every 15 s]
     #[arg(long)]
     hours: Option<u32>,
-    /// The last profile is so many hours old.
-    #[arg(long, default_value_t = 0)]
-    age: u32,
+    /// Age of the last profile in hours, such as 0.25.
+    #[arg(long, default_value_t = 0.0)]
+    age: f64,
     /// Connections that push at the same time.
     #[arg(long, default_value_t = 64)]
     connections: usize,
@@ -111,7 +111,7 @@ async fn main() -> anyhow::Result<()> {
 
 /// Pushes the fleet's profiles; tells the `now` they are laid out around.
 async fn push(args: &Args, server: Option<&ServerProcess>, report: &mut Report) -> anyhow::Result<i64> {
-    let now_ns = fleet::now_ns() - i64::from(args.age) * fleet::HOUR_NS;
+    let now_ns = fleet::now_ns() - (args.age * fleet::HOUR_NS as f64) as i64;
     let requests = fleet::requests(&args.load(), now_ns)?;
     eprintln!("{} profiles, {:.1} MB; now {now_ns}", requests.len(), requests.bytes() as f64 / 1e6);
     if let Some(server) = server {

@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""Counts the GETs of one day of one process on an S3 server, for docs/cost.md. The day is played quickly, one kind of work after the other.
+It takes about 25 minutes, because the idle server is watched for one whole cleanup interval.
+Usage: scripts/bench-day.py. FLAMELAKE_BIN and FLAMELAKE_LOADGEN name the programs."""
+import collections
+import contextlib
+import importlib
+import pathlib
+import re
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+import exercised
+
+cold = importlib.import_module("bench-cold")
+drilldown = importlib.import_module("bench-drilldown")
+HOUR_MS = 3_600_000
+QUARTERS = 96
+QUARTER_SECONDS = 900
+NO_COMPACTOR = ["--compactor.compaction-interval=1h", "--compactor.cleanup-interval=1h"]
+
+
+class Day:
+    """GETs by their cause."""
+
+    def __init__(self, data: pathlib.Path, store: list[str]) -> None:
+        self.data, self.store = data, store
+        self.port = self.counted = 0
+        self.gets = collections.Counter[str]()
+
+    @contextlib.contextmanager
+    def server(self, *flags: str) -> Iterator[None]:
+        self.port, self.counted = exercised.free_port(), 0
+        process = drilldown.start_server(self.data, self.port, *self.store, *flags)
+        try:
+            yield
+        finally:
+            process.terminate()
+            process.wait()
+
+    def count(self, cause: str, times: int = 1) -> None:
+        """Adds the GETs since the last call."""
+        before, self.counted = self.counted, drilldown.gets(self.port)
+        self.gets[cause] += times * (self.counted - before)
+
+    def visit(self, end: int, hours: int) -> None:
+        """Sends every request of Profiles Drilldown."""
+        grafana, start = drilldown.Grafana(self.port), end - hours * HOUR_MS
+        for _, _, path, body, _ in drilldown.requests(start, end, drilldown.Adhoc(grafana, start, end, cold.SERVICE)):
+            grafana.ask(path, body)
+
+    def wait_for_one_block(self) -> None:
+        for _ in range(QUARTER_SECONDS):
+            metrics = exercised.scrape(f"http://127.0.0.1:{self.port}")
+            if sum(map(int, re.findall(r"^flamelake_compactor_blocks\{.*\} (\d+)", metrics, re.M))) == 1:
+                return
+            time.sleep(1)
+        sys.exit("The compactor has not merged the day into one block within 15 minutes.")
+
+    def play(self) -> None:
+        # The day ends just before a midnight (UTC), so that its blocks become one.
+        last_age = time.time() / 3600 % 24 + 24.1
+        began = time.monotonic()
+        with self.server(*NO_COMPACTOR, "--log.flush-interval=10ms"):
+            for left in reversed(range(QUARTERS)):
+                age = last_age + left / 4 + (time.monotonic() - began) / 3600
+                end = drilldown.push(1, self.port, "--services=100", f"--age={age}")
+                self.count("pushes and flushes")
+                self.visit(end, 1)
+                self.count("a visit to the last hour after each flush")
+        with self.server("--compactor.compaction-interval=10s"):
+            self.wait_for_one_block()
+            self.count("merging")
+        with self.server():
+            self.visit(end, 24)
+            self.count("a restart, and the first visit to the whole day")
+            self.visit(end, 24)
+            self.count("the same visit again")
+            time.sleep(QUARTER_SECONDS)
+            self.count("periodic checks", times=QUARTERS)
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        data = pathlib.Path(folder)
+        (data / "state").mkdir()
+        with cold.s3(data) as store:
+            day = Day(data, store)
+            day.play()
+    print("| cause | GETs |\n|---|---|")
+    for cause, gets in [*day.gets.items(), ("total", day.gets.total())]:
+        print(f"| {cause} | {gets:,} |")
+
+
+if __name__ == "__main__":
+    main()
