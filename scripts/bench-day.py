@@ -51,16 +51,17 @@ class Day:
         for _, _, path, body, _ in drilldown.requests(start, end, drilldown.Adhoc(grafana, start, end, cold.SERVICE)):
             grafana.ask(path, body)
 
-    def wait_for_one_block(self) -> None:
+    def wait_until_merged(self) -> None:
+        """Until all blocks have level 2."""
         for _ in range(QUARTER_SECONDS):
             metrics = exercised.scrape(f"http://127.0.0.1:{self.port}")
-            if sum(map(int, re.findall(r"^flamelake_compactor_blocks\{.*\} (\d+)", metrics, re.M))) == 1:
+            if re.findall(r'^flamelake_compactor_blocks\{level="(\d)"\} [1-9]', metrics, re.M) == ["2"]:
                 return
             time.sleep(1)
-        sys.exit("The compactor has not merged the day into one block within 15 minutes.")
+        sys.exit("The compactor has not merged the day within 15 minutes.")
 
     def play(self) -> None:
-        # The day ends just before a midnight (UTC), so that its blocks become one.
+        # The day ends just before a midnight (UTC), so it fills one window of the compactor.
         last_age = time.time() / 3600 % 24 + 24.1
         began = time.monotonic()
         with self.server(*NO_COMPACTOR, "--log.flush-interval=10ms"):
@@ -71,7 +72,7 @@ class Day:
                 self.visit(end, 1)
                 self.count("a visit to the last hour after each flush")
         with self.server("--compactor.compaction-interval=10s"):
-            self.wait_for_one_block()
+            self.wait_until_merged()
             self.count("merging")
         with self.server():
             self.visit(end, 24)
