@@ -16,6 +16,7 @@ use object_store::list::PaginatedListStore;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload, WriteMultipart};
 use prometheus::Registry;
+use tokio::sync::Semaphore;
 use tracing::{Instrument as _, Span};
 
 use self::arbiter::Arbiter;
@@ -29,8 +30,10 @@ use crate::retry::{RetryPolicy, is_transient, with_timeout};
 
 /// Objects in one listing; more is an error, so that memory stays bounded.
 const LIST_OBJECTS_MAX: usize = 2_000_000;
-/// Requests in flight for one `get_ranges`.
+/// Requests that one `get_ranges` can always have in flight.
 const REQUESTS_IN_FLIGHT_MAX: usize = 16;
+/// Further requests that all calls share, which limits the number of connections. A call takes up to half of them, and never waits for one.
+const SPARE_REQUESTS: usize = 96;
 /// Parts of one upload in flight.
 const PARTS_IN_FLIGHT_MAX: usize = 4;
 /// As many as S3 takes in one request.
@@ -106,6 +109,7 @@ struct Inner {
     clock: SharedClock,
     metrics: Metrics,
     hedges: Arc<HedgeBudget>,
+    spare_requests: Arc<Semaphore>,
     /// For a store that overwrites.
     arbiter: Option<Arc<dyn Arbiter>>,
     local_cache: Option<LocalCache>,
@@ -139,6 +143,7 @@ impl Bucket {
                 clock: deps.clock,
                 metrics,
                 hedges: Arc::default(),
+                spare_requests: Arc::new(Semaphore::new(SPARE_REQUESTS)),
                 arbiter: None,
                 local_cache: None,
             }),
@@ -179,7 +184,7 @@ impl Bucket {
 
     fn parts(&self) -> Inner {
         let Inner { store, uploads, pages, prefix, has_soft_delete, local, retry, .. } = &*self.inner;
-        let Inner { clock, metrics, hedges, arbiter, local_cache, .. } = &*self.inner;
+        let Inner { clock, metrics, hedges, spare_requests, arbiter, local_cache, .. } = &*self.inner;
         Inner {
             store: Arc::clone(store),
             uploads: uploads.clone(),
@@ -191,6 +196,7 @@ impl Bucket {
             clock: Arc::clone(clock),
             metrics: metrics.clone(),
             hedges: Arc::clone(hedges),
+            spare_requests: Arc::clone(spare_requests),
             arbiter: arbiter.clone(),
             local_cache: local_cache.clone(),
         }
@@ -239,12 +245,20 @@ impl Bucket {
             return self.get_ranges_local(key, &path, ranges).await;
         }
         let requests = ranges::plan(ranges);
+        let wanted = requests.len().saturating_sub(REQUESTS_IN_FLIGHT_MAX).min(SPARE_REQUESTS / 2);
+        let spare: Vec<_> = (0..wanted).map_while(|_| self.inner.spare_requests.try_acquire().ok()).collect();
         let fetched: Vec<Bytes> = stream::iter(requests.clone())
             .map(|range| self.get_range(key, &path, range))
-            .buffered(REQUESTS_IN_FLIGHT_MAX)
+            .buffered(REQUESTS_IN_FLIGHT_MAX + spare.len())
             .try_collect()
             .await?;
         Ok(ranges::cut(ranges, &requests, &fetched))
+    }
+
+    /// The bytes that [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between close ranges.
+    pub fn bytes_to_get(&self, ranges: &[Range<u64>]) -> u64 {
+        let sum = |ranges: &[Range<u64>]| ranges.iter().map(|range| range.end.saturating_sub(range.start)).sum();
+        if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }
 
     /// [`get_ranges`](Self::get_ranges) of an object of this size whose name is never written again, from the local cache where there is one.

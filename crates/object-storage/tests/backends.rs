@@ -93,3 +93,26 @@ async fn a_store_that_overwrites_is_refused_with_a_remedy() {
         "{error}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+#[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
+async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
+    let (bucket, faults) = faulty(RetryPolicy::once());
+    bucket.put("large", vec![0; 64 << 20].into()).await.unwrap();
+    faults.plan(Operation::Get, "", 0, 1_000, Fault::Delay(Duration::from_millis(30)));
+    let ranges: Vec<_> = (0..64).map(|mib| mib << 20..(mib << 20) + 1).collect();
+    let rounds = async || {
+        let started = tokio::time::Instant::now();
+        bucket.get_ranges("large", &ranges).await.unwrap();
+        started.elapsed().as_millis() / 30
+    };
+    assert_eq!(tokio::join!(rounds(), rounds(), rounds()), (1, 1, 4));
+    assert_eq!(rounds().await, 1, "spare requests are returned");
+}
+
+#[test]
+fn small_gaps_count_as_transferred_except_on_a_disk() {
+    let (dir, ranges) = (tempfile::tempdir().unwrap(), [0..10, 90..100, 9_000_000..9_000_005]);
+    assert_eq!(Bucket::in_memory().bytes_to_get(&ranges), 105);
+    assert_eq!(Bucket::filesystem(dir.path(), "", BucketDeps::default()).unwrap().bytes_to_get(&ranges), 25);
+}
