@@ -10,9 +10,11 @@ mod symbols;
 mod index;
 mod samples;
 mod kept_samples;
+mod piece_cache;
 mod rollups;
 mod summed;
 mod ahead;
+mod samples_ahead;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,19 +27,21 @@ use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{Needs, ReadAhead, SampleNeeds};
+pub use self::ahead::{AHEAD_BYTES_MAX, Needs, ReadAhead, SampleNeeds};
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
 use self::kept_samples::KeptSamples;
+use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
-use self::samples::{Piece, Samples, batches, column_names, pieces};
+use self::samples::{Piece, Samples, batches, column_names, pieces, places};
+pub use self::samples_ahead::SamplePlan;
 use self::symbols::{BlockSymbols, Places, Trees};
 use self::table_reader::TableReader;
 use crate::meta::{BlockMeta, FileMeta, META_FILE, PartitionMeta, RowRange, Ulid};
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
-/// Decoded samples that one reader keeps at most, all partitions together; beyond it samples are decoded for each query.
+/// Decoded samples of complete profile types that one reader keeps at most, all partitions together.
 const KEPT_SAMPLE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Samples decoded at once when they are not kept.
 const BATCH_SAMPLES_MAX: u64 = 1024 * 1024;
@@ -103,6 +107,7 @@ pub struct BlockReader {
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
+    pieces: PieceCache,
 }
 
 /// Decoded parts of one partition.
@@ -145,13 +150,16 @@ impl BlockReader {
         let partitions = meta.partitions.iter().map(|_| Kept::default()).collect();
         let kept_bytes = AtomicUsize::new(bytes.len() * 2);
         let (kept_sample_bytes, kept_sample_bytes_max) = (AtomicUsize::new(0), KEPT_SAMPLE_BYTES_MAX);
-        Ok(Self { meta, tables, partitions, kept_bytes, kept_sample_bytes, kept_sample_bytes_max })
+        let pieces = PieceCache::default();
+        Ok(Self { meta, tables, partitions, kept_bytes, kept_sample_bytes, kept_sample_bytes_max, pieces })
     }
 
-    /// Keeps so many bytes of decoded samples at most, if that is less than usual: queries read many blocks at the same time.
+    /// Sets the memory for decoded samples, for a reader that answers many queries. Complete profile types get up to three quarters. The
+    /// rest caches the single profiles and rollups that [`summed`](Self::summed) has read most recently.
     #[must_use]
-    pub fn keeping(self, kept_sample_bytes_max: usize) -> Self {
-        Self { kept_sample_bytes_max: kept_sample_bytes_max.min(KEPT_SAMPLE_BYTES_MAX), ..self }
+    pub fn keeping(self, bytes_max: usize) -> Self {
+        let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
+        Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
     }
 
     /// What `block.json` says.
@@ -200,10 +208,10 @@ impl BlockReader {
             return Ok(());
         }
         if columns == SampleColumns::default() {
-            return self.emit_samples(part, index, &wanted, true, sink).await;
+            return self.emit_samples(part, index, &wanted, sink).await;
         }
         for batch in batches(&wanted, BATCH_SAMPLES_MAX) {
-            self.read_batch(part, index, &batch, columns, sink).await?;
+            self.read_batch(part, Table::Samples, index, &batch, columns, sink).await?;
         }
         Ok(())
     }
@@ -242,9 +250,9 @@ impl BlockReader {
         symbols::each_function(&columns, sink)
     }
 
-    /// Memory that the kept decoded parts hold, for a cache's weigher. Grows with use.
+    /// Memory that the kept decoded parts hold, for a cache's weigher. Changes with use.
     pub fn memory_bytes(&self) -> usize {
-        self.kept_bytes.load(Ordering::Relaxed)
+        self.kept_bytes.load(Ordering::Relaxed) + self.pieces.memory_bytes()
     }
 
     /// Lets go of what is kept of one partition, for a caller that goes through a block once.
@@ -399,10 +407,6 @@ impl BlockReader {
         self.kept_sample_bytes_max.saturating_sub(self.kept_sample_bytes.load(Ordering::Relaxed))
     }
 
-    async fn read_samples(&self, part: u16, rows: &[Range<u64>], columns: SampleColumns) -> Result<Samples, ReadError> {
-        self.read_of(part, Table::Samples, rows, columns).await
-    }
-
     async fn read_of(
         &self,
         part: u16,
@@ -418,31 +422,31 @@ impl BlockReader {
         Samples::decode(&read, columns, stack_count)
     }
 
+    /// Reads some pieces and hands them on. Returns their samples.
     async fn read_batch(
         &self,
         part: u16,
+        table: Table,
         index: PartitionIndex<'_>,
         batch: &[Piece<'_>],
         columns: SampleColumns,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-    ) -> Result<(), ReadError> {
-        let first = self.rows(part, Table::Samples)?.start;
+    ) -> Result<Samples, ReadError> {
+        let first = self.rows(part, table)?.start;
         let in_file = |piece: &Piece<'_>| first + piece.rows().start..first + piece.rows().end;
         let rows: Vec<Range<u64>> = batch.iter().map(in_file).collect();
-        let mut samples = self.read_samples(part, &rows, columns).await?;
-        let (mut start, mut since_pause) = (0, 0);
-        for (piece, rows) in batch.iter().zip(rows) {
-            let end = start + (rows.end - rows.start) as usize;
-            samples.multiply(start..end, index.scale(piece.series));
-            samples.emit(piece.series, piece.profiles, start..end, sink);
-            since_pause += end - start;
-            start = end;
+        let mut samples = self.read_of(part, table, &rows, columns).await?;
+        let mut since_pause = 0;
+        for (piece, rows) in places(batch) {
+            since_pause += rows.len();
+            samples.multiply(rows.clone(), index.scale(piece.series));
+            samples.emit(piece.series, piece.profiles, rows, sink);
             if since_pause >= STEPS_BETWEEN_PAUSES {
                 pause().await;
                 since_pause = 0;
             }
         }
-        Ok(())
+        Ok(samples)
     }
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_block::reader::{BlockReader, Needs, ReadAhead, SampleNeeds};
+use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader, Needs, ReadAhead, SampleNeeds, SamplePlan};
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
@@ -66,7 +66,7 @@ impl BlockPlan {
         Ok(reader.runs_to_read_ahead(&self.parts, self.needs)?)
     }
 
-    /// Fetches what is known to be needed of one run.
+    /// Fetches what is known to be needed of one run. It stays in memory while the result is held.
     ///
     /// # Errors
     /// As [`execute`](crate::execute()).
@@ -75,37 +75,42 @@ impl BlockPlan {
         reader: &BlockReader,
         query: &PartialQuery,
         parts: &[u16],
-    ) -> Result<[ReadAhead; 2], SourceError> {
+    ) -> Result<([ReadAhead; 2], SamplePlan), SourceError> {
         let tables = async { Ok::<_, SourceError>(reader.read_ahead(parts, self.needs).boxed().await?) };
         if self.index.is_none() && !reader.has_index(parts) {
-            return Ok([tables.await?, ReadAhead::default()]);
+            return Ok(([tables.await?, ReadAhead::default()], SamplePlan::default()));
         }
-        // With profiles at hand it is known which samples are needed, too.
-        let (tables, samples) = futures::try_join!(tables, self.read_samples_ahead(reader, query, parts))?;
-        Ok([tables, samples])
+        // With profiles at hand it is known which samples are needed, too. If they are too many, the caller fetches them in steps.
+        let samples = async {
+            let plan = self.samples(reader, query, parts).await?;
+            let fits = plan.fitting(reader, parts, AHEAD_BYTES_MAX).boxed().await? == parts;
+            let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAhead::default() };
+            Ok((ahead, plan))
+        };
+        let (tables, (samples, plan)) = futures::try_join!(tables, samples)?;
+        Ok(([tables, samples], plan))
     }
 
-    /// Fetches the samples of the series and times in question, where these are not fetched yet.
+    /// Finds the samples of the series and times in question that are not in memory.
     ///
     /// # Errors
     /// As [`execute`](crate::execute()).
-    pub async fn read_samples_ahead(
+    pub async fn samples(
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
         parts: &[u16],
-    ) -> Result<ReadAhead, SourceError> {
+    ) -> Result<SamplePlan, SourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
-            return Ok(ReadAhead::default());
+            return Ok(SamplePlan::default());
         };
         if !reader.lacks_samples(parts, samples)? {
-            return Ok(ReadAhead::default());
+            return Ok(SamplePlan::default());
         }
-        let mut selected = select(reader, &filter).await?;
-        selected.retain(|partition| parts.iter().any(|part| u32::from(*part) == partition.part));
+        let selected = select(&SomePartitions::new(reader, parts), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
-        Ok(reader.read_samples_ahead(&wanted, filter.from, filter.to, samples).boxed().await?)
+        Ok(reader.plan_samples(&wanted, filter.from, filter.to, samples).boxed().await?)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_block::reader::BlockReader;
+use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
 use flamelake_debuginfo::Symbolised;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -180,24 +180,25 @@ async fn answers(
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
         let shares = if plan.reads_samples() { shares(reader.meta(), run, shared.cores_count) } else { vec![run] };
+        let ahead_bytes_max = AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let (shared, tenant, reader) = (Arc::clone(shared), tenant.clone(), Arc::clone(reader));
-            sum(shared, tenant, reader, Arc::clone(query), Arc::clone(&plan), parts.to_vec())
+            sum(shared, tenant, reader, Arc::clone(query), Arc::clone(&plan), parts.to_vec(), ahead_bytes_max)
         });
         // The first one here, so that a small question needs no task of its own.
         let first = shares.next();
         let mut others: JoinSet<_> = shares.map(Instrument::in_current_span).collect();
         if let Some(first) = first {
-            answers.push(first.await?);
+            answers.extend(first.await?);
         }
         while let Some(done) = others.join_next().await {
-            answers.push(done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))??);
+            answers.extend(done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))??);
         }
     }
     Ok(answers)
 }
 
-/// Answers from some partitions.
+/// Answers from some partitions: one for each step in which their samples are fetched.
 async fn sum(
     shared: Arc<Shared>,
     tenant: TenantId,
@@ -205,14 +206,22 @@ async fn sum(
     query: Arc<PartialQuery>,
     plan: Arc<BlockPlan>,
     parts: Vec<u16>,
-) -> Result<PartialAnswer, SourceError> {
-    let some = SomePartitions::new(&*reader, &parts);
-    let source = Symbolised::new(&some, &tenant, shared.symboliser.as_ref(), true);
-    let answer = async {
-        let _ahead = plan.read_samples_ahead(&reader, &query, &parts).await?;
-        execute(&source, &query).await
+    ahead_bytes_max: u64,
+) -> Result<Vec<PartialAnswer>, SourceError> {
+    let answers = async {
+        let samples = plan.samples(&reader, &query, &parts).await?;
+        let (mut answers, mut rest) = (Vec::new(), &*parts);
+        while !rest.is_empty() {
+            let step = samples.fitting(&reader, rest, ahead_bytes_max).boxed().await?;
+            let _ahead = samples.fetch(&reader, step).boxed().await?;
+            let some = SomePartitions::new(&*reader, step);
+            let source = Symbolised::new(&some, &tenant, shared.symboliser.as_ref(), true);
+            answers.push(execute(&source, &query).await?);
+            rest = &rest[step.len()..];
+        }
+        Ok(answers)
     };
-    shared.cores.share(tenant.clone(), answer).await
+    shared.cores.share(tenant.clone(), answers).await
 }
 
 /// Cuts partitions into neighbours that have about as many samples as the others, for each core some.

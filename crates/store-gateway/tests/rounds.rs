@@ -9,6 +9,7 @@ use std::time::Duration;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
+use flamelake_block::reader::AHEAD_BYTES_MAX;
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::heatmap::{DotKind, HeatmapQuery};
@@ -154,6 +155,13 @@ impl World {
         assert!(answer.stats.set_aside.is_empty(), "{:?}", answer.stats);
         let rounds = started.elapsed().as_millis() / LATENCY.as_millis();
         (answer, Cost { gets: self.gets() - before, rounds: rounds as u32 })
+    }
+
+    fn bytes_read(&self) -> u64 {
+        let families = self.registry.gather();
+        let bytes = families.iter().find(|family| family.name() == "flamelake_object_storage_bytes_total").unwrap();
+        let read = bytes.get_metric().iter().filter(|metric| metric.get_label()[0].value() == "read");
+        read.map(|metric| metric.get_counter().get_value() as u64).sum()
     }
 
     fn gets(&self) -> u64 {
@@ -308,6 +316,62 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     let ((all, of_all), (cut, of_cut)) = (export(HOURS * HOUR_MS).await, export(HOURS * HOUR_MS - 5_000).await);
     assert_eq!(of_cut, of_all);
     assert!(cut == all, "nothing is cut");
+}
+
+fn flame_graph(minutes: (i64, i64)) -> PartialQuery {
+    PartialQuery::Tree { selection: selection("{}", minutes), filter: SampleFilter::default() }
+}
+
+/// The sum of a flame graph of all services, calculated from the profiles that were written.
+fn total(shape: Shape, minutes: (i64, i64)) -> i64 {
+    let at = |minutes: i64| (START_MS + minutes * 60_000) * 1_000_000;
+    let profiles = (0..shape.services).flat_map(|service| partition(service, shape).series.remove(0).profiles);
+    profiles.filter(|row| (at(minutes.0)..=at(minutes.1)).contains(&row.time_ns)).map(|row| row.total).sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn profiles_that_no_rollup_covers_are_read_once() {
+    let world = World::new(&[block(1, LARGE, true)]).await;
+    let gateway = world.gateway(StoreGatewayConfig::default());
+    world.ask(&gateway, &flame_graph((7, 181))).await;
+    for (minutes, rounds) in [((7, 181), 0), ((8, 181), 0), ((9, 185), 1), ((7, 183), 0)] {
+        let (answer, cost) = world.ask(&gateway, &flame_graph(minutes)).await;
+        assert_eq!((stacks(&answer).values().sum(), cost.rounds), (total(LARGE, minutes), rounds), "{minutes:?}");
+    }
+}
+
+/// The first range fills the room for complete profile types. The others do not fit into the remaining room together.
+#[tokio::test(start_paused = true)]
+async fn a_full_cache_makes_room_for_the_latest_range() {
+    let world = World::new(&[block(1, LARGE, true)]).await;
+    let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max: ByteSize(9 << 20), ..Default::default() });
+    for minutes in [(10, 20), (20, 360), (80, 360), (140, 360), (200, 360), (20, 360)] {
+        let (_, first) = world.ask(&gateway, &flame_graph(minutes)).await;
+        let (answer, again) = world.ask(&gateway, &flame_graph(minutes)).await;
+        assert!((1..=ROUNDS_MAX).contains(&first.rounds), "{minutes:?}: {first:?}");
+        assert_eq!((stacks(&answer).values().sum(), again.gets), (total(LARGE, minutes), 0), "{minutes:?}");
+    }
+}
+
+/// The query needs few profiles of each service, but with the gaps between them that is the whole file.
+#[tokio::test(start_paused = true)]
+async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
+    let (shape, minutes) = (Shape { services: 100, profiles: 400, samples: 200 }, (7, 181));
+    let world = World::new(&[block(1, shape, true)]).await;
+    let (gateway, query) = (world.gateway(StoreGatewayConfig::default()), flame_graph(minutes));
+    let mut asked = std::pin::pin!(world.ask(&gateway, &query));
+    let mut read = vec![0];
+    let answer = loop {
+        let done = tokio::time::timeout(LATENCY / 4, &mut asked).await;
+        read.push(world.bytes_read());
+        if let Ok((answer, _)) = done {
+            break answer;
+        }
+    };
+    read.dedup();
+    assert!(world.bytes_read() > AHEAD_BYTES_MAX / 4 * 5, "{read:?}");
+    assert!(read.windows(2).all(|pair| pair[1] - pair[0] <= AHEAD_BYTES_MAX), "{read:?}");
+    assert_eq!(stacks(&answer).values().sum::<i64>(), total(shape, minutes));
 }
 
 /// What finds no room is fetched for all services together, each time.

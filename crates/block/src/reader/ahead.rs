@@ -5,7 +5,6 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_model::TimestampNs;
 use flamelake_model::rows::{ProfileRow, SampleColumns};
 use flamelake_runtime::pause;
 use flamelake_symbols::SymbolDetail;
@@ -13,9 +12,8 @@ use futures::future::try_join_all;
 
 use super::file::Ahead;
 use super::index::{PROFILE_COLUMNS, SERIES_COLUMNS};
-use super::kept_samples::by_run;
-use super::rollups::{Covered, ROLLUP_COLUMNS};
-use super::samples::{Piece, column_names, pieces, sample_bytes};
+use super::rollups::ROLLUP_COLUMNS;
+use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::PartitionMeta;
@@ -44,7 +42,7 @@ pub enum SampleNeeds {
 }
 
 /// Bytes that are fetched ahead at once, small files aside: what the limit on blocks that are read at the same time counts for each.
-const AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
+pub const AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// About what a series takes in memory: a dozen labels.
 const SERIES_BYTES: usize = 1024;
@@ -61,17 +59,11 @@ pub struct ReadAhead {
 }
 
 /// Rows of one table.
-struct TableRows {
-    table: Table,
-    columns: Vec<&'static str>,
+pub(super) struct TableRows {
+    pub(super) table: Table,
+    pub(super) columns: Vec<&'static str>,
     /// Ascending, apart from each other.
-    rows: Vec<Range<u64>>,
-}
-
-/// Rows of `samples` and of `rollup_samples`, in order.
-struct SampleRows {
-    samples: Vec<Range<u64>>,
-    sums: Vec<Range<u64>>,
+    pub(super) rows: Vec<Range<u64>>,
 }
 
 impl Needs {
@@ -143,13 +135,13 @@ impl BlockReader {
     }
 
     /// Fetches what `block.json` alone tells of some partitions (ascending), all tables at once: series and what else is needed. Which
-    /// samples a time range needs is known afterwards: see [`read_samples_ahead`](Self::read_samples_ahead).
+    /// samples a time range needs is known afterwards: see [`plan_samples`](Self::plan_samples).
     pub async fn read_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
         self.fetch_all_ahead(self.table_rows(parts, needs)?).await
     }
 
     /// Is it known which samples series and times have? Then [`read_ahead`](Self::read_ahead) leaves samples to
-    /// [`read_samples_ahead`](Self::read_samples_ahead).
+    /// [`plan_samples`](Self::plan_samples).
     pub fn has_index(&self, parts: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
@@ -234,97 +226,18 @@ impl BlockReader {
         self.fetch_all_ahead(wanted).await
     }
 
-    /// Fetches the samples of some series of some partitions within `[from, to]` ns, where [`read_ahead`](Self::read_ahead) could not know
-    /// them. Partitions ascend.
-    pub async fn read_samples_ahead(
-        &self,
-        wanted: &[(u16, &[u32])],
-        from: TimestampNs,
-        to: TimestampNs,
-        needs: SampleNeeds,
-    ) -> Result<ReadAhead, ReadError> {
-        let (mut samples, mut sums) = (Vec::new(), Vec::new());
-        let mut room = self.sample_room();
-        for (part, series) in wanted {
-            let rows = self.sample_rows(*part, series, from, to, needs, &mut room).await?;
-            rows.samples.into_iter().for_each(|range| push(&mut samples, range));
-            rows.sums.into_iter().for_each(|range| push(&mut sums, range));
-        }
-        let columns = match needs {
-            SampleNeeds::Each(columns) if !samples.is_empty() => {
-                self.table(Table::Samples).await?.present(columns, &samples)
+    /// What [`fetch_all_ahead`](Self::fetch_all_ahead) would hold of the larger files.
+    pub(super) async fn bytes_to_fetch(&self, wanted: &[TableRows]) -> Result<u64, ReadError> {
+        let sizes = wanted.iter().map(|rows| async move {
+            match self.file(rows.table)?.0.is_small() {
+                true => Ok(0),
+                false => self.table(rows.table).await?.bytes_to_fetch(&rows.columns, &rows.rows),
             }
-            _ => SampleColumns::default(),
-        };
-        let of = |table, columns, rows: Vec<Range<u64>>| {
-            (!rows.is_empty()).then(|| TableRows { table, columns: column_names(columns), rows })
-        };
-        let wanted = [of(Table::Samples, columns, samples), of(Table::RollupSamples, SampleColumns::default(), sums)];
-        self.fetch_all_ahead(wanted.into_iter().flatten().collect()).await
+        });
+        Ok(try_join_all(sizes).await?.into_iter().fold(0, u64::saturating_add))
     }
 
-    /// Whether a query reads samples of these partitions that are not kept.
-    pub fn lacks_samples(&self, parts: &[u16], needs: SampleNeeds) -> Result<bool, ReadError> {
-        let needs = Needs { samples: Some(needs), ..Needs::default() };
-        for &part in parts {
-            let is_empty = self.rows(part, Table::Samples)?.is_empty();
-            if !is_empty && !self.keeps(part, Table::Samples, needs)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// The rows that [`samples`](Self::samples) and [`summed`](Self::summed) will read.
-    async fn sample_rows(
-        &self,
-        part: u16,
-        series: &[u32],
-        from: TimestampNs,
-        to: TimestampNs,
-        needs: SampleNeeds,
-        room: &mut usize,
-    ) -> Result<SampleRows, ReadError> {
-        let (kept, index) = (self.kept(part)?, self.index(part).await?);
-        let first = self.rows(part, Table::Samples)?.start;
-        let in_file = |pieces: &[Piece<'_>]| pieces.iter().map(|piece| shift(piece.rows(), first)).collect::<Vec<_>>();
-        if needs == SampleNeeds::Summed && self.has_rollups(part)? {
-            let rollups = self.rollups(part).await?;
-            let cover = Covered::new(index, rollups, series, from, to);
-            if !cover.sums.is_empty() {
-                let first = self.rows(part, Table::RollupSamples)?.start;
-                let mut sums = Vec::new();
-                let runs = by_run(index, &cover.sums, |(series, _)| *series);
-                for (run, some) in runs.filter(|(run, _)| !kept.sums.has(*run)) {
-                    let whole = rollups.samples_of(&index.series_of(run));
-                    match Self::may_keep_sums(&whole) && take_room(room, &whole) {
-                        true => sums.push(shift(whole, first)),
-                        false => sums.extend(some.iter().map(|(_, rollup)| shift(rollup.samples(), first))),
-                    }
-                }
-                let rest = by_run(index, &cover.rest, |piece| piece.series);
-                let rest = rest.filter(|(run, _)| !kept.samples.has(*run));
-                let samples = rest.flat_map(|(_, pieces)| in_file(pieces)).collect();
-                return Ok(SampleRows { samples, sums });
-            }
-        }
-        let wanted = pieces(index, series, from, to);
-        if (Needs { samples: Some(needs), ..Needs::default() }).has_ids() {
-            return Ok(SampleRows { samples: in_file(&wanted), sums: Vec::new() });
-        }
-        let mut samples = Vec::new();
-        let runs = by_run(index, &wanted, |piece| piece.series);
-        for (run, pieces) in runs.filter(|(run, _)| !kept.samples.has(*run)) {
-            let whole = index.samples_of(index.series_of(run));
-            match take_room(room, &whole) {
-                true => samples.push(shift(whole, first)),
-                false => samples.extend(in_file(pieces)),
-            }
-        }
-        Ok(SampleRows { samples, sums: Vec::new() })
-    }
-
-    async fn fetch_all_ahead(&self, wanted: Vec<TableRows>) -> Result<ReadAhead, ReadError> {
+    pub(super) async fn fetch_all_ahead(&self, wanted: Vec<TableRows>) -> Result<ReadAhead, ReadError> {
         let fetched = try_join_all(wanted.iter().map(|rows| self.fetch_table_ahead(rows))).await?;
         let (bytes, windows): (Vec<_>, Vec<_>) = fetched.into_iter().unzip();
         Ok(ReadAhead { bytes: bytes.into_iter().flatten().collect(), windows })
@@ -342,7 +255,7 @@ impl BlockReader {
     }
 
     /// Is what a query would read of a table decoded already?
-    fn keeps(&self, part: u16, table: Table, needs: Needs) -> Result<bool, ReadError> {
+    pub(super) fn keeps(&self, part: u16, table: Table, needs: Needs) -> Result<bool, ReadError> {
         let kept = self.kept(part)?;
         let has_symbols = match needs.symbols {
             None => true,
@@ -374,22 +287,17 @@ impl BlockReader {
 }
 
 /// Whether the samples of these rows can be kept.
-fn take_room(room: &mut usize, rows: &Range<u64>) -> bool {
+pub(super) fn take_room(room: &mut usize, rows: &Range<u64>) -> bool {
     let rest = room.checked_sub(sample_bytes(rows));
     *room = rest.unwrap_or(*room);
     rest.is_some()
 }
 
 /// Adds a range that lies behind the others.
-fn push(rows: &mut Vec<Range<u64>>, range: Range<u64>) {
+pub(super) fn push(rows: &mut Vec<Range<u64>>, range: Range<u64>) {
     match rows.last_mut() {
         Some(last) if last.end == range.start => last.end = range.end,
         _ if range.is_empty() => {}
         _ => rows.push(range),
     }
-}
-
-/// Rows counted from another one.
-fn shift(rows: Range<u64>, first: u64) -> Range<u64> {
-    first + rows.start..first + rows.end
 }

@@ -85,6 +85,11 @@ impl BlockFile {
         Ok(Some(ahead))
     }
 
+    /// The bytes that are transferred for some ranges.
+    pub(super) fn bytes_to_fetch(&self, ranges: Vec<Range<u64>>) -> Result<u64, ReadError> {
+        Ok(self.bucket.bytes_to_get(&self.chunks(ranges)?))
+    }
+
     /// The ranges in somebody's hands already, or in ours from now on.
     fn announce(&self, wanted: Vec<Range<u64>>) -> Arc<Ahead> {
         let mut announced = self.ahead.lock();

@@ -48,22 +48,21 @@ pub(super) fn by_run<'p, T>(
 }
 
 impl BlockReader {
-    /// Hands on stacks and values of some profiles. What is not kept is read: with `keep` all of its type, if there is room.
+    /// Hands on stacks and values of some profiles. What is not kept is read: all of its type, if there is room.
     pub(super) async fn emit_samples(
         &self,
         part: u16,
         index: PartitionIndex<'_>,
         wanted: &[Piece<'_>],
-        keep: bool,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
         for (run, pieces) in by_run(index, wanted, |piece| piece.series) {
             let first = index.samples_of(index.series_of(run)).start;
-            match self.kept_samples(part, index, run, keep).await? {
+            match self.kept_samples(part, index, run, true).await? {
                 Some(kept) => emit_kept(kept, first, pieces, sink).await,
                 None => {
                     for batch in batches(pieces, BATCH_SAMPLES_MAX) {
-                        self.read_batch(part, index, &batch, SampleColumns::default(), sink).await?;
+                        self.read_batch(part, Table::Samples, index, &batch, SampleColumns::default(), sink).await?;
                     }
                 }
             }
@@ -72,7 +71,7 @@ impl BlockReader {
     }
 
     /// All stacks and values of a run. If they are not here, they are read with `keep`, unless they would be too many.
-    async fn kept_samples(
+    pub(super) async fn kept_samples(
         &self,
         part: u16,
         index: PartitionIndex<'_>,

@@ -3,13 +3,12 @@
 use std::ops::Range;
 
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
-use flamelake_model::rows::{ProfileRow, SampleBatch};
+use flamelake_model::rows::ProfileRow;
 use flamelake_model::{ProfileId, TimestampNs};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 
 use super::ReadError;
 use super::index::PartitionIndex;
-use super::samples::{Piece, Samples, in_memory, in_order};
+use super::samples::{Piece, in_order};
 use super::table_reader::Columns;
 use crate::table::ROLLUP_STEPS_S;
 
@@ -66,7 +65,8 @@ impl Rollups {
             let step =
                 Some(steps[at]).filter(|step| ROLLUP_STEPS_S.contains(step)).map(|step| i64::from(step) * SECOND_NS);
             let end_ns = step.and_then(|step| times[at].checked_add(step - 1));
-            let first = u32::try_from(next - samples.start).ok();
+            let first =
+                u32::try_from(next - samples.start).ok().filter(|first| first.checked_add(counts[at]).is_some());
             let (Some(end), Some(end_ns), Some(first)) = (end, end_ns, first) else {
                 return Err(columns.damaged(format!("rollup {at} has samples that are not its own, or no time")));
             };
@@ -149,43 +149,28 @@ impl<'a> Covered<'a> {
                 |(from, to)| Piece { series, profiles: index.profiles(series, TimestampNs(from), TimestampNs(to)) };
             rest.extend(cover.rest.into_iter().map(single).filter(|piece| !piece.profiles.is_empty()));
         }
-        sums.sort_by_key(|(_, rollup): &(u32, Rollup)| rollup.samples().start);
+        sums.sort_by_key(|(_, rollup): &(u32, Rollup)| (rollup.first, rollup.count));
         Self { sums, rest }
     }
 }
 
 /// A rollup is handed on like one profile at the start of its time.
-pub(super) fn as_profile(rollup: &Rollup) -> ProfileRow {
-    let rows = rollup.samples();
-    ProfileRow {
+pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
+    let profile = |rollup: &Rollup| ProfileRow {
         time_ns: rollup.time_ns,
         id: ProfileId([0; 16]),
         duration_ns: 0,
         period: 0,
         total: 0,
-        samples_start: 0,
-        samples_end: (rows.end - rows.start) as u32,
-    }
+        samples_start: rollup.first,
+        samples_end: rollup.first + rollup.count,
+    };
+    sums.iter().map(|(series, rollup)| (*series, profile(rollup))).collect()
 }
 
-/// Hands on some rollups whose samples are kept from the row `first` of the partition on.
-pub(super) async fn emit_kept_sums(
-    kept: &Samples,
-    first: u64,
-    sums: &[(u32, Rollup)],
-    sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-) {
-    let mut since_pause = 0;
-    for (series, rollup) in sums {
-        let rows = rollup.samples();
-        let rows = in_memory(&(rows.start - first..rows.end - first));
-        since_pause += rows.len();
-        kept.emit(*series, &[as_profile(rollup)], rows, sink);
-        if since_pause >= STEPS_BETWEEN_PAUSES {
-            pause().await;
-            since_pause = 0;
-        }
-    }
+/// A piece for each result of [`as_profiles`].
+pub(super) fn as_pieces(profiles: &[(u32, ProfileRow)]) -> Vec<Piece<'_>> {
+    profiles.iter().map(|(series, row)| Piece { series: *series, profiles: std::slice::from_ref(row) }).collect()
 }
 
 fn fill(rows: &[Rollup], from: i64, to: i64, cover: &mut Cover) {

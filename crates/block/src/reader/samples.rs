@@ -81,6 +81,18 @@ impl Samples {
         });
     }
 
+    /// Hands on a piece, and returns the number of its samples. `first`: the row of the partition at which these samples begin.
+    pub(super) fn emit_piece(
+        &self,
+        first: u64,
+        piece: &Piece<'_>,
+        sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
+    ) -> usize {
+        let rows = in_memory(&(piece.rows().start - first..piece.rows().end - first));
+        self.emit(piece.series, piece.profiles, rows.clone(), sink);
+        rows.len()
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         self.stacks.capacity() * size_of::<u32>()
             + self.values.capacity() * size_of::<i64>()
@@ -145,6 +157,16 @@ pub(super) fn batches<'a>(wanted: &[Piece<'a>], rows_max: u64) -> Vec<Vec<Piece<
     out
 }
 
+/// Where each piece is among the decoded samples of its batch.
+pub(super) fn places<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>, Range<usize>)> + Send {
+    let mut end = 0;
+    batch.iter().map(move |piece| {
+        let start = end;
+        end += in_memory(&piece.rows()).len();
+        (*piece, start..end)
+    })
+}
+
 /// The profiles of some series in a range, in order of rows.
 pub(super) fn pieces<'a>(
     index: PartitionIndex<'a>,
@@ -184,10 +206,7 @@ pub(super) async fn emit_kept(
 ) {
     let mut since_pause = 0;
     for piece in wanted {
-        let rows = piece.rows();
-        let rows = in_memory(&(rows.start - first..rows.end - first));
-        since_pause += rows.len();
-        kept.emit(piece.series, piece.profiles, rows, sink);
+        since_pause += kept.emit_piece(first, piece, sink);
         if since_pause >= STEPS_BETWEEN_PAUSES {
             pause().await;
             since_pause = 0;

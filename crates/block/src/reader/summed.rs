@@ -4,15 +4,17 @@ use std::ops::Range;
 
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{SampleBatch, SampleColumns};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 
 use super::index::PartitionIndex;
 use super::kept_samples::by_run;
-use super::rollups::{Covered, Rollup, Rollups, as_profile, emit_kept_sums};
-use super::samples::Samples;
+use super::piece_cache::{Lookup, Origin};
+use super::rollups::{Covered, Rollups, as_pieces, as_profiles};
+use super::samples::{Piece, Samples, batches, emit_kept, pieces, places};
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// Samples of the rollups of one profile type that are kept of a partition at most; of more, each query reads those that it needs.
+/// Samples of the rollups of one profile type that are kept of a partition at most; of more, only those that queries need are cached.
 const KEPT_SUMS_MAX: u64 = 256 * 1024;
 
 impl BlockReader {
@@ -26,23 +28,23 @@ impl BlockReader {
         to: TimestampNs,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
+        let index = self.index(part).await?;
         if !self.has_rollups(part)? {
-            return self.samples(part, series, from, to, SampleColumns::default(), sink).await;
+            return self.emit_singles(part, index, &pieces(index, series, from, to), true, sink).await;
         }
-        let (index, rollups) = (self.index(part).await?, self.rollups(part).await?);
+        let rollups = self.rollups(part).await?;
         let Covered { sums, rest } = Covered::new(index, rollups, series, from, to);
-        if sums.is_empty() {
-            return self.samples(part, series, from, to, SampleColumns::default(), sink).await;
-        }
         for (run, sums) in by_run(index, &sums, |(series, _)| *series) {
             let first = rollups.samples_of(&index.series_of(run)).start;
+            let profiles = as_profiles(sums);
+            let pieces = as_pieces(&profiles);
             match self.kept_sums(part, index, rollups, run).await? {
-                Some(kept) => emit_kept_sums(kept, first, sums, sink).await,
-                None => self.read_sums(part, index, sums, sink).await?,
+                Some(kept) => emit_kept(kept, first, &pieces, sink).await,
+                None => self.emit_pieces(Origin::Rollups(part), index, &pieces, sink).await?,
             }
         }
         // All samples are only decoded for those who need most of them.
-        self.emit_samples(part, index, &rest, false, sink).await
+        self.emit_singles(part, index, &rest, sums.is_empty(), sink).await
     }
 
     /// Are they few enough? There must be room, too.
@@ -71,34 +73,50 @@ impl BlockReader {
         self.keep_rows(part, Table::RollupSamples, index, cell, rows, of_series).await
     }
 
-    /// Hands on some rollups, each as a profile; in order of their rows.
-    async fn read_sums(
+    /// Hands on the profiles that no rollup covers. With `keep`, all of their type are kept if there is room.
+    async fn emit_singles(
         &self,
         part: u16,
         index: PartitionIndex<'_>,
-        mut sums: &[(u32, Rollup)],
+        wanted: &[Piece<'_>],
+        keep: bool,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        let first = self.rows(part, Table::RollupSamples)?.start;
-        let in_file = |(_, rollup): &(u32, Rollup)| first + rollup.samples().start..first + rollup.samples().end;
-        while !sums.is_empty() {
-            let mut samples = 0;
-            let fitting = sums.iter().take_while(|(_, rollup)| {
-                samples += rollup.samples().end - rollup.samples().start;
-                samples <= BATCH_SAMPLES_MAX
-            });
-            // One rollup has at most a row for each stack.
-            let (some, later) = sums.split_at(fitting.count().max(1));
-            let rows: Vec<Range<u64>> = some.iter().map(in_file).collect();
-            let mut read = self.read_of(part, Table::RollupSamples, &rows, SampleColumns::default()).await?;
-            let mut start = 0_usize;
-            for (series, rollup) in some {
-                let end = start + (rollup.samples().end - rollup.samples().start) as usize;
-                read.multiply(start..end, index.scale(*series));
-                read.emit(*series, &[as_profile(rollup)], start..end, sink);
-                start = end;
+        for (run, pieces) in by_run(index, wanted, |piece| piece.series) {
+            match self.kept_samples(part, index, run, keep).await? {
+                Some(kept) => emit_kept(kept, index.samples_of(index.series_of(run)).start, pieces, sink).await,
+                None => self.emit_pieces(Origin::Profiles(part), index, pieces, sink).await?,
             }
-            sums = later;
+        }
+        Ok(())
+    }
+
+    /// Hands on what is cached of some pieces, then reads and caches the rest.
+    async fn emit_pieces(
+        &self,
+        origin: Origin,
+        index: PartitionIndex<'_>,
+        pieces: &[Piece<'_>],
+        sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
+    ) -> Result<(), ReadError> {
+        let Lookup { found, missing } = self.pieces.look_up(origin, pieces);
+        let mut since_pause = 0;
+        for (piece, cached) in found {
+            since_pause += cached.samples.emit_piece(cached.rows.start, &piece, sink);
+            if since_pause >= STEPS_BETWEEN_PAUSES {
+                pause().await;
+                since_pause = 0;
+            }
+        }
+        let (part, table) = match origin {
+            Origin::Profiles(part) => (part, Table::Samples),
+            Origin::Rollups(part) => (part, Table::RollupSamples),
+        };
+        for batch in batches(&missing, BATCH_SAMPLES_MAX) {
+            let read = self.read_batch(part, table, index, &batch, SampleColumns::default(), sink).await?;
+            for (piece, rows) in places(&batch) {
+                self.pieces.insert(origin, piece.rows(), &read.stacks[rows.clone()], &read.values[rows]);
+            }
         }
         Ok(())
     }

@@ -89,6 +89,12 @@ impl TableReader {
         self.file.fetch_ahead(plan.bytes).await
     }
 
+    /// What [`fetch_ahead`](Self::fetch_ahead) would hold of a large file.
+    pub(super) fn bytes_to_fetch(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<u64, ReadError> {
+        let plan = guard(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
+        self.file.bytes_to_fetch(plan.bytes)
+    }
+
     /// As long as the answer is held, reads of few of these rows decode those behind them too. They were fetched ahead.
     pub(super) fn hold_windows(&self, columns: &[&'static str], rows: &[Range<u64>]) -> Arc<Windows> {
         let windows = Arc::new(Windows::new(columns.to_vec(), rows.to_vec()));
@@ -198,8 +204,9 @@ impl TableReader {
         let mut total = 0_usize;
         for group in 0..metadata.num_row_groups() {
             let (start, end) = (self.group_starts[group], self.group_starts[group + 1]);
-            let local: Vec<Range<usize>> = rows
+            let local: Vec<Range<usize>> = rows[rows.partition_point(|range| range.end <= start)..]
                 .iter()
+                .take_while(|range| range.start < end)
                 .map(|range| range.start.max(start)..range.end.min(end))
                 .filter(|range| range.start < range.end)
                 .map(|range| (range.start - start) as usize..(range.end - start) as usize)

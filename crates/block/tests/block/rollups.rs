@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::reader::BlockReader;
+use flamelake_block::reader::{BlockReader, SampleNeeds};
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{SampleBatch, SampleColumns};
@@ -88,6 +88,25 @@ proptest! {
             let reader = open(&bucket).await.unwrap();
             let all = sums(&reader, i64::MIN, i64::MAX, true).await.0;
             assert_eq!(all, sums(&reader, i64::MIN, i64::MAX, false).await.0);
+        });
+    }
+
+    #[test]
+    fn cached_pieces_change_no_sum(
+        seed in any::<u64>(), samples in 1..200_usize, odd in any::<bool>(), cache_bits in 10..22_u32,
+        ranges in proptest::collection::vec((0..320_i64, 0..200_i64), 10..30),
+    ) {
+        let block = with_rollups(vec![rows(seed, Shape { series: 3, profiles: 300, samples, spans: false }, odd)]);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let bucket = store(&block.files).await;
+            let (cached, single) = (open(&bucket).await.unwrap().keeping(1 << cache_bits), open(&bucket).await.unwrap());
+            for (from, length) in ranges {
+                let (from, to) = (from * MINUTE, (from + length) * MINUTE);
+                // Planning evicts.
+                cached.plan_samples(&[(0, &[0, 1, 2])], TimestampNs(from), TimestampNs(to), SampleNeeds::Summed).await.unwrap();
+                assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
+            }
         });
     }
 }

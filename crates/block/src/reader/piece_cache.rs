@@ -1,0 +1,210 @@
+//! Decoded samples of single profiles and rollups, for profile types that are too large to be kept completely.
+//!
+//! The ends of a time range rarely coincide with those of rollups. The profiles there are few, but they are spread over the whole file, so
+//! reading them takes a request for each service.
+//!
+//! Entries are evicted only while a query is planned, and never while a query holds them. A query that does not fit therefore cannot evict what
+//! it has planned to use.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::samples::{Piece, Samples, sample_bytes};
+
+/// Memory of an entry without its samples: its place in the map, and three allocations.
+const ENTRY_BYTES: usize = 256;
+
+/// The rows to which a piece belongs, with the number of their partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Origin {
+    Profiles(u16),
+    Rollups(u16),
+}
+
+/// See the module. The default has no room.
+#[derive(Debug, Default)]
+pub(super) struct PieceCache {
+    bytes_max: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// By first row. Entries consist of complete profiles and do not overlap.
+    entries: BTreeMap<(Origin, u64), Entry>,
+    bytes: usize,
+    /// Counts lookups.
+    now: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    cached: Arc<CachedRows>,
+    used_at: u64,
+}
+
+/// Samples of consecutive profiles of one series.
+#[derive(Debug)]
+pub(super) struct CachedRows {
+    /// Counted from the partition's first.
+    pub(super) rows: Range<u64>,
+    pub(super) samples: Samples,
+}
+
+/// Each requested profile is in exactly one of the lists.
+#[derive(Debug, Default)]
+pub(super) struct Lookup<'a> {
+    pub(super) found: Vec<(Piece<'a>, Arc<CachedRows>)>,
+    pub(super) missing: Vec<Piece<'a>>,
+}
+
+/// Memory that these rows take in the cache.
+pub(super) fn entry_bytes(rows: &Range<u64>) -> usize {
+    if rows.is_empty() { 0 } else { sample_bytes(rows).saturating_add(ENTRY_BYTES) }
+}
+
+impl PieceCache {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, state: Mutex::default() }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.state.lock().bytes
+    }
+
+    /// Splits pieces into what is cached and what is not, in the same order.
+    pub(super) fn look_up<'a>(&self, origin: Origin, pieces: &[Piece<'a>]) -> Lookup<'a> {
+        let mut lookup = Lookup::default();
+        let mut state = self.state.lock();
+        state.now += 1;
+        for &Piece { series, mut profiles } in pieces {
+            while let Some(first) = profiles.first() {
+                let start = u64::from(first.samples_start);
+                let cached = state.touch(origin, start);
+                let end = cached.as_ref().map_or_else(|| state.next_start(origin, start), |cached| cached.rows.end);
+                let count = 1 + profiles[1..].partition_point(|row| u64::from(row.samples_end) <= end);
+                let piece = Piece { series, profiles: &profiles[..count] };
+                match cached {
+                    Some(cached) => lookup.found.push((piece, cached)),
+                    None => lookup.missing.push(piece),
+                }
+                profiles = &profiles[count..];
+            }
+        }
+        lookup
+    }
+
+    /// Copies the samples of a piece, if there is room and no other query was faster.
+    pub(super) fn insert(&self, origin: Origin, rows: Range<u64>, stacks: &[u32], values: &[i64]) {
+        let bytes = entry_bytes(&rows);
+        let mut state = self.state.lock();
+        let overlaps = state.touch(origin, rows.start).is_some() || state.next_start(origin, rows.start) < rows.end;
+        if rows.is_empty() || overlaps || bytes > self.bytes_max - state.bytes {
+            return;
+        }
+        let samples = Samples { stacks: stacks.to_vec(), values: values.to_vec(), ..Samples::default() };
+        let (key, used_at) = ((origin, rows.start), state.now);
+        state.entries.insert(key, Entry { cached: Arc::new(CachedRows { rows, samples }), used_at });
+        state.bytes += bytes;
+    }
+
+    /// Evicts the least recently used entries until `bytes` more fit, or until only those are left that a query holds.
+    pub(super) fn make_room(&self, bytes: usize) {
+        let target = self.bytes_max.saturating_sub(bytes);
+        let mut state = self.state.lock();
+        if state.bytes <= target {
+            return;
+        }
+        let unused = state.entries.iter().filter(|(_, entry)| Arc::strong_count(&entry.cached) == 1);
+        let mut oldest: Vec<_> = unused.map(|(key, entry)| (entry.used_at, *key)).collect();
+        oldest.sort_unstable();
+        for (_, key) in oldest {
+            if state.bytes <= target {
+                break;
+            }
+            if let Some(entry) = state.entries.remove(&key) {
+                state.bytes -= entry_bytes(&entry.cached.rows);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Finds the entry that contains a row, and marks it as used.
+    fn touch(&mut self, origin: Origin, row: u64) -> Option<Arc<CachedRows>> {
+        let (_, entry) = self.entries.range_mut((origin, 0)..=(origin, row)).next_back()?;
+        entry.cached.rows.contains(&row).then(|| {
+            entry.used_at = self.now;
+            Arc::clone(&entry.cached)
+        })
+    }
+
+    /// Where the first entry from this row on begins.
+    fn next_start(&self, origin: Origin, row: u64) -> u64 {
+        self.entries.range((origin, row)..=(origin, u64::MAX)).next().map_or(u64::MAX, |((_, start), _)| *start)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::ProfileId;
+    use flamelake_model::rows::ProfileRow;
+
+    use super::*;
+
+    const ORIGIN: Origin = Origin::Profiles(1);
+
+    fn insert(cache: &PieceCache, rows: Range<u64>) {
+        let count = rows.clone().count();
+        cache.insert(ORIGIN, rows, &vec![1; count], &vec![1; count]);
+    }
+
+    /// Looks up profiles of 10 samples. Returns the entries that were found, and the missing rows.
+    fn look_up(cache: &PieceCache, origin: Origin, rows: Range<u32>) -> (Vec<Arc<CachedRows>>, Vec<Range<u64>>) {
+        let profile = |samples_start| ProfileRow {
+            time_ns: 0,
+            id: ProfileId([0; 16]),
+            duration_ns: 0,
+            period: 0,
+            total: 0,
+            samples_start,
+            samples_end: samples_start + 10,
+        };
+        let profiles: Vec<_> = rows.step_by(10).map(profile).collect();
+        let Lookup { found, missing } = cache.look_up(origin, &[Piece { series: 0, profiles: &profiles }]);
+        (found.into_iter().map(|(_, cached)| cached).collect(), missing.iter().map(Piece::rows).collect())
+    }
+
+    #[test]
+    fn only_the_gaps_between_entries_are_missing() {
+        let cache = PieceCache::new(usize::MAX);
+        for rows in [20..50, 70..80, 10..30, 40..60, 60..90, 90..90] {
+            insert(&cache, rows);
+        }
+        assert_eq!(cache.memory_bytes(), entry_bytes(&(20..50)) + entry_bytes(&(70..80)), "overlaps are refused");
+        assert_eq!(look_up(&cache, ORIGIN, 0..100).1, [0..20, 50..70, 80..100]);
+        assert_eq!(look_up(&cache, ORIGIN, 30..40).1, []);
+        for other in [Origin::Profiles(0), Origin::Profiles(2), Origin::Rollups(1)] {
+            assert_eq!(look_up(&cache, other, 0..100).1, [0..100]);
+        }
+    }
+
+    #[test]
+    fn the_oldest_entry_is_evicted_unless_a_query_holds_it() {
+        let one = entry_bytes(&(0..10));
+        let cache = PieceCache::new(3 * one);
+        for rows in [0..10, 10..20, 20..30, 30..40] {
+            insert(&cache, rows);
+        }
+        let _held = look_up(&cache, ORIGIN, 0..10);
+        look_up(&cache, ORIGIN, 20..30);
+        look_up(&cache, ORIGIN, 10..20);
+        cache.make_room(one);
+        assert_eq!(look_up(&cache, ORIGIN, 0..40).1, [20..40]);
+        cache.make_room(usize::MAX);
+        assert_eq!((look_up(&cache, ORIGIN, 0..40).1, cache.memory_bytes()), (vec![10..40], one));
+    }
+}

@@ -1,0 +1,171 @@
+//! The last round of reading ahead: the samples of some series and times, which are known only from profiles and rollups.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use flamelake_model::TimestampNs;
+use flamelake_model::rows::SampleColumns;
+
+use super::ahead::{Needs, ReadAhead, SampleNeeds, TableRows, push, take_room};
+use super::kept_samples::by_run;
+use super::piece_cache::{CachedRows, Origin, entry_bytes};
+use super::rollups::{Covered, as_pieces, as_profiles};
+use super::samples::{Piece, column_names, pieces};
+use super::{BlockReader, ReadError};
+use crate::table::Table;
+
+/// The samples that a query has to fetch of some partitions. What it found in the cache stays there as long as this lives.
+#[derive(Debug, Default)]
+pub struct SamplePlan {
+    columns: SampleColumns,
+    /// Only partitions that lack samples, ascending.
+    partitions: Vec<MissingRows>,
+    cached: Vec<Arc<CachedRows>>,
+    /// Bytes that can still be kept for complete profile types.
+    room: usize,
+    /// Bytes that the query will offer to the cache of pieces.
+    piece_bytes: usize,
+}
+
+/// Rows of `samples` and of `rollup_samples`, in order, counted from the partition's first.
+#[derive(Debug)]
+struct MissingRows {
+    part: u16,
+    samples: Vec<Range<u64>>,
+    sums: Vec<Range<u64>>,
+}
+
+impl SamplePlan {
+    /// Notes what is cached of some pieces, and returns the other rows.
+    fn missing(&mut self, reader: &BlockReader, origin: Origin, pieces: &[Piece<'_>]) -> Vec<Range<u64>> {
+        let lookup = reader.pieces.look_up(origin, pieces);
+        self.cached.extend(lookup.found.into_iter().map(|(_, cached)| cached));
+        let rows: Vec<_> = lookup.missing.iter().map(Piece::rows).collect();
+        self.piece_bytes = rows.iter().map(entry_bytes).fold(self.piece_bytes, usize::saturating_add);
+        rows
+    }
+
+    /// The first of `parts` (ascending) whose samples can be fetched together within `bytes_max`. There is at least one.
+    pub async fn fitting<'p>(
+        &self,
+        reader: &BlockReader,
+        parts: &'p [u16],
+        bytes_max: u64,
+    ) -> Result<&'p [u16], ReadError> {
+        // A binary search that begins with all of them, because they usually fit.
+        let (mut least, mut most, mut count) = (parts.len().min(1), parts.len(), parts.len());
+        while least < most {
+            match reader.bytes_to_fetch(&self.table_rows(reader, &parts[..count]).await?).await? <= bytes_max {
+                true => least = count,
+                false => most = count - 1,
+            }
+            count = (least + most).div_ceil(2);
+        }
+        Ok(&parts[..least])
+    }
+
+    /// Fetches the samples of some of its partitions (ascending).
+    pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAhead, ReadError> {
+        reader.fetch_all_ahead(self.table_rows(reader, parts).await?).await
+    }
+
+    async fn table_rows(&self, reader: &BlockReader, parts: &[u16]) -> Result<Vec<TableRows>, ReadError> {
+        let (mut samples, mut sums) = (Vec::new(), Vec::new());
+        for missing in self.partitions.iter().filter(|missing| parts.binary_search(&missing.part).is_ok()) {
+            for (table, rows, in_file) in
+                [(Table::Samples, &missing.samples, &mut samples), (Table::RollupSamples, &missing.sums, &mut sums)]
+            {
+                let first = reader.rows(missing.part, table)?.start;
+                rows.iter().for_each(|rows| push(in_file, first + rows.start..first + rows.end));
+            }
+        }
+        let mut columns = self.columns;
+        if columns != SampleColumns::default() && !samples.is_empty() {
+            columns = reader.table(Table::Samples).await?.present(columns, &samples);
+        }
+        let of = |table, columns, rows: Vec<Range<u64>>| {
+            (!rows.is_empty()).then(|| TableRows { table, columns: column_names(columns), rows })
+        };
+        let wanted = [of(Table::Samples, columns, samples), of(Table::RollupSamples, SampleColumns::default(), sums)];
+        Ok(wanted.into_iter().flatten().collect())
+    }
+}
+
+impl BlockReader {
+    /// Whether a query reads samples of these partitions that are not kept.
+    pub fn lacks_samples(&self, parts: &[u16], needs: SampleNeeds) -> Result<bool, ReadError> {
+        let needs = Needs { samples: Some(needs), ..Needs::default() };
+        for &part in parts {
+            let is_empty = self.rows(part, Table::Samples)?.is_empty();
+            if !is_empty && !self.keeps(part, Table::Samples, needs)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Finds the missing samples of some series of some partitions (ascending) within `[from, to]` ns, and makes room to cache them.
+    pub async fn plan_samples(
+        &self,
+        wanted: &[(u16, &[u32])],
+        from: TimestampNs,
+        to: TimestampNs,
+        needs: SampleNeeds,
+    ) -> Result<SamplePlan, ReadError> {
+        let columns = match needs {
+            SampleNeeds::Each(columns) => columns,
+            SampleNeeds::Summed => SampleColumns::default(),
+        };
+        let mut plan = SamplePlan { columns, room: self.sample_room(), ..SamplePlan::default() };
+        for (part, series) in wanted {
+            let missing = self.missing_rows(*part, series, from, to, needs, &mut plan).await?;
+            if !missing.samples.is_empty() || !missing.sums.is_empty() {
+                plan.partitions.push(missing);
+            }
+        }
+        self.pieces.make_room(plan.piece_bytes);
+        Ok(plan)
+    }
+
+    /// The rows that [`samples`](Self::samples) and [`summed`](Self::summed) will read.
+    async fn missing_rows(
+        &self,
+        part: u16,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        needs: SampleNeeds,
+        plan: &mut SamplePlan,
+    ) -> Result<MissingRows, ReadError> {
+        let (kept, index) = (self.kept(part)?, self.index(part).await?);
+        let (mut samples, mut sums) = (Vec::new(), Vec::new());
+        let (singles, keep) = if needs == SampleNeeds::Summed && self.has_rollups(part)? {
+            let rollups = self.rollups(part).await?;
+            let cover = Covered::new(index, rollups, series, from, to);
+            let runs = by_run(index, &cover.sums, |(series, _)| *series);
+            for (run, some) in runs.filter(|(run, _)| !kept.sums.has(*run)) {
+                let whole = rollups.samples_of(&index.series_of(run));
+                match Self::may_keep_sums(&whole) && take_room(&mut plan.room, &whole) {
+                    true => sums.push(whole),
+                    false => sums.extend(plan.missing(self, Origin::Rollups(part), &as_pieces(&as_profiles(some)))),
+                }
+            }
+            (cover.rest, cover.sums.is_empty())
+        } else {
+            (pieces(index, series, from, to), true)
+        };
+        if plan.columns != SampleColumns::default() {
+            return Ok(MissingRows { part, samples: singles.iter().map(Piece::rows).collect(), sums });
+        }
+        let runs = by_run(index, &singles, |piece| piece.series);
+        for (run, pieces) in runs.filter(|(run, _)| !kept.samples.has(*run)) {
+            let whole = index.samples_of(index.series_of(run));
+            match needs {
+                _ if keep && take_room(&mut plan.room, &whole) => samples.push(whole),
+                SampleNeeds::Summed => samples.extend(plan.missing(self, Origin::Profiles(part), pieces)),
+                SampleNeeds::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
+            }
+        }
+        Ok(MissingRows { part, samples, sums })
+    }
+}
