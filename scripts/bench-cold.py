@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Time and GETs of the first queries after a restart, with LATENCY before each GET of the object store, and of the same queries when warm.
 Each first query has a server of its own.
-Usage: scripts/bench-cold.py [--scale 13] [--services 100] [--hours 6] [--age 24] [--latency 30] [--s3] [--drilldown].
+Usage: scripts/bench-cold.py [--scale 13] [--services 100] [--hours 6] [--end 10:59] [--latency 30] [--s3] [--drilldown].
 FLAMELAKE_BIN and FLAMELAKE_LOADGEN name the programs."""
 import argparse
 import contextlib
+import datetime
 import importlib
 import os
 import pathlib
@@ -27,14 +28,18 @@ Queries = dict[str, tuple[str, Any]]
 
 def load(port: int, arguments: argparse.Namespace) -> tuple[int, int]:
     """Sends the profiles, and tells their first and last millisecond."""
-    spread = ["--services", str(arguments.services), "--hours", str(arguments.hours), "--age", str(arguments.age)]
+    now = datetime.datetime.now(datetime.UTC)
+    # Recent blocks are not merged yet.
+    last = datetime.datetime.combine(now.date() - datetime.timedelta(days=2), arguments.end, datetime.UTC)
+    age = (now - last) / datetime.timedelta(hours=1)
+    spread = ["--services", str(arguments.services), "--hours", str(arguments.hours), "--age", str(age)]
     end = drilldown.push(arguments.scale, port, *spread)
     return end - arguments.hours * 3_600_000, end
 
 
 def queries(start: int, end: int) -> Queries:
-    def select(selector: str, *more: tuple[int, Any]) -> bytes:
-        return drilldown.message((1, drilldown.CPU), (2, selector), (3, start), (4, end), *more)
+    def select(selector: str, *more: tuple[int, Any], cut: int = 0) -> bytes:
+        return drilldown.message((1, drilldown.CPU), (2, selector), (3, start + cut), (4, end - cut), *more)
 
     querier, service = drilldown.QUERIER, f'{{service_name="{SERVICE}"}}'
     return {
@@ -42,6 +47,7 @@ def queries(start: int, end: int) -> Queries:
         "SelectSeries by service": (querier + "SelectSeries", select("{}", (5, ["service_name"]), (6, 60.0))),
         "flame graph, one service": (querier + "SelectMergeStacktraces", select(service, (5, 16384))),
         "flame graph, all services": (querier + "SelectMergeStacktraces", select("{}", (5, 16384))),
+        "the same without 8 minutes at each end": (querier + "SelectMergeStacktraces", select("{}", (5, 16384), cut=8 * 60_000)),
     }
 
 
@@ -110,7 +116,8 @@ def main() -> None:
     parser.add_argument("--scale", type=int, default=13)
     parser.add_argument("--services", type=int, default=100)
     parser.add_argument("--hours", type=int, default=6)
-    parser.add_argument("--age", type=int, default=24, help="hours since the last profile: today's blocks are not merged yet")
+    parser.add_argument("--end", type=datetime.time.fromisoformat, default="10:59",
+                        help="time of the last profile (UTC), which decides how the data falls into blocks and rollups")
     parser.add_argument("--latency", type=int, default=30, help="milliseconds of a GET")
     parser.add_argument("--s3", action="store_true", help="read through an S3 server, as large files are fetched in several requests there")
     parser.add_argument("--drilldown", action="store_true", help="also send every request of scripts/bench-drilldown.py")
