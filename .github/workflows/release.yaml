@@ -27,6 +27,8 @@ jobs:
         run: scripts/web-snapshot.sh --check
       - run: scripts/package.sh dist
       - run: scripts/install-test.py archive deb
+      - name: The vector instructions of this architecture write the same frames
+        run: cargo test --release --locked -p flamelake-pprof
       - uses: actions/upload-artifact@v4
         with: {name: "binary-${{ matrix.arch }}", path: dist, if-no-files-found: error}
   image:
