@@ -3,5 +3,6 @@
 # Usage: scripts/bench-cluster.sh [SCALE], default 1.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}
 cargo build --release --locked --quiet --workspace --bins
 exec scripts/bench-cluster.py "$@"

@@ -3,14 +3,14 @@
 # Usage: scripts/bench-server.sh [SCALE...], default 1 and 4.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-target=${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}
 cargo build --release --locked --quiet --workspace --bins
 
 pid='' data=$(mktemp -d)
 trap 'kill $pid 2>/dev/null || true; rm -rf "$data"' EXIT
 
 start() {
-  "$target/release/flamelake" --target=all --server.http-listen-address=127.0.0.1 --server.http-listen-port="$port" \
+  "$CARGO_TARGET_DIR/release/flamelake" --target=all --server.http-listen-address=127.0.0.1 --server.http-listen-port="$port" \
     --server.grpc-listen-address=127.0.0.1 --server.grpc-listen-port=0 --storage.filesystem.dir="$data/state" \
     --validation.reject-older-than=0 --validation.reject-newer-than=0 --querier.max-query-lookback=0 --querier.max-query-length=0 \
     --retention-period=0 --distributor.ingestion-rate-limit-mb=1000 --distributor.ingestion-burst-size-mb=2000 >>"$data/server.log" 2>&1 &
@@ -21,7 +21,7 @@ start() {
 
 stop() { kill "$pid"; wait "$pid" 2>/dev/null || true; }
 
-load() { "$target/release/flamelake-loadgen" --url "http://127.0.0.1:$port" --pid "$pid" --data "$data/state" "$@"; }
+load() { "$CARGO_TARGET_DIR/release/flamelake-loadgen" --url "http://127.0.0.1:$port" --pid "$pid" --data "$data/state" "$@"; }
 
 [ $# -gt 0 ] || set -- 1 4
 for scale; do

@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 shared=${FLAMELAKE_SHARED:-../shared}
 [ -d "$shared/golden" ] || { echo "golden: $shared/golden is absent, skipped"; exit 0; }
-bin=${FLAMELAKE_BIN:-${CARGO_TARGET_DIR:-target}/release/flamelake}
+bin=${FLAMELAKE_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}/release/flamelake}
 data=$(mktemp -d)
 read -r port rpc_port < <(python3 -c 'import socket; free = [socket.create_server(("127.0.0.1", 0)) for _ in "ab"]; print(*(each.getsockname()[1] for each in free))')
 "$bin" --target=all --server.http-listen-address=127.0.0.1 --server.http-listen-port="$port" \
