@@ -41,7 +41,7 @@ impl Gate {
     }
 
     /// Why a push does not pass.
-    fn check(&self) -> Result<(), StatusError> {
+    pub(crate) fn check(&self) -> Result<(), StatusError> {
         let refused = |why: &str| Err(StatusError::new(ErrorCode::FailedPrecondition, format!("this ingester {why}")));
         match (self.0.registered.load(Ordering::Acquire), self.read_only_since_ms()) {
             (true, None) => Ok(()),

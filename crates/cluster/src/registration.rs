@@ -172,3 +172,43 @@ impl Registrar for Registration {
         self.activate(membership).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use flamelake_ring::{Instance, MemoryStore, Ring, RingConfig, RingDeps};
+    use flamelake_rpc::peer::{PeerConfig, Peers};
+    use flamelake_runtime::clock::SystemClock;
+    use prometheus::Registry;
+
+    use super::*;
+    use crate::GrpcRemote;
+
+    /// A write to etcd that has failed or is not answered yet may have reached the distributors all the same.
+    #[tokio::test(start_paused = true)]
+    async fn pushes_pass_before_the_store_confirms_the_active_state() {
+        let (store, clock, gate) = (MemoryStore::new(), SystemClock::shared(), Gate::default());
+        let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
+        let ring = Ring::over(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
+        let (id, incarnation) = (MemberId::parse("a").unwrap(), Ulid::new());
+        let instance = Instance {
+            id: id.clone(),
+            incarnation,
+            roles: vec![Role::Ingester],
+            address: "127.0.0.1:1".to_owned(),
+            zone: String::new(),
+            log_url: None,
+        };
+        let membership = ring.join(instance, State::Joining).await.unwrap();
+        let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
+        let registration = Registration::new(ring.handle(), id, incarnation, gate.clone(), remote, clock, PAUSE);
+        assert!(gate.check().is_err());
+
+        store.set_down(true);
+        let mut activated = std::pin::pin!(registration.activate(&membership));
+        assert!(tokio::time::timeout(3 * PAUSE, &mut activated).await.is_err(), "the store has not confirmed it");
+        assert!(gate.check().is_ok());
+        store.set_down(false);
+        activated.await;
+        assert!(gate.check().is_ok());
+    }
+}
