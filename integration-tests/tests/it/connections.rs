@@ -13,19 +13,25 @@ const PUSH: &str = "POST /push.v1.PusherService/Push HTTP/1.1\r\nhost: x\r\ncont
 const MIB: u64 = 1 << 20;
 /// How far memory may grow under any of this.
 const GROWTH_BYTES_MAX: u64 = 192 * MIB;
-const SETTLED_WITHIN: Duration = Duration::from_secs(20);
+/// Only ends a test that hangs.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A server that never gives up on a stalled client during a test. A request that had to wait for such a client would not be answered at all.
+fn without_timeouts() -> ServerOptions {
+    ServerOptions::new().flags(["server.http-idle-timeout=1h", "server.http-body-idle-timeout=1h"])
+}
 
 async fn connect(server: &Server) -> anyhow::Result<TcpStream> {
     Ok(TcpStream::connect(server.url().trim_start_matches("http://")).await?)
 }
 
-/// Pushes and asks on connections of its own, each within a few seconds.
+/// Pushes and queries on connections of its own.
 async fn serves(server: &Server) -> anyhow::Result<()> {
     let asked = async {
         push_cpu(&server.client(), "calm", "main 1", now_ns()).await?;
         flame(&server.client(), r#"{service_name="calm"}"#, Range::around_now()).await
     };
-    let tree = tokio::time::timeout(Duration::from_secs(5), asked).await.context("no answer within 5 s")??;
+    let tree = tokio::time::timeout(PATIENCE, asked).await.context("no answer")??;
     ensure!(tree["main"].0 > 0, "{tree:?}");
     Ok(())
 }
@@ -35,7 +41,7 @@ async fn settles(server: &Server, files_before: usize) -> anyhow::Result<()> {
     let begun = Instant::now();
     // A few of the test's own connections may be kept alive.
     while server.open_files()? > files_before + 16 {
-        ensure!(begun.elapsed() < SETTLED_WITHIN, "{} open files, {files_before} before", server.open_files()?);
+        ensure!(begun.elapsed() < PATIENCE, "{} open files, {files_before} before", server.open_files()?);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(())
@@ -56,7 +62,7 @@ async fn bears(server: &Server, harm: impl AsyncFnOnce(&Server) -> anyhow::Resul
 
 #[tokio::test]
 async fn a_thousand_idle_connections() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new()).await?;
+    let server = Server::start(without_timeouts()).await?;
     bears(&server, async |server| {
         let mut idle = Vec::new();
         for _ in 0..1000 {
@@ -72,7 +78,7 @@ async fn a_thousand_idle_connections() -> anyhow::Result<()> {
 /// The bound of open files is lower than the number of connections: files can still be opened, and whoever is connected is served.
 #[tokio::test]
 async fn more_connections_than_open_files() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().open_files_max(128)).await?;
+    let server = Server::start(without_timeouts().open_files_max(128)).await?;
     let client = server.client();
     push_cpu(&client, "calm", "main 1", now_ns()).await?;
     let mut idle = Vec::new();
@@ -95,7 +101,7 @@ async fn more_connections_than_open_files() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn heads_and_bodies_that_never_end() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new()).await?;
+    let server = Server::start(without_timeouts()).await?;
     bears(&server, async |server| {
         let mut slow = Vec::new();
         for n in 0..400 {
@@ -124,7 +130,7 @@ async fn heads_and_bodies_that_never_end() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn half_closed_and_reset_in_the_middle() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new()).await?;
+    let server = Server::start(without_timeouts()).await?;
     bears(&server, async |server| {
         for n in 0..300 {
             let mut stream = connect(server).await?;
@@ -136,7 +142,7 @@ async fn half_closed_and_reset_in_the_middle() -> anyhow::Result<()> {
                     stream.shutdown().await?;
                     let mut answer = Vec::new();
                     let read = stream.read_to_end(&mut answer);
-                    let _ = tokio::time::timeout(Duration::from_secs(5), read).await.context("left hanging")?;
+                    let _ = tokio::time::timeout(PATIENCE, read).await.context("left hanging")?;
                 }
                 // A reset.
                 1 => stream.set_zero_linger()?,

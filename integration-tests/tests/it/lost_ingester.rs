@@ -1,6 +1,6 @@
 //! No query fails when one of two processes dies, hangs or is stopped, and each answer is whole: the other reads its log in the bucket.
 //!
-//! `FLAMELAKE_PUSH_SECONDS=60` pushes for longer before that, which makes the log longer.
+//! `FLAMELAKE_PUSH_SECONDS=60` pushes for longer before that, which makes the log longer. `scripts/lost-ingester.py` measures how long queries take.
 #![expect(clippy::print_stdout, reason = "how long queries took is what a reader of the test wants to see")]
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 
@@ -13,10 +13,17 @@ use flamelake_integration_tests::ledger::Pushers;
 
 /// A store some way off, and the times of the defaults.
 const FLAGS: [&str; 2] = ["testing.storage-faults=any * delay:25ms", "log.flush-interval=250ms"];
-/// Longer than it takes to be recovered.
-const WATCHED: Duration = Duration::from_secs(25);
-/// On a machine that other tests use too.
-const SLOWEST: Duration = Duration::from_secs(8);
+
+/// What happens to the log of the lost process while queries are sent.
+struct Recovery {
+    flags: &'static [&'static str],
+    watched: Duration,
+}
+
+/// The queries go on until after the recovery.
+const BY_DEFAULT: Recovery = Recovery { flags: &[], watched: Duration::from_secs(25) };
+/// A query that waited for the recovery would fail.
+const NEVER: Recovery = Recovery { flags: &["ring.forget-after=1h"], watched: Duration::from_secs(1) };
 
 #[derive(Clone, Copy, Debug)]
 enum End {
@@ -25,9 +32,10 @@ enum End {
     Stopped,
 }
 
-async fn run(who: &str, end: End) -> anyhow::Result<()> {
+async fn run(who: &str, end: End, recovery: Recovery) -> anyhow::Result<()> {
     let processes = [("a", "all"), ("b", "all")];
-    let Some(mut cluster) = Cluster::start(who, ServerOptions::new().flags(FLAGS), &processes).await? else {
+    let options = ServerOptions::new().flags(FLAGS).flags(recovery.flags.iter().copied());
+    let Some(mut cluster) = Cluster::start(who, options, &processes).await? else {
         return Ok(());
     };
     let pushers = Pushers::over(&[cluster.client("a"), cluster.client("b")], 0);
@@ -44,7 +52,7 @@ async fn run(who: &str, end: End) -> anyhow::Result<()> {
     }
     let (client, begun) = (cluster.client("b"), Instant::now());
     let (mut asked, mut failed, mut slowest) = (0, Vec::new(), Duration::ZERO);
-    while begun.elapsed() < WATCHED {
+    while asked == 0 || begun.elapsed() < recovery.watched {
         let one = Instant::now();
         if let Err(error) = pushers.ledger().account_at_once(&client).await {
             failed.push(format!("after {:?}: {error}", begun.elapsed()));
@@ -58,7 +66,6 @@ async fn run(who: &str, end: End) -> anyhow::Result<()> {
         failed.len()
     );
     ensure!(failed.is_empty(), "{} of {asked} queries failed, the first {}", failed.len(), failed[0]);
-    ensure!(slowest < SLOWEST, "a query took {slowest:?}");
     if let Some(stopping) = stopping {
         ensure!(stopping.await??.success(), "a stop in order is a failure");
     }
@@ -70,15 +77,25 @@ async fn run(who: &str, end: End) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn no_query_fails_when_a_process_is_killed() -> anyhow::Result<()> {
-    run("no_query_fails_when_a_process_is_killed", End::Killed).await
+    run("no_query_fails_when_a_process_is_killed", End::Killed, BY_DEFAULT).await
 }
 
 #[tokio::test]
 async fn no_query_fails_when_a_process_hangs() -> anyhow::Result<()> {
-    run("no_query_fails_when_a_process_hangs", End::Paused).await
+    run("no_query_fails_when_a_process_hangs", End::Paused, BY_DEFAULT).await
 }
 
 #[tokio::test]
 async fn no_query_fails_when_a_process_is_stopped() -> anyhow::Result<()> {
-    run("no_query_fails_when_a_process_is_stopped", End::Stopped).await
+    run("no_query_fails_when_a_process_is_stopped", End::Stopped, BY_DEFAULT).await
+}
+
+#[tokio::test]
+async fn no_query_waits_for_the_recovery_of_a_killed_process() -> anyhow::Result<()> {
+    run("no_query_waits_for_the_recovery_of_a_killed_process", End::Killed, NEVER).await
+}
+
+#[tokio::test]
+async fn no_query_waits_for_the_recovery_of_a_hanging_process() -> anyhow::Result<()> {
+    run("no_query_waits_for_the_recovery_of_a_hanging_process", End::Paused, NEVER).await
 }
