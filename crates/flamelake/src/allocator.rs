@@ -34,7 +34,7 @@ impl Arenas {
                 tell(name.name().write(after_ms));
             }
         }
-        let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
+        let cores = u32::try_from(flamelake_runtime::cores()).unwrap_or(1);
         let count = if set_by_operator.contains("arena") { 0 } else { cores };
         Self { count, joined: Arc::default() }
     }

@@ -19,6 +19,9 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, select};
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
+/// A series, a profile or a function takes roughly as long to read as this many samples.
+const ROW_WORK: u64 = 16;
+
 /// See the module.
 #[derive(Debug)]
 pub struct BlockPlan {
@@ -53,9 +56,19 @@ impl BlockPlan {
         Ok(Some(Self { parts, needs, index }))
     }
 
-    /// Whether samples are read, which is what takes time.
-    pub fn reads_samples(&self) -> bool {
-        self.needs.samples.is_some()
+    /// Estimates the work of the query in one partition, as a number of samples that take as long to add up.
+    pub fn work(&self, reader: &BlockReader, part: u16) -> u64 {
+        let Some(partition) = reader.meta().partitions.get(usize::from(part)) else { return 0 };
+        // Each share fetches its samples with a request of its own, which only many samples are worth.
+        if self.needs.samples.is_some() {
+            return partition.samples;
+        }
+        let if_read = |is_read: bool, rows: u64| if is_read { rows } else { 0 };
+        let rows = partition
+            .series
+            .saturating_add(if_read(self.needs.profiles, partition.profiles))
+            .saturating_add(if_read(self.needs.functions, partition.tables.functions.count));
+        rows.saturating_mul(ROW_WORK)
     }
 
     /// Its partitions in runs that can be read ahead.

@@ -85,7 +85,7 @@ impl<K: Key> FairTurns<K> {
 
     /// One for each core of the machine.
     pub fn one_a_core() -> Self {
-        Self::new(std::thread::available_parallelism().map_or(1, usize::from))
+        Self::new(crate::cores())
     }
 
     /// A turn, if one is free and nobody waits.

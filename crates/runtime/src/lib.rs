@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub mod memory;
+mod cores;
 mod blocking;
 mod pause;
 mod causes;
@@ -14,6 +15,7 @@ mod signals;
 
 pub use blocking::spawn_blocking;
 pub use causes::with_causes;
+pub use cores::cores;
 pub use failure::SupervisorError;
 pub use pause::{STEPS_BETWEEN_PAUSES, pause};
 pub use readiness::Readiness;

@@ -16,9 +16,7 @@ use tracing::{Instrument, warn};
 use crate::error::StoreGatewayError;
 use crate::read_budget::Reservation;
 use crate::shared::Shared;
-
-/// Samples for which it is worth it to cut a block into shares: a few milliseconds of summing.
-const SHARE_SAMPLES_MIN: u64 = 512 * 1024;
+use crate::shares::shares;
 
 /// What reading one block gave.
 enum BlockAnswer {
@@ -179,7 +177,7 @@ async fn answers(
     let mut answers = Vec::new();
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
-        let shares = if plan.reads_samples() { shares(reader.meta(), run, shared.cores_count) } else { vec![run] };
+        let shares = shares(run, |part| plan.work(reader, part), flamelake_runtime::cores());
         let ahead_bytes_max = AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let (shared, tenant, reader) = (Arc::clone(shared), tenant.clone(), Arc::clone(reader));
@@ -222,75 +220,4 @@ async fn sum(
         Ok(answers)
     };
     shared.cores.share(tenant.clone(), answers).await
-}
-
-/// Cuts partitions into neighbours that have about as many samples as the others, for each core some.
-fn shares<'p>(meta: &BlockMeta, parts: &'p [u16], cores: usize) -> Vec<&'p [u16]> {
-    let samples = |part: &u16| meta.partitions.get(usize::from(*part)).map_or(0, |partition| partition.samples);
-    let all: u64 = parts.iter().map(samples).sum();
-    let each = (all / cores.max(1) as u64).max(SHARE_SAMPLES_MIN);
-    let mut shares = Vec::new();
-    let (mut start, mut sum) = (0, 0);
-    for (at, part) in parts.iter().enumerate() {
-        let more = samples(part);
-        // Full, or a large one comes that is a share of its own.
-        if at > start && (sum >= each || sum + more > each + each / 2) {
-            shares.push(&parts[start..at]);
-            (start, sum) = (at, 0);
-        }
-        sum += more;
-    }
-    shares.extend(parts.get(start..).filter(|rest| !rest.is_empty()));
-    shares
-}
-
-#[cfg(test)]
-mod tests {
-    use flamelake_block::meta::PartitionMeta;
-
-    use super::*;
-
-    /// Samples of partitions in millions, and of each share.
-    fn check(samples: &[u64], cores: usize, expected: &[&[u64]]) {
-        let partition = |(part, samples): (u16, &u64)| PartitionMeta {
-            part,
-            service_name: String::new(),
-            profile_types: Vec::new(),
-            min_time_ns: 0,
-            max_time_ns: 0,
-            series: 1,
-            profiles: 1,
-            samples: samples * 1_000_000,
-            native_build_ids: Vec::new(),
-            tables: Default::default(),
-        };
-        let meta = BlockMeta {
-            version: 1,
-            ulid: Ulid::nil(),
-            tenant: String::new(),
-            min_time_ns: 0,
-            max_time_ns: 0,
-            bytes: 0,
-            level: 0,
-            log_ranges: Vec::new(),
-            sources: Vec::new(),
-            partitions: (0..).zip(samples).map(partition).collect(),
-            files: Vec::new(),
-        };
-        let parts: Vec<u16> = (0..samples.len() as u16).collect();
-        let shares = shares(&meta, &parts, cores);
-        let shares: Vec<Vec<u64>> =
-            shares.iter().map(|parts| parts.iter().map(|part| samples[usize::from(*part)]).collect()).collect();
-        assert_eq!(shares, expected, "{samples:?} for {cores}");
-    }
-
-    #[test]
-    fn each_core_has_its_share_and_small_questions_are_not_cut() {
-        check(&[1, 1, 1, 1], 2, &[&[1, 1], &[1, 1]]);
-        check(&[9, 1, 1, 1], 2, &[&[9], &[1, 1, 1]]);
-        check(&[1, 1, 1, 9], 2, &[&[1, 1, 1], &[9]]);
-        check(&[0, 0, 0], 8, &[&[0, 0, 0]]);
-        check(&[5, 5], 1, &[&[5, 5]]);
-        check(&[], 4, &[]);
-    }
 }

@@ -49,24 +49,10 @@ impl StoreGateway {
         let metrics = Metrics::register(&deps.registry);
         let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0, metrics.clone());
         let (turns, cores) = (FairTurns::new(config.blocks_concurrent_max), FairTurns::one_a_core());
-        let cores_count = std::thread::available_parallelism().map_or(1, usize::from);
         let told = Mutex::default();
         let (clock, symboliser) = (deps.clock, deps.symboliser);
         let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));
-        Self {
-            shared: Arc::new(Shared {
-                config,
-                cache,
-                turns,
-                cores,
-                cores_count,
-                symboliser,
-                budget,
-                metrics,
-                clock,
-                told,
-            }),
-        }
+        Self { shared: Arc::new(Shared { config, cache, turns, cores, symboliser, budget, metrics, clock, told }) }
     }
 
     /// Loads the indexes of blocks that will most likely be asked for, these first, until half of the cache is full. Tells how many it has

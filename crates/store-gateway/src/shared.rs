@@ -26,8 +26,6 @@ pub(crate) struct Shared {
     pub(crate) turns: FairTurns<TenantId>,
     /// One a core, for computing.
     pub(crate) cores: FairTurns<TenantId>,
-    /// How many these are.
-    pub(crate) cores_count: usize,
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) budget: ReadBudget,
     pub(crate) metrics: Metrics,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::reader::AHEAD_BYTES_MAX;
+use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::heatmap::{DotKind, HeatmapQuery};
@@ -21,6 +21,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_query_engine::{BlockPlan, execute};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
@@ -327,6 +328,34 @@ fn total(shape: Shape, minutes: (i64, i64)) -> i64 {
     let at = |minutes: i64| (START_MS + minutes * 60_000) * 1_000_000;
     let profiles = (0..shape.services).flat_map(|service| partition(service, shape).series.remove(0).profiles);
     profiles.filter(|row| (at(minutes.0)..=at(minutes.1)).contains(&row.time_ns)).map(|row| row.total).sum()
+}
+
+/// The block has enough profiles to be divided between cores, also for queries that read no samples.
+#[tokio::test(start_paused = true)]
+async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
+    let blocks = [block(1, LARGE, true)];
+    let world = World::new(&blocks).await;
+    let reader = BlockReader::open(world.bucket.clone(), &TenantId::anonymous(), blocks[0].meta.ulid).await.unwrap();
+    let (all, step_ms) = (|| selection("{}", (0, 360)), 60_000);
+    let totals = |group_by: &[&str]| {
+        let (group_by, filter) = (group_by.iter().map(|name| (*name).to_owned()).collect(), SampleFilter::default());
+        let exemplars = ExemplarKind::None;
+        PartialQuery::TimeSeries(TimeSeriesQuery { selection: all(), filter, group_by, step_ms, exemplars })
+    };
+    let dots = HeatmapQuery { selection: all(), group_by: Vec::new(), step_ms, kind: DotKind::Profile, labels: false };
+    for query in [totals(&[]), totals(&["service_name"]), PartialQuery::Heatmap(dots)] {
+        let plan = BlockPlan::new(&reader, &query, false).await.unwrap().unwrap();
+        assert!(plan.work(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
+        let (divided, _) = world.ask(&world.gateway(StoreGatewayConfig::default()), &query).await;
+        let whole = execute(&reader, &query).await.unwrap();
+        assert!(format!("{divided:?}") == format!("{whole:?}"), "{query:?}");
+        let sum: i64 = match divided.result {
+            PartialResult::TimeSeries(series) => series.iter().flat_map(|one| &one.points).map(|point| point.sum).sum(),
+            PartialResult::Heatmap(groups) => groups.iter().flat_map(|group| &group.dots).map(|dot| dot.value).sum(),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(sum, total(LARGE, (0, 360)), "{query:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

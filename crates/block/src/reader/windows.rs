@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 const WINDOW_ROWS: u64 = 4096;
 /// A read of more rows is worth a decoder of its own.
 const NARROW_ROWS_MAX: u64 = 512;
-/// Windows of one table at hand: queries sum several partitions side by side.
-const WINDOWS_MAX: usize = 4;
+/// Windows of one table that are kept for each core. Each core reads other partitions, and must not evict the window of another.
+const WINDOWS_PER_CORE: usize = 2;
 
 /// What was fetched ahead of one table, and the windows of it.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl Windows {
     /// Keeps a window instead of the oldest one.
     pub(super) fn put(&self, window: Window) {
         let mut windows = self.decoded.lock();
-        if windows.len() == WINDOWS_MAX {
+        if windows.len() == WINDOWS_PER_CORE * flamelake_runtime::cores() {
             windows.pop_front();
         }
         windows.push_back(window);
