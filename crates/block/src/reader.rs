@@ -107,6 +107,8 @@ pub struct BlockReader {
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
+    /// Above this, symbols are decoded for each use and not kept.
+    kept_bytes_max: usize,
     pieces: PieceCache,
 }
 
@@ -151,7 +153,16 @@ impl BlockReader {
         let kept_bytes = AtomicUsize::new(bytes.len() * 2);
         let (kept_sample_bytes, kept_sample_bytes_max) = (AtomicUsize::new(0), KEPT_SAMPLE_BYTES_MAX);
         let pieces = PieceCache::default();
-        Ok(Self { meta, tables, partitions, kept_bytes, kept_sample_bytes, kept_sample_bytes_max, pieces })
+        Ok(Self {
+            meta,
+            tables,
+            partitions,
+            kept_bytes,
+            kept_sample_bytes,
+            kept_sample_bytes_max,
+            kept_bytes_max: usize::MAX,
+            pieces,
+        })
     }
 
     /// Sets the memory for decoded samples, for a reader that answers many queries. Complete profile types get up to three quarters. The
@@ -160,6 +171,12 @@ impl BlockReader {
     pub fn keeping(self, bytes_max: usize) -> Self {
         let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
         Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
+    }
+
+    /// Stops keeping symbols once the reader holds this much. A block of many services can decode to more than the whole cache.
+    #[must_use]
+    pub fn keeping_symbols_up_to(self, kept_bytes_max: usize) -> Self {
+        Self { kept_bytes_max, ..self }
     }
 
     /// What `block.json` says.
@@ -226,11 +243,15 @@ impl BlockReader {
         Ok(["span_id", "trace_id"].iter().any(|column| table.has_values(column, std::slice::from_ref(&rows))))
     }
 
-    /// Symbols of a partition; decoded once per detail and kept.
+    /// Symbols of a partition; decoded once per detail and kept, unless the reader is full.
     pub async fn symbols(&self, part: u16, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(part)?;
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);
+        }
+        let is_kept = detail == SymbolDetail::Functions && kept.trees.initialized();
+        if !is_kept && self.memory_bytes() > self.kept_bytes_max {
+            return Ok(Arc::new(Box::pin(self.decode_symbols(part, detail)).await?));
         }
         let symbols = match detail {
             SymbolDetail::Functions => kept.functions.get_or_try_init(|| self.read_functions(part)).await?,
@@ -357,7 +378,23 @@ impl BlockReader {
         self.kept(part)?.trees.get_or_try_init(|| self.read_trees(part)).await
     }
 
+    /// Keeps nothing.
+    async fn decode_symbols(&self, part: u16, detail: SymbolDetail) -> Result<BlockSymbols, ReadError> {
+        let trees = match self.kept(part)?.trees.get() {
+            Some(trees) => Arc::clone(trees),
+            None => Arc::new(self.decode_trees(part).await?),
+        };
+        let places = if detail == SymbolDetail::Locations { Some(self.decode_places(part).await?) } else { None };
+        Ok(BlockSymbols { trees, places })
+    }
+
     async fn read_trees(&self, part: u16) -> Result<Arc<Trees>, ReadError> {
+        let trees = self.decode_trees(part).await?;
+        self.keep(trees.memory_bytes());
+        Ok(Arc::new(trees))
+    }
+
+    async fn decode_trees(&self, part: u16) -> Result<Trees, ReadError> {
         let tables = tokio::try_join!(
             self.table(Table::Stacks),
             self.table(Table::FunctionStacks),
@@ -371,9 +408,7 @@ impl BlockReader {
             tables.1.read(&["up", "function"], &node_rows),
             tables.2.read(&["name"], &function_rows),
         )?;
-        let trees = Trees::decode(&stacks, &nodes, &functions)?;
-        self.keep(trees.memory_bytes());
-        Ok(Arc::new(trees))
+        Trees::decode(&stacks, &nodes, &functions)
     }
 
     async fn read_functions(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
@@ -382,6 +417,12 @@ impl BlockReader {
 
     async fn read_locations(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
         let trees = Arc::clone(self.trees(part).await?);
+        let places = self.decode_places(part).await?;
+        self.keep(places.memory_bytes());
+        Ok(Arc::new(BlockSymbols { trees, places: Some(places) }))
+    }
+
+    async fn decode_places(&self, part: u16) -> Result<Places, ReadError> {
         let tables =
             tokio::try_join!(self.table(Table::Stacks), self.table(Table::Frames), self.table(Table::Functions))?;
         let rows = [self.rows(part, Table::Stacks)?];
@@ -392,9 +433,7 @@ impl BlockReader {
             tables.1.read(&FRAME_COLUMNS, &frame_rows),
             tables.2.read(&["system_name", "filename", "start_line"], &function_rows),
         )?;
-        let places = Places::decode(&stacks, &frames, &functions)?;
-        self.keep(places.memory_bytes());
-        Ok(Arc::new(BlockSymbols { trees, places: Some(places) }))
+        Places::decode(&stacks, &frames, &functions)
     }
 
     fn keep_samples(&self, samples: &Samples) {

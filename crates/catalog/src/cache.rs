@@ -7,7 +7,7 @@ use std::time::Duration;
 use flamelake_model::TenantId;
 use flamelake_runtime::clock::SharedClock;
 
-use crate::CatalogState;
+use crate::{CatalogError, CatalogState};
 
 /// A moment by both clocks: the monotonic one may stand still while a machine sleeps, the other may jump.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +34,17 @@ impl Moment {
 pub(crate) struct Confirmed {
     pub(crate) state: Arc<CatalogState>,
     pub(crate) at: Moment,
+    /// When a listing last showed that the chain in the bucket still ends where this one does.
+    pub(crate) listed_at: Moment,
+    /// Set if this is the result of a repair that could not be stored. Queries can use it, but commits cannot.
+    pub(crate) unstored: Option<CatalogError>,
+}
+
+impl Confirmed {
+    /// A state that was read after a listing at this moment.
+    pub(crate) fn listed(state: CatalogState, at: Moment) -> Self {
+        Self { state: Arc::new(state), at, listed_at: at, unstored: None }
+    }
 }
 
 #[derive(Debug)]
@@ -69,7 +80,7 @@ impl Cache {
         let (version, at) = (confirmed.state.version, confirmed.at.monotonic);
         if let Some(old) = self.entries.get(tenant) {
             let (old_version, old_at) = (old.confirmed.state.version, old.confirmed.at.monotonic);
-            if (old_version, old_at) > (version, at) {
+            if (old_version, old_at) > (version, at) && old.confirmed.unstored.is_none() {
                 return;
             }
         }

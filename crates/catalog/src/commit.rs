@@ -19,6 +19,9 @@ pub struct Commit {
     /// Live blocks that go.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<Ulid>,
+    /// Why the blocks of `remove` go. Earlier releases do not write it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Removal>,
     /// Per log `(from, to)`: rows with `from < seq <= to` of this tenant lie in `add`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub covered: BTreeMap<String, (u64, u64)>,
@@ -31,6 +34,21 @@ pub struct Commit {
     /// Logs of which no object is left.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
+}
+
+/// Why a commit removes blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Removal {
+    /// Another block holds their rows.
+    Merged,
+    /// Their rows have been past the retention for the grace period.
+    Expired,
+    /// A user asked to delete some or all of their rows.
+    Deleted,
+    /// The commit gives no reason, or one that this release does not know.
+    #[serde(other)]
+    Unknown,
 }
 
 impl Commit {
@@ -71,6 +89,30 @@ impl StoredCommit {
     /// The object.
     pub fn to_bytes(&self) -> Vec<u8> {
         with_checksum(&serde_json::to_vec(self).expect("strings and numbers only"))
+    }
+}
+
+/// Ends a damaged chain in the place of its next commit, so that no process can extend the chain during or after its repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Seal {
+    format: u32,
+    /// The version of the checkpoint that holds the repaired catalog.
+    pub(crate) continues_at: u64,
+}
+
+impl Seal {
+    pub(crate) fn new(continues_at: u64) -> Self {
+        Self { format: FORMAT, continues_at }
+    }
+
+    /// `None` if the object is anything else.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+        check_format(bytes).ok()?;
+        serde_json::from_slice(bytes).ok()
+    }
+
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        with_checksum(&serde_json::to_vec(&self).expect("numbers only"))
     }
 }
 

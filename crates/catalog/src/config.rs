@@ -8,7 +8,8 @@ flamelake_config::section! {
         /// How long files of removed blocks and old catalog versions are kept. Set it to at least twice the longest time that a process may
         /// be suspended or a clock may be wrong.
         "catalog.delete-delay" => pub delete_delay: Duration = Duration::from_secs(2 * 3600),
-        /// How long an uploaded block may remain uncommitted before it is deleted as garbage.
+        /// How long a compactor must have seen a block that the catalog does not list before it deletes the block. It deletes only
+        /// unfinished uploads, and blocks whose rows are in other blocks.
         "catalog.orphan-grace" => pub orphan_grace: Duration = Duration::from_secs(24 * 3600),
         /// Number of commits between two checkpoints of a catalog. More commits make a cold start slower.
         "catalog.checkpoint-every" => pub checkpoint_every: u64 = 64,

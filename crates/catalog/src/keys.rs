@@ -22,6 +22,10 @@ pub(crate) fn blocks_folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/blocks/")
 }
 
+pub(crate) fn grace(tenant: &TenantId, name: &str) -> String {
+    format!("tenants/{tenant}/grace/{name}.json")
+}
+
 /// The catalog's objects as a listing shows them, each kind ascending by version.
 #[derive(Debug, Default)]
 pub(crate) struct Listed {
@@ -46,5 +50,16 @@ impl Listed {
             }
         }
         listed
+    }
+
+    /// The highest version that any object has, 0 if there is none.
+    pub(crate) fn last_version(&self) -> u64 {
+        let last_commit = self.commits.last().map_or(0, |(version, _)| *version);
+        last_commit.max(self.last_checkpoint())
+    }
+
+    /// The version of the newest checkpoint, 0 if there is none.
+    pub(crate) fn last_checkpoint(&self) -> u64 {
+        self.checkpoints.last().map_or(0, |(version, _)| *version)
     }
 }

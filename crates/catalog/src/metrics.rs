@@ -9,6 +9,7 @@ pub(crate) struct Metrics {
     pub(crate) load_seconds: Histogram,
     pub(crate) listings: IntCounter,
     pub(crate) swept: IntCounterVec,
+    pub(crate) destroyed_blocks: IntCounterVec,
     pub(crate) damaged_objects: IntCounter,
     pub(crate) rescued_blocks: IntCounter,
 }
@@ -38,20 +39,26 @@ impl Metrics {
                 "Deleted objects, by kind (orphan, removed, commit).",
                 "kind",
             ),
+            destroyed_blocks: counters(
+                "flamelake_catalog_destroyed_blocks_total",
+                "Blocks whose files were deleted, by reason (merged, expired, deleted, duplicate, unfinished, removed).",
+                "reason",
+            ),
             damaged_objects: counter(
                 "flamelake_catalog_damaged_objects_total",
                 "Commits and checkpoints that were skipped because they are damaged or missing.",
             ),
             rescued_blocks: counter(
                 "flamelake_catalog_rescued_blocks_total",
-                "Blocks that became live again after their commit was lost.",
+                "Blocks that a repair made live, because their commit was lost or never written.",
             ),
         };
-        let all: [Box<dyn Collector>; 6] = [
+        let all: [Box<dyn Collector>; 7] = [
             Box::new(metrics.commits.clone()),
             Box::new(metrics.load_seconds.clone()),
             Box::new(metrics.listings.clone()),
             Box::new(metrics.swept.clone()),
+            Box::new(metrics.destroyed_blocks.clone()),
             Box::new(metrics.damaged_objects.clone()),
             Box::new(metrics.rescued_blocks.clone()),
         ];

@@ -1,17 +1,18 @@
 //! What a catalog says at one version, and which commits are valid on it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, LogRange, Ulid, with_checksum};
 use serde::{Deserialize, Serialize};
 
-use crate::commit::{Commit, FORMAT, StoredCommit, check_format};
+use crate::commit::{Commit, FORMAT, Removal, StoredCommit, check_format};
+use crate::ranges::subtract;
 
-/// See the module. Version 0 is the empty catalog that every tenant starts with.
+/// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
-    /// How many commits lie behind it.
+    /// Rises by one with each commit, and jumps at a repair.
     pub version: u64,
     /// Live blocks.
     pub blocks: BTreeMap<Ulid, Arc<BlockMeta>>,
@@ -23,6 +24,10 @@ pub struct CatalogState {
     pub removed: BTreeMap<Ulid, i64>,
     /// Rows below a watermark that no known block holds: their commit was lost, and so was their block.
     pub lost: Vec<LogRange>,
+    /// Why blocks of `removed` were removed, if their commit says so.
+    pub reasons: BTreeMap<Ulid, Removal>,
+    /// Folders that had no `block.json` at a repair. They may have been live, so they are not unfinished uploads for sure.
+    pub unexplained: BTreeSet<Ulid>,
 }
 
 impl Default for CatalogState {
@@ -34,6 +39,8 @@ impl Default for CatalogState {
             floor: Ulid::nil(),
             removed: BTreeMap::new(),
             lost: Vec::new(),
+            reasons: BTreeMap::new(),
+            unexplained: BTreeSet::new(),
         }
     }
 }
@@ -130,27 +137,14 @@ impl CatalogState {
         self.take(&stored);
     }
 
-    /// Makes a block live whose commit was lost.
-    pub(crate) fn rescue(&mut self, meta: &Arc<BlockMeta>, at_ms: i64) {
-        for source in &meta.sources {
-            if self.blocks.remove(source).is_some() {
-                self.removed.insert(*source, at_ms);
-            }
-        }
-        for range in &meta.log_ranges {
-            let covered = self.covered.entry(range.log.clone()).or_default();
-            *covered = range.to.max(*covered);
-        }
-        self.find(meta);
-        self.blocks.insert(meta.ulid, Arc::clone(meta));
+    /// Why a block of `removed` was removed.
+    pub(crate) fn reason_of(&self, block: Ulid) -> Removal {
+        self.reasons.get(&block).copied().unwrap_or(Removal::Unknown)
     }
 
-    /// What a block holds is not lost.
-    fn find(&mut self, meta: &BlockMeta) {
-        for found in &meta.log_ranges {
-            let lost = std::mem::take(&mut self.lost);
-            self.lost = lost.into_iter().flat_map(|lost| without(lost, found)).collect();
-        }
+    /// Is the block live, or removed and not yet destroyed?
+    pub(crate) fn lists(&self, block: Ulid) -> bool {
+        self.blocks.contains_key(&block) || self.removed.contains_key(&block)
     }
 
     fn take(&mut self, stored: &StoredCommit) {
@@ -158,15 +152,17 @@ impl CatalogState {
         for block in &commit.remove {
             self.blocks.remove(block);
             self.removed.insert(*block, stored.at_ms);
+            self.reasons.extend(commit.reason.map(|reason| (*block, reason)));
         }
         for meta in &commit.add {
-            self.find(meta);
+            self.lost = subtract(&self.lost, &meta.log_ranges);
             self.blocks.insert(meta.ulid, Arc::clone(meta));
         }
         self.covered.extend(commit.covered.iter().map(|(log, (_, to))| (log.clone(), *to)));
         self.floor = self.floor.max(commit.floor.unwrap_or(Ulid::nil()));
         for block in &commit.forget {
             self.removed.remove(block);
+            self.reasons.remove(block);
         }
         for log in &commit.drop_logs {
             self.covered.remove(log);
@@ -176,9 +172,10 @@ impl CatalogState {
 
     /// The checkpoint object.
     pub(crate) fn to_checkpoint(&self) -> Vec<u8> {
-        let Self { version, blocks, covered, floor, removed, lost } = self.clone();
+        let Self { version, blocks, covered, floor, removed, lost, reasons, unexplained } = self.clone();
         let blocks = blocks.into_values().collect();
-        let checkpoint = Checkpoint { format: FORMAT, version, blocks, covered, floor, removed, lost };
+        let checkpoint =
+            Checkpoint { format: FORMAT, version, blocks, covered, floor, removed, lost, reasons, unexplained };
         with_checksum(&serde_json::to_vec(&checkpoint).expect("strings and numbers only"))
     }
 
@@ -186,20 +183,10 @@ impl CatalogState {
     pub(crate) fn from_checkpoint(bytes: &[u8]) -> Result<Self, String> {
         check_format(bytes)?;
         let checkpoint: Checkpoint = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        let Checkpoint { version, blocks, covered, floor, removed, lost, .. } = checkpoint;
+        let Checkpoint { version, blocks, covered, floor, removed, lost, reasons, unexplained, .. } = checkpoint;
         let blocks = blocks.into_iter().map(|meta| (meta.ulid, meta)).collect();
-        Ok(Self { version, blocks, covered, floor, removed, lost })
+        Ok(Self { version, blocks, covered, floor, removed, lost, reasons, unexplained })
     }
-}
-
-/// What is left of a range without another one.
-fn without(range: LogRange, hole: &LogRange) -> Vec<LogRange> {
-    if range.log != hole.log || hole.to <= range.from || range.to <= hole.from {
-        return vec![range];
-    }
-    let before = LogRange { to: hole.from.max(range.from), ..range.clone() };
-    let after = LogRange { from: hole.to.min(range.to), ..range };
-    [before, after].into_iter().filter(|rest| rest.from < rest.to).collect()
 }
 
 #[derive(Serialize, Deserialize)]
@@ -212,27 +199,8 @@ struct Checkpoint {
     removed: BTreeMap<Ulid, i64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost: Vec<LogRange>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// `from-to` of one log.
-    fn check(range: (u64, u64), hole: (u64, u64), expected: &[(u64, u64)]) {
-        let of = |(from, to)| LogRange { log: "one/a".to_owned(), from, to };
-        let rest: Vec<_> = without(of(range), &of(hole)).into_iter().map(|rest| (rest.from, rest.to)).collect();
-        assert_eq!(rest, expected, "{range:?} without {hole:?}");
-    }
-
-    #[test]
-    fn what_is_found_is_not_lost() {
-        check((5, 10), (5, 10), &[]);
-        check((5, 10), (0, 20), &[]);
-        check((5, 10), (6, 8), &[(5, 6), (8, 10)]);
-        check((5, 10), (0, 7), &[(7, 10)]);
-        check((5, 10), (7, 10), &[(5, 7)]);
-        check((5, 10), (10, 12), &[(5, 10)]);
-        check((5, 10), (0, 5), &[(5, 10)]);
-    }
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reasons: BTreeMap<Ulid, Removal>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unexplained: BTreeSet<Ulid>,
 }

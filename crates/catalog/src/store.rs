@@ -1,6 +1,7 @@
 //! The handle on all catalogs of a bucket.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
@@ -10,6 +11,7 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::cache::Cache;
+use crate::grace::Countdowns;
 use crate::metrics::Metrics;
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
@@ -26,6 +28,7 @@ pub(crate) struct Inner {
     pub(crate) config: CatalogConfig,
     pub(crate) metrics: Metrics,
     pub(crate) cache: Mutex<Cache>,
+    pub(crate) countdowns: Mutex<Countdowns>,
 }
 
 impl CatalogStore {
@@ -33,7 +36,7 @@ impl CatalogStore {
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(config.cached_tenants_max, config.cached_blocks_max));
         let metrics = Metrics::register(registry);
-        Self { inner: Arc::new(Inner { bucket, clock, config, metrics, cache }) }
+        Self { inner: Arc::new(Inner { bucket, clock, config, metrics, cache, countdowns: Mutex::default() }) }
     }
 
     /// The last state seen, without asking the store; it may be old.
@@ -49,12 +52,23 @@ impl CatalogStore {
 
     /// An id for a block to be added to this state: above the floor, whatever the clock says.
     pub fn next_block_id(&self, state: &CatalogState) -> Ulid {
+        self.next_block_id_after(state, &[])
+    }
+
+    /// The same for a block that replaces `sources`. Its id is later than theirs, by which a repair tells what a delete has replaced.
+    pub fn next_block_id_after(&self, state: &CatalogState, sources: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
-        Ulid::from_parts(now_ms.max(state.floor.timestamp_ms() + 1), self.inner.clock.random())
+        let after = sources.iter().copied().fold(state.floor, Ulid::max);
+        Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
     /// Unix milliseconds.
     pub(crate) fn now_ms(&self) -> i64 {
         self.inner.clock.unix_nanos() / 1_000_000
+    }
+
+    /// The Unix milliseconds of this long ago, by the wall clock.
+    pub(crate) fn ms_before(&self, ago: Duration) -> i64 {
+        self.now_ms().saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX))
     }
 }

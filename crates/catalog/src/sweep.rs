@@ -1,92 +1,178 @@
-//! Taking out the garbage: orphans, files of removed blocks, old commits (docs/design/catalog.md#deleting-files).
+//! Destroys the files that nothing needs: removed blocks, garbage among the unlisted ones, and old commits
+//! (docs/design/catalog.md#deleting-files). Every block is destroyed by `destroy`, which logs it.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use flamelake_block::meta::Ulid;
-use flamelake_model::TenantId;
+use flamelake_block::meta::{META_FILE, Ulid};
+use flamelake_model::{Coded, ErrorCode, TenantId};
+use tracing::{info, warn};
 
+use crate::chain::MetIds;
 use crate::commit::Commit;
+use crate::inventory::Inventory;
 use crate::keys::{self, Listed};
-use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome};
+use crate::load::Listing;
+use crate::repair::Cause;
+use crate::survey::{Garbage, Survey};
+use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, Condition, Removal, Wait};
 
 /// Checkpoints kept, however old.
 const CHECKPOINTS_KEPT: usize = 2;
 
-/// What one sweep deleted.
+/// What one sweep did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SweepReport {
-    /// Blocks that were never committed.
+    /// Unlisted blocks that were destroyed.
     pub orphans: usize,
-    /// Blocks that were removed long enough ago.
+    /// Blocks that were destroyed because a commit removed them long enough ago.
     pub removed: usize,
     /// Commits and checkpoints that no reader needs.
     pub commits: usize,
+    /// Blocks that are neither live nor garbage, and wait for an operator.
+    pub kept: usize,
 }
 
 impl CatalogStore {
     /// Sweeps one tenant. May run at any time, in several processes.
     pub async fn sweep(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
-        let (orphans, removed) = self.sweep_blocks(tenant).await?;
-        let commits = self.sweep_commits(tenant).await?;
-        for (kind, count) in [("orphan", orphans), ("removed", removed), ("commit", commits)] {
+        let mut report = Box::pin(self.sweep_blocks(tenant)).await?;
+        report.commits = self.sweep_commits(tenant).await?;
+        for (kind, count) in [("orphan", report.orphans), ("removed", report.removed), ("commit", report.commits)] {
             self.inner.metrics.swept.with_label_values(&[kind]).inc_by(count as u64);
         }
-        Ok(SweepReport { orphans, removed, commits })
+        Ok(report)
     }
 
-    async fn sweep_blocks(&self, tenant: &TenantId) -> Result<(usize, usize), CatalogError> {
-        let state = self.load(tenant).await?;
-        let names = self.inner.bucket.list_folders(&keys::blocks_folder(tenant)).await?;
-        let found: Vec<Ulid> = names.iter().filter_map(|name| Ulid::from_string(name).ok()).collect();
-        let grace_ms = self.now_ms().saturating_sub(millis(self.inner.config.orphan_grace));
-        let floor = Ulid::from_parts(u64::try_from(grace_ms).unwrap_or(0), 0);
-        let expired = self.expired(&state);
-        for block in &expired {
-            self.delete_block(tenant, *block).await?;
-        }
-        let suspects = found
-            .iter()
-            .any(|block| *block <= floor && !state.blocks.contains_key(block) && !state.removed.contains_key(block));
-        if !suspects && expired.is_empty() {
-            return Ok((0, 0));
-        }
-        // Only once the floor is part of the chain, no late commit can make a suspect live.
-        let commit = Commit { floor: Some(floor.max(state.floor)), forget: expired.clone(), ..Commit::default() };
-        let outcome = self.commit(tenant, commit).await?;
-        let CommitOutcome::Committed(state) = outcome else { return Ok((0, expired.len())) };
-        let orphan = |block: &&Ulid| {
-            **block <= state.floor && !state.blocks.contains_key(*block) && !state.removed.contains_key(*block)
+    /// Removes expired blocks and destroys their files at once, for a disk that is nearly full. No query reads them. Returns how many.
+    pub async fn evict(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
+        let inventory = self.take_inventory(tenant).await?;
+        let commit = Commit { remove: expired.to_vec(), reason: Some(Removal::Expired), ..Commit::default() };
+        let mut intact = expired.iter();
+        let state = loop {
+            match self.commit(tenant, commit.clone()).await {
+                Ok(outcome) => break Arc::clone(outcome.state()),
+                // Not even a commit fits. If the process stops in between, a live block has no files until the next round.
+                Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
+                    Some(block) => self.destroy(tenant, &inventory, *block, reason_name(Removal::Expired)).await?,
+                    None => return Err(error),
+                },
+                Err(error) => return Err(error),
+            }
         };
-        let orphans: Vec<Ulid> =
-            found.iter().filter(orphan).filter(|block| !expired.contains(block)).copied().collect();
-        for block in &orphans {
-            self.delete_block(tenant, *block).await?;
+        let destroyed = &expired[..expired.len() - intact.len()];
+        let forget: Vec<Ulid> =
+            state.removed.keys().copied().filter(|block| state.reason_of(*block) == Removal::Expired).collect();
+        for block in forget.iter().filter(|block| !destroyed.contains(block)) {
+            self.destroy(tenant, &inventory, *block, reason_name(Removal::Expired)).await?;
         }
-        Ok((orphans.len(), expired.len()))
+        self.inner.metrics.swept.with_label_values(&["removed"]).inc_by(forget.len() as u64);
+        self.commit(tenant, Commit { forget, ..Commit::default() }).await?;
+        Ok(expired.iter().filter(|block| !state.blocks.contains_key(block)).count())
     }
 
-    /// Blocks removed so long ago that no query plans with them.
-    fn expired(&self, state: &CatalogState) -> Vec<Ulid> {
-        let before = self.now_ms().saturating_sub(millis(self.inner.config.delete_delay));
-        state.removed.iter().filter(|(_, at_ms)| **at_ms <= before).map(|(block, _)| *block).collect()
+    async fn sweep_blocks(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
+        let (mut state, mut survey) = self.survey_newest(tenant).await?;
+        let waits = self.observe_unlisted(tenant, &state, &survey).await?;
+        let seen_for = |block: Ulid| waits.get(&block).copied().unwrap_or_default().elapsed();
+        let is_overdue = survey.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
+        if survey.proof_of_loss(&state).is_some() || is_overdue {
+            self.repair_for(tenant, Some(Cause::Uncommitted)).await?;
+            (state, survey) = self.survey_newest(tenant).await?;
+        }
+        for (block, reason) in survey.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
+            warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/operations/runbooks/FlamelakeBlocksKept.md");
+        }
+        // The rows of garbage can be in adoptable blocks, which must become live first.
+        let is_due = |(block, garbage): &(&Ulid, &Garbage)| {
+            let has_waited = waits.contains_key(block) && seen_for(**block) >= self.inner.config.orphan_grace;
+            !survey.changes_state() && (**garbage == Garbage::Deleted || has_waited)
+        };
+        let orphans: BTreeMap<Ulid, Garbage> = survey.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
+        let forget = self.removed_long_ago(&state, &survey, &waits);
+        for block in &forget {
+            self.destroy(tenant, &survey.inventory, *block, reason_name(state.reason_of(*block))).await?;
+        }
+        let mut report = SweepReport { removed: forget.len(), kept: survey.kept.len(), ..SweepReport::default() };
+        // Only once the floor is part of the chain, no late commit can make an orphan live.
+        let floor = orphans.keys().last().map(|last| state.floor.max(*last));
+        if let CommitOutcome::Committed(newest) =
+            self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
+        {
+            for (block, garbage) in orphans.iter().filter(|(block, _)| !newest.lists(**block)) {
+                self.destroy(tenant, &survey.inventory, *block, garbage_name(*garbage)).await?;
+                report.orphans += 1;
+            }
+        }
+        Ok(report)
     }
 
-    /// Deletes a block's files, `block.json` first, so that nobody takes the rest for a block.
-    async fn delete_block(&self, tenant: &TenantId, block: Ulid) -> Result<(), CatalogError> {
+    /// The state is compared with a listing, so that a process never destroys anything by a chain that the bucket has lost. It is read again
+    /// after the files, so that a block that was committed meanwhile does not look unlisted.
+    async fn survey_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Survey), CatalogError> {
+        let before = self.load_confirmed(tenant, &mut MetIds::new(), Listing::Now).await?;
+        if let Some(error) = before.unstored {
+            return Err(error);
+        }
+        let mut inventory = self.take_inventory(tenant).await?;
+        let state = self.load(tenant).await?;
+        inventory.catch_up(&before.state, &state);
+        let survey = self.survey(tenant, &state, inventory, true).await?;
+        Ok((state, survey))
+    }
+
+    async fn observe_unlisted(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+        survey: &Survey,
+    ) -> Result<BTreeMap<Ulid, Wait>, CatalogError> {
+        let unlisted = survey.inventory.blocks().filter(|block| !state.lists(*block));
+        // The clock was ahead when these were removed, so their time says nothing.
+        let now_ms = self.now_ms();
+        let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
+        let seen = unlisted.chain(postdated).chain(survey.kept.keys().copied()).map(|block| (block, false)).collect();
+        self.observe(tenant, Condition::Unlisted, seen, self.inner.config.orphan_grace).await
+    }
+
+    /// Removed blocks that no query plans with any more, and that no repair needs.
+    fn removed_long_ago(&self, state: &CatalogState, survey: &Survey, waits: &BTreeMap<Ulid, Wait>) -> Vec<Ulid> {
+        let delay = self.inner.config.delete_delay;
+        let before_ms = self.ms_before(delay);
+        let has_waited = |block: &Ulid| waits.get(block).is_some_and(|wait| wait.elapsed() >= delay);
+        let is_needed =
+            |block: &Ulid| survey.kept.contains_key(block) || survey.adoptable.iter().any(|meta| meta.ulid == *block);
+        let due = state.removed.iter().filter(|(block, at_ms)| **at_ms <= before_ms || has_waited(block));
+        due.map(|(block, _)| *block).filter(|block| !is_needed(block)).collect()
+    }
+
+    /// Deletes a block's files, `block.json` first, so that the rest is not taken for a block.
+    async fn destroy(
+        &self,
+        tenant: &TenantId,
+        inventory: &Inventory,
+        block: Ulid,
+        reason: &'static str,
+    ) -> Result<(), CatalogError> {
         let folder = format!("{}{block}/", keys::blocks_folder(tenant));
-        self.inner.bucket.delete(&format!("{folder}block.json")).await?;
-        let files: Vec<String> = self.inner.bucket.list(&folder).await?.into_iter().map(|entry| entry.key).collect();
-        Ok(self.inner.bucket.delete_all(&files).await?)
+        let files: Vec<String> = inventory.files(block).map(|name| format!("{folder}{name}")).collect();
+        if files.is_empty() {
+            return Ok(());
+        }
+        self.inner.bucket.delete(&format!("{folder}{META_FILE}")).await?;
+        self.inner.bucket.delete_all(&files).await?;
+        self.inner.metrics.destroyed_blocks.with_label_values(&[reason]).inc();
+        info!(%tenant, %block, reason, bytes = inventory.bytes(block), "block destroyed");
+        Ok(())
     }
 
     /// The two newest checkpoints and all commits above the older of them stay.
     async fn sweep_commits(&self, tenant: &TenantId) -> Result<usize, CatalogError> {
-        let entries = self.inner.bucket.list(&keys::catalog_folder(tenant)).await?;
-        let Listed { commits, checkpoints } = Listed::of(tenant, entries);
+        let Listed { commits, checkpoints } = self.list_catalog(tenant).await?;
         let Some(oldest_kept) = checkpoints.len().checked_sub(CHECKPOINTS_KEPT).map(|at| checkpoints[at].0) else {
             return Ok(0);
         };
-        let before = self.now_ms().saturating_sub(millis(self.inner.config.delete_delay));
+        let before = self.ms_before(self.inner.config.delete_delay);
         let old_commits = commits.into_iter().filter(|(version, _)| *version <= oldest_kept);
         let old_checkpoints = checkpoints.into_iter().filter(|(version, _)| *version < oldest_kept);
         let old = old_commits.chain(old_checkpoints).filter(|(_, entry)| entry.last_modified_ms <= before);
@@ -96,6 +182,19 @@ impl CatalogStore {
     }
 }
 
-pub(crate) fn millis(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+fn reason_name(removal: Removal) -> &'static str {
+    match removal {
+        Removal::Merged => "merged",
+        Removal::Expired => "expired",
+        Removal::Deleted => "deleted",
+        Removal::Unknown => "removed",
+    }
+}
+
+fn garbage_name(garbage: Garbage) -> &'static str {
+    match garbage {
+        Garbage::Unfinished => "unfinished",
+        Garbage::Duplicate => "duplicate",
+        Garbage::Deleted => "deleted",
+    }
 }

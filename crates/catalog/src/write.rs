@@ -11,8 +11,9 @@ use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
 
 use crate::cache::Confirmed;
+use crate::chain::MetIds;
 use crate::commit::{Commit, FORMAT, StoredCommit};
-use crate::load::MetIds;
+use crate::load::Listing;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
 
 /// A commit that loses so many races gives up.
@@ -85,12 +86,17 @@ impl CatalogStore {
         let mut tried = false;
         for attempt in 0..ATTEMPTS_MAX {
             let mut met = MetIds::new();
-            let confirmed = self.load_confirmed(tenant, &mut met).await?;
+            let confirmed = self.load_confirmed(tenant, &mut met, Listing::IfDue).await?;
             if tried && met.contains(&stored.id) {
                 return Ok(CommitOutcome::Committed(confirmed.state));
             }
             if let Some(outcome) = judge(&confirmed.state, &stored.commit) {
                 return Ok(outcome);
+            }
+            if let Some(error) = confirmed.unstored {
+                // The next load tries to store the repair again.
+                self.inner.cache.lock().forget(tenant);
+                return Err(error);
             }
             stored.version = confirmed.state.version + 1;
             tried = true;
@@ -130,7 +136,7 @@ impl CatalogStore {
         let mut state = CatalogState::clone(&confirmed.state);
         state.apply(stored).map_err(|reason| CatalogError::Broken { key, reason })?;
         let state = Arc::new(state);
-        self.inner.cache.lock().put(tenant, Confirmed { state: Arc::clone(&state), at: confirmed.at });
+        self.inner.cache.lock().put(tenant, Confirmed { state: Arc::clone(&state), ..confirmed.clone() });
         self.checkpoint_if_due(tenant, &state).await;
         Ok(Some(state))
     }
@@ -180,9 +186,8 @@ enum Standing {
 
 /// An id is drawn once: if all added blocks are (or lately were) live, or all that was to go is gone, an earlier attempt did it.
 fn is_done_by_blocks(state: &CatalogState, commit: &Commit) -> bool {
-    let known = |block: &Ulid| state.blocks.contains_key(block) || state.removed.contains_key(block);
     if !commit.add.is_empty() {
-        return commit.add.iter().all(|meta| known(&meta.ulid));
+        return commit.add.iter().all(|meta| state.lists(meta.ulid));
     }
     commit.covered.is_empty()
         && !commit.remove.is_empty()

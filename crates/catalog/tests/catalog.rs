@@ -225,7 +225,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
                 // Goes on, for those who know and for those who do not know of the damage.
                 flushed(&catalog, 6, 7).await;
                 let fresh = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-                assert_eq!((fresh.version, fresh.covered_of(LOG)), (7, 7));
+                assert_eq!((fresh.version, fresh.covered_of(LOG)), (state.version + 1, 7));
             }
         }
     }
@@ -256,7 +256,8 @@ async fn a_catalog_without_a_beginning_is_built_from_the_blocks() {
         bucket.delete(&key(version)).await.unwrap();
     }
     let state = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-    assert_eq!((&state.blocks, &state.covered, state.version), (&before.blocks, &before.covered, 6));
+    assert_eq!((&state.blocks, &state.covered), (&before.blocks, &before.covered));
+    assert!(state.version > before.version);
 }
 
 #[tokio::test]
@@ -278,11 +279,12 @@ async fn a_late_block_lies_below_the_floor_and_is_built_again() {
     let catalog = store_on(&bucket, clock.shared());
     let late = flush(&catalog, &CatalogState::default(), 0, 10);
     let folder = format!("tenants/t/blocks/{}/", late.add[0].ulid);
-    bucket.put(&format!("{folder}block.json"), Bytes::from_static(b"{}")).await.unwrap();
     bucket.put(&format!("{folder}series.parquet"), Bytes::from_static(b"x")).await.unwrap();
     clock.advance(Duration::from_secs(25 * 3600));
+    assert_eq!(catalog.sweep(&tenant()).await.unwrap(), SweepReport::default(), "the grace begins when it is seen");
+    clock.advance(Duration::from_secs(24 * 3600));
     let report = catalog.sweep(&tenant()).await.unwrap();
-    assert_eq!(report, SweepReport { orphans: 1, removed: 0, commits: 0 });
+    assert_eq!(report, SweepReport { orphans: 1, ..SweepReport::default() });
     assert!(bucket.list("tenants/t/blocks/").await.unwrap().is_empty());
     let outcome = catalog.commit(&tenant(), late).await.unwrap();
     assert!(matches!(outcome, CommitOutcome::Invalid { why: InvalidCommit::BelowFloor { .. }, .. }));

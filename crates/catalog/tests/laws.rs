@@ -154,6 +154,7 @@ proptest! {
         let commit = Commit {
             add: vec![block(Ulid::from_parts(version, 2), &[])],
             remove: vec![Ulid::from_parts(3, 4)],
+            reason: Some(flamelake_catalog::Removal::Merged),
             covered,
             floor: floor.map(Ulid::from),
             forget: vec![Ulid::nil()],

@@ -56,6 +56,8 @@ pub struct Cluster {
     gate: Gate,
     /// At SIGTERM.
     leaves: AtomicBool,
+    /// False if the process ends because a part has failed.
+    is_asked_to_stop: AtomicBool,
     clock: SharedClock,
 }
 
@@ -77,6 +79,7 @@ impl Cluster {
         );
         Self {
             leaves: AtomicBool::new(config.leaves_at_stop),
+            is_asked_to_stop: AtomicBool::new(false),
             config,
             ring,
             instance,
@@ -176,9 +179,25 @@ impl Cluster {
 
     /// The last thing before the ports close, if this process leaves for good.
     pub(crate) async fn leave_at_stop(&self, ingester: Option<&Arc<Ingester>>) {
+        self.is_asked_to_stop.store(true, Ordering::Relaxed);
         if self.leaves_at_stop() {
             self.leave(ingester, LINGER).await;
         }
+    }
+
+    /// Closes the log, after the ports have closed. A single server first writes everything into blocks: no peer would read its log, and
+    /// its next start may have other settings. After a failure it does not, because the head may be incomplete.
+    pub(crate) async fn stop_ingester(&self, ingester: &Ingester) {
+        if self.config.is_alone && self.is_asked_to_stop.load(Ordering::Relaxed) {
+            let what = "write all rows into blocks; the next start reads them from the log";
+            bounded(&self.clock, what, self.config.commit_within, ingester.finish_without_logs()).await;
+        }
+        ingester.stop().await;
+    }
+
+    /// How long [`stop_ingester`](Self::stop_ingester) may write blocks.
+    pub(crate) fn commit_within(&self) -> Duration {
+        self.config.commit_within
     }
 
     /// Commits what the ingester holds, closes its log, and is no member any more; still answers for `linger`. Else, `false`: it stays a

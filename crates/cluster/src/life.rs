@@ -11,7 +11,7 @@
 //! 1. No new pushes: the others send them elsewhere. A process that leaves for good commits everything and is no member any more.
 //! 2. Whoever watches the health of this process hears that it goes ([`Life::tell`]).
 //! 3. Ports let nobody in and finish what is under way.
-//! 4. The log gets its end mark.
+//! 4. The log gets its end mark. A single server commits everything first, and deletes its log.
 //! 5. Background work ends.
 //! 6. The others hear that a process that is still a member does not live.
 
@@ -87,9 +87,10 @@ impl Life {
     }
 
     /// The ingester of this process. It also recovers the logs of lost ones.
-    pub fn ingester(&mut self, ingester: &Arc<Ingester>, cluster: &Cluster) {
+    pub fn ingester(&mut self, ingester: &Arc<Ingester>, cluster: &Arc<Cluster>) {
         let (stopping, failing) = (Arc::clone(ingester), Arc::clone(ingester));
-        self.0.stage(INGESTER).on_stop("log", LOG_WITHIN, async move { stopping.stop().await });
+        let (within, member) = (LOG_WITHIN + cluster.commit_within(), Arc::clone(cluster));
+        self.0.stage(INGESTER).on_stop("log", within, async move { member.stop_ingester(&stopping).await });
         let failed = async move { failing.failed().await };
         self.0.stage(INGESTER).task("ingester", MARGIN, |stop| until_failed(stop, failed));
         let recoverer = cluster.recoverer(ingester);

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome};
+use flamelake_catalog::{CatalogState, Commit, CommitOutcome, Removal};
 use flamelake_model::TenantId;
+use flamelake_object_storage::Room;
 use tracing::{error, info, warn};
 
 use crate::Compactor;
@@ -26,7 +27,8 @@ impl Compactor {
     pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
         let limits = PlanLimits::from(&self.config);
         let (mut done, mut lost) = (0, 0);
-        while lost < LOST_RACES_MAX && self.deps.ownership.owns(tenant) {
+        // A merge needs room for its result until its sources are deleted.
+        while lost < LOST_RACES_MAX && self.deps.ownership.owns(tenant) && self.deps.bucket.room() == Room::Enough {
             let state = self.deps.catalog.load(tenant).await?;
             let mut aside = self.blocks_aside(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
@@ -52,7 +54,7 @@ impl Compactor {
     pub async fn run_job(&self, tenant: &TenantId, state: &CatalogState, job: &Job) -> Result<bool, MergeError> {
         let started = self.deps.clock.monotonic();
         let _working = self.under_way.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
-        let id = self.deps.catalog.next_block_id(state);
+        let id = self.deps.catalog.next_block_id_after(state, &job.blocks);
         let merge_job = MergeJob {
             ulid: id,
             level: job.level,
@@ -63,7 +65,12 @@ impl Compactor {
         let Merged { block, uploads, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
         uploads.finish(&block).await?;
         let meta = Arc::new(block.meta);
-        let commit = Commit { add: vec![Arc::clone(&meta)], remove: job.blocks.clone(), ..Commit::default() };
+        let commit = Commit {
+            add: vec![Arc::clone(&meta)],
+            remove: job.blocks.clone(),
+            reason: Some(Removal::Merged),
+            ..Commit::default()
+        };
         match self.deps.catalog.commit(tenant, commit).await? {
             CommitOutcome::Committed(_) | CommitOutcome::AlreadyDone(_) => {}
             CommitOutcome::Invalid { why, .. } => {

@@ -9,6 +9,9 @@ flamelake_config::section! {
     pub struct CompactorConfig {
         /// How often the compactor looks for data past its retention, unused files and unfinished deletes.
         "compactor.cleanup-interval" => pub cleanup_interval: Duration = Duration::from_secs(15 * 60),
+        /// How long a block stays on the storage after it has passed the retention. Queries do not show it. If you raise the retention within
+        /// this time, its profiles return. Only time during which a compactor runs counts. 0 = remove the block at once.
+        "compactor.retention-grace" => pub retention_grace: Duration = Duration::from_secs(48 * 3600),
         /// How often the compactor looks for blocks to merge.
         "compactor.compaction-interval" => pub compaction_interval: Duration = Duration::from_secs(60),
         /// Number of tenants whose blocks are merged at the same time. Raise it if merging falls behind and CPU and memory are free: each

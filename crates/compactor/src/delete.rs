@@ -84,7 +84,9 @@ impl Compactor {
             Some(rewritten) => rewritten,
             None => self.rewrite_blocks(tenant, &folder, &fence, &doomed).await?,
         };
-        self.purge(tenant, &folder, &request, &rewritten).await
+        let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
+        let state = self.rewrite_until_clean(tenant, &folder, &doomed, suspects).await?;
+        self.purge(tenant, &folder, &request, &rewritten, &state).await
     }
 
     async fn pending_deletes(&self, tenant: &TenantId) -> Result<Vec<Ulid>, DeleteError> {
@@ -100,11 +102,16 @@ impl Compactor {
     ) -> Result<Option<BTreeSet<Ulid>>, DeleteError> {
         let mut apart = BTreeSet::new();
         for (id, files) in Folder::list(&self.deps.bucket, tenant).await? {
-            if files.contains("rewritten.json") || files.contains("receipt.json") {
+            if files.contains("receipt.json") {
                 continue;
             }
-            let Some(fence) = Folder::new(&self.deps.bucket, tenant, id).fence().await? else { return Ok(None) };
-            apart.extend(fence.blocks_below(state).map(|meta| meta.ulid));
+            let folder = Folder::new(&self.deps.bucket, tenant, id);
+            let Some(fence) = folder.fence().await? else { return Ok(None) };
+            let rewritten = if files.contains("rewritten.json") { folder.rewritten().await? } else { None };
+            match rewritten {
+                Some(rewritten) => apart.extend(rewritten.suspects(&fence, state).iter().map(|meta| meta.ulid)),
+                None => apart.extend(fence.blocks_below(state).map(|meta| meta.ulid)),
+            }
         }
         Ok(Some(apart))
     }

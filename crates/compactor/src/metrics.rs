@@ -11,6 +11,9 @@ pub(crate) struct Metrics {
     pub(crate) cleanups_total: IntCounter,
     pub(crate) cleanup_failures_total: IntCounter,
     pub(crate) blocks_expired_total: IntCounter,
+    pub(crate) expired_bytes: IntGauge,
+    pub(crate) sudden_expiries: IntGauge,
+    pub(crate) blocks_kept: IntGauge,
     pub(crate) merges_total: IntCounterVec,
     pub(crate) merge_failures_total: IntCounter,
     pub(crate) lost_races_total: IntCounter,
@@ -29,6 +32,7 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help)?);
+        let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help)?);
         let counters = |name: &str, help: &str, label: &str| {
             register(registry, IntCounterVec::new(Opts::new(name, help), &[label])?)
         };
@@ -52,6 +56,18 @@ impl Metrics {
                 "Tenants whose cleanup failed.",
             )?,
             blocks_expired_total: counter("flamelake_compactor_blocks_expired_total", "Blocks removed by retention.")?,
+            expired_bytes: gauge(
+                "flamelake_compactor_expired_bytes",
+                "Size of the blocks that have passed the retention and wait for `compactor.retention-grace`.",
+            )?,
+            sudden_expiries: gauge(
+                "flamelake_compactor_sudden_expiry_tenants",
+                "Tenants of which more than a tenth of the data has passed the retention at once. The server logs name them.",
+            )?,
+            blocks_kept: gauge(
+                "flamelake_compactor_blocks_kept",
+                "Blocks that can neither become live nor be deleted safely. The server logs name them.",
+            )?,
             merges_total: counters(
                 "flamelake_compactor_merges_total",
                 "Merges committed, by level of the result.",

@@ -1,20 +1,102 @@
-//! Which blocks have outlived their tenant's retention: those whose newest row has.
+//! Removes blocks that have been past their tenant's retention for the grace period (docs/design/catalog.md#retention).
+//!
+//! Queries hide expired rows by themselves. So a block simply stays live during its grace, and there is nothing to undo.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome, Condition, Removal, Wait};
+use flamelake_config::{RETENTION_PLAUSIBLE_MIN, format_duration};
+use flamelake_model::TenantId;
+use flamelake_object_storage::Room;
+use tracing::{info, warn};
 
-/// Blocks to remove at `now_ns`; none when `retention` is 0 (for ever).
-pub(crate) fn expired<'a>(
-    blocks: impl IntoIterator<Item = &'a BlockMeta>,
-    retention: Duration,
-    now_ns: i64,
-) -> BTreeSet<Ulid> {
-    let Ok(retention_ns) = i64::try_from(retention.as_nanos()) else { return BTreeSet::new() };
-    if retention_ns == 0 {
-        return BTreeSet::new();
+use crate::Compactor;
+
+/// An operator is alerted if more than this share of a tenant's bytes expires at once.
+const SUDDEN_SHARE: u64 = 10;
+
+/// What retention found for one tenant.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Expiry {
+    /// Size of the expired blocks that are still in their grace period.
+    pub(crate) waiting_bytes: u64,
+    /// Has more than a tenth of the data expired at once?
+    pub(crate) is_sudden: bool,
+}
+
+impl Compactor {
+    pub(crate) async fn apply_retention(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+    ) -> Result<Expiry, CatalogError> {
+        let retention = self.deps.limits.for_tenant(tenant).retention_period;
+        let now_ns = self.deps.clock.unix_nanos();
+        // A block that ages normally is noticed within a round. A retention of minutes is suspicious however the blocks got there.
+        let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
+        let expired = |meta: &BlockMeta| Some((meta.ulid, is_sudden(overdue(meta, retention, now_ns)?)));
+        let expired = state.blocks.values().filter_map(|meta| expired(meta)).collect();
+        let is_disk_full = self.deps.bucket.room() < Room::Enough;
+        let grace = if is_disk_full { Duration::ZERO } else { self.config.retention_grace };
+        let waits = self.deps.catalog.observe(tenant, Condition::Expired, expired, self.config.retention_grace).await?;
+        let is_sudden = warn_if_sudden(tenant, state, &waits, retention, grace);
+        let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
+            waits.keys().partition(|block| waits[block].elapsed() >= grace);
+        due.sort_by_key(|block| state.blocks[block].max_time_ns);
+        let blocks = if is_disk_full { self.evict(tenant, &due).await? } else { self.remove(tenant, due).await? };
+        self.metrics.blocks_expired_total.inc_by(blocks as u64);
+        Ok(Expiry { waiting_bytes: waiting.iter().map(|block| state.blocks[block].bytes).sum(), is_sudden })
     }
-    let cutoff_ns = now_ns.saturating_sub(retention_ns);
-    blocks.into_iter().filter(|block| block.max_time_ns < cutoff_ns).map(|block| block.ulid).collect()
+
+    async fn remove(&self, tenant: &TenantId, due: Vec<Ulid>) -> Result<usize, CatalogError> {
+        let blocks = due.len();
+        if blocks == 0 {
+            return Ok(0);
+        }
+        let commit = Commit { remove: due, reason: Some(Removal::Expired), ..Commit::default() };
+        // Otherwise a merge took one of them meanwhile, and the next round checks again.
+        let CommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? else { return Ok(0) };
+        info!(%tenant, blocks, "blocks past their retention removed");
+        Ok(blocks)
+    }
+
+    async fn evict(&self, tenant: &TenantId, due: &[Ulid]) -> Result<usize, CatalogError> {
+        if !due.is_empty() {
+            warn!(%tenant, blocks = due.len(), "the disk is nearly full: blocks past their retention are destroyed without a grace period");
+        }
+        self.deps.catalog.evict(tenant, due).await
+    }
+}
+
+/// How long ago the block's newest row passed the retention; `None` if it has not. A retention of 0 is for ever.
+fn overdue(meta: &BlockMeta, retention: Duration, now_ns: i64) -> Option<Duration> {
+    let retention_ns = i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0)?;
+    let overdue_ns = now_ns.saturating_sub(retention_ns).saturating_sub(meta.max_time_ns);
+    u64::try_from(overdue_ns).ok().filter(|ns| *ns > 0).map(Duration::from_nanos)
+}
+
+/// Warns in every round of the grace period, so that the newest server logs always say how much time is left.
+fn warn_if_sudden(
+    tenant: &TenantId,
+    state: &CatalogState,
+    waits: &BTreeMap<Ulid, Wait>,
+    retention: Duration,
+    grace: Duration,
+) -> bool {
+    let sudden = || waits.iter().filter(|(_, wait)| wait.is_sudden);
+    let bytes: u64 = sudden().map(|(block, _)| state.blocks[block].bytes).sum();
+    let total_bytes: u64 = state.blocks.values().map(|meta| meta.bytes).sum();
+    if bytes <= total_bytes / SUDDEN_SHARE {
+        return false;
+    }
+    let waited = sudden().map(|(_, wait)| wait.elapsed()).max().unwrap_or_default();
+    let left = Duration::from_secs(grace.saturating_sub(waited).as_secs());
+    warn!(
+        %tenant, retention = %format_duration(retention), blocks = sudden().count(), bytes, total_bytes,
+        percent = u128::from(bytes) * 100 / u128::from(total_bytes), destroyed_in = %format_duration(left),
+        "more than a tenth of the tenant's data has passed the retention at once: if that is a mistake, correct the retention or the clock"
+    );
+    true
 }

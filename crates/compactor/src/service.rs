@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_api::roles::Ingesters;
-use flamelake_catalog::{CatalogError, CatalogStore, Commit, CommitOutcome, Ulid};
+use flamelake_catalog::{CatalogError, CatalogStore, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -14,12 +14,11 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::config::CompactorConfig;
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
-use crate::retention::expired;
 use crate::under_way::UnderWay;
 
 /// What a compactor works with.
@@ -131,33 +130,43 @@ impl Compactor {
                 return;
             }
         };
+        let mut findings = Findings::default();
         for tenant in &tenants {
-            self.metrics.cleanups_total.inc();
-            if let Err(error) = self.clean(tenant).await {
+            if let Err(error) = self.clean(tenant, &mut findings).await {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(%tenant, error = &error as &dyn std::error::Error, "cleanup failed; it is tried again later");
             }
         }
+        self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
+        self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
+        self.metrics.sudden_expiries.set(findings.sudden_expiries);
         // A round of merges that does not keep up ends late, and its numbers are wanted then most.
         self.count_blocks(&tenants);
         let now_ns = self.deps.clock.unix_nanos();
         self.metrics.round_ended("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
     }
 
-    async fn clean(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    async fn clean(&self, tenant: &TenantId, findings: &mut Findings) -> Result<(), CatalogError> {
+        // Of every tenant, because the gauges of blocks count them all.
         let state = self.deps.catalog.load(tenant).await?;
-        let retention = self.deps.limits.for_tenant(tenant).retention_period;
-        let remove = expired(state.blocks.values().map(Arc::as_ref), retention, self.deps.clock.unix_nanos());
-        if !remove.is_empty() {
-            let blocks = remove.len();
-            let commit = Commit { remove: remove.into_iter().collect(), ..Commit::default() };
-            // Otherwise a merge took one of them meanwhile: the next round looks again.
-            if let CommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? {
-                self.metrics.blocks_expired_total.inc_by(blocks as u64);
-                info!(%tenant, blocks, "blocks past their retention removed");
-            }
+        // With one cleaner for each tenant, a destroyed block has one log line.
+        if !self.deps.ownership.owns(tenant) {
+            self.deps.catalog.stop_observing(tenant);
+            return Ok(());
         }
-        self.deps.catalog.sweep(tenant).await?;
+        self.metrics.cleanups_total.inc();
+        let expiry = self.apply_retention(tenant, &state).await?;
+        findings.expired_bytes += expiry.waiting_bytes;
+        findings.sudden_expiries += i64::from(expiry.is_sudden);
+        findings.blocks_kept += self.deps.catalog.sweep(tenant).await?.kept;
         Ok(())
     }
+}
+
+/// What a round of cleanup found, summed over the tenants.
+#[derive(Debug, Default)]
+struct Findings {
+    blocks_kept: usize,
+    expired_bytes: u64,
+    sudden_expiries: i64,
 }

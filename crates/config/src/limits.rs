@@ -13,6 +13,8 @@ use crate::RulesPosition;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
+/// A shorter retention is probably a mistake: `6m` are six minutes.
+pub const RETENTION_PLAUSIBLE_MIN: Duration = HOUR;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 crate::section! {
@@ -94,7 +96,8 @@ crate::section! {
         "recording-rules.static" => pub recording_rules: StaticRules = StaticRules::default(),
         /// Maximum number of recording rules per tenant that requests may create. 0 = no limit.
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
-        /// How long profiles are kept. 0 = forever.
+        /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`. `m` means minutes, so write months in days. 0 =
+        /// forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
     }
 }

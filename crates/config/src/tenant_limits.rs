@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use flamelake_model::TenantId;
-use serde_yaml_ng::Value;
 
-use crate::{ConfigError, Environment, KeySpec, Limits, LimitsSource, Section, Values, read_text, yaml};
+use crate::document::{Document, Node};
+use crate::{ConfigError, Environment, KeySpec, Limits, LimitsSource, Section, Values, read_text};
 
 /// The limits of all tenants.
 #[derive(Debug)]
@@ -72,48 +72,50 @@ impl LimitsSource for TenantLimits {
 }
 
 fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantId, Arc<Limits>>, ConfigError> {
-    let shape = |path: &str, found: &Value| ConfigError::Shape {
+    let shape = |path: &str, found: &Node, expected| ConfigError::Shape {
         path: path.to_owned(),
         origin: origin.to_owned(),
-        found: yaml::name_of(found),
-        expected: "a block of keys",
+        found: found.name(),
+        expected,
     };
-    let document = yaml::parse(text, origin)?;
-    let top = match &document {
-        Value::Null => return Ok(BTreeMap::new()),
-        Value::Mapping(map) => map,
-        other => return Err(shape("the document", other)),
+    let Document { root, merged } = Document::parse(text, origin)?;
+    let top = match &root {
+        Node::Nothing => &[][..],
+        Node::Map(entries) => entries,
+        other => return Err(shape("the document", other, "a block of keys")),
     };
+    let overrides = top.iter().find(|(key, _)| key == "overrides").map_or(&Node::Nothing, |(_, node)| node);
+    let entries = if let Node::Map(entries) = overrides { &entries[..] } else { &[] };
+    // Tiers need a place for their anchors. A key whose blocks the tenants use is no misspelling.
+    let is_used = |node: &Node| merged.contains(node) || entries.iter().any(|(_, limits)| limits == node);
+    let holds_tiers = |node: &Node| match node {
+        Node::Map(tiers) => is_used(node) || tiers.iter().any(|(_, tier)| is_used(tier)),
+        _ => false,
+    };
+    if let Some((key, _)) = top.iter().find(|(key, node)| key != "overrides" && !holds_tiers(node)) {
+        let (key, origin, nearest) = (key.clone(), origin.to_owned(), Some("overrides".to_owned()));
+        return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey { key, origin, nearest }]));
+    }
+    // A file that is empty or cut off must not end every tenant's retention.
+    if !matches!(overrides, Node::Map(_)) {
+        return Err(shape("overrides", overrides, "a block of tenants; write `overrides: {}` if there are none"));
+    }
     let mut tenants = BTreeMap::new();
-    for (key, value) in top {
-        match (yaml::scalar(key).as_deref(), value) {
-            (Some("overrides"), Value::Null) => {}
-            (Some("overrides"), Value::Mapping(map)) => {
-                for (tenant, limits) in map {
-                    let name = yaml::scalar(tenant).ok_or_else(|| shape("a tenant of overrides", tenant))?;
-                    let tenant = TenantId::parse(&name).map_err(|source| ConfigError::Tenant {
-                        tenant: name.clone(),
-                        origin: origin.to_owned(),
-                        source,
-                    })?;
-                    let origin = format!("overrides of {name} in {origin}");
-                    tenants.insert(tenant, Arc::new(limits_of(limits, &origin, defaults)?));
-                }
-            }
-            (Some("overrides"), other) => return Err(shape("overrides", other)),
-            (other, _) => {
-                return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey {
-                    key: other.unwrap_or("(not text)").to_owned(),
-                    origin: origin.to_owned(),
-                    nearest: Some("overrides".to_owned()),
-                }]));
-            }
+    for (name, limits) in entries {
+        let tenant = TenantId::parse(name).map_err(|source| ConfigError::Tenant {
+            tenant: name.clone(),
+            origin: origin.to_owned(),
+            source,
+        })?;
+        if *limits == Node::Nothing {
+            return Err(shape(&format!("overrides.{name}"), limits, "a block of limits; write `{}` if there are none"));
         }
+        tenants.insert(tenant, Arc::new(limits_of(limits, &format!("overrides of {name} in {origin}"), defaults)?));
     }
     Ok(tenants)
 }
 
-fn limits_of(value: &Value, origin: &str, defaults: &Limits) -> Result<Limits, ConfigError> {
+fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<Limits, ConfigError> {
     let mut values = Values::new(Limits::keys().into_iter().map(by_field).collect());
     values.add_parsed(value, origin, &Environment::Process)?;
     Limits::load_over(defaults.clone(), &mut values)

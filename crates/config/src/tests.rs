@@ -249,3 +249,66 @@ fn overrides_start_from_the_defaults_and_a_bad_file_keeps_the_last() {
     std::fs::remove_file(&file).unwrap();
     assert!(limits.reload().is_err());
 }
+
+/// The retention of each tenant, in days, by a file with this text.
+fn retentions(text: &str) -> Result<Vec<(String, u64)>, String> {
+    let file = std::env::temp_dir().join(format!("flamelake-tiers-{}-{:p}.yaml", std::process::id(), text));
+    std::fs::write(&file, text).unwrap();
+    let limits = TenantLimits::open(Limits::default(), Some(file.clone())).map_err(|error| error.to_string());
+    std::fs::remove_file(&file).unwrap();
+    let days = |limits: &Limits| limits.retention_period.as_secs() / 86_400;
+    Ok(limits?.overrides().iter().map(|(tenant, limits)| (tenant.to_string(), days(limits))).collect())
+}
+
+#[test]
+fn names_that_look_like_numbers_stay_as_written() {
+    let names = ["007", "0x10", "1.1", "1.10", "1e3", "True", "null"];
+    let lines: String =
+        (1..).zip(names).map(|(days, name)| format!("  {name}: {{retention_period: {days}d}}\n")).collect();
+    let expected: Vec<(String, u64)> = names.map(str::to_owned).into_iter().zip(1..).collect();
+    assert_eq!(retentions(&format!("overrides:\n{lines}")), Ok(expected));
+    let oven = load("oven: {dishes: [1.10, 1e3], door_code: 1e5, plates: 0x10}", &[]).unwrap();
+    assert_eq!(
+        (&oven.dishes[..], oven.door_code.expose(), oven.plates),
+        (&["1.10", "1e3"].map(str::to_owned)[..], "1e5", 16)
+    );
+}
+
+#[test]
+fn tiers_are_merged() {
+    let expected = |a, b| Ok(vec![("a".to_owned(), a), ("b".to_owned(), b)]);
+    let tenants = "overrides:\n  a: *gold\n  b: {retention_period: 7d, <<: *gold}\n";
+    for home in [
+        "x-gold: &gold {retention_period: 365d}",
+        "gold: &gold {retention_period: 365d}",
+        "tiers: {gold: &gold {retention_period: 365d}, unused: {}}",
+    ] {
+        assert_eq!(retentions(&format!("{home}\n{tenants}")), expected(365, 7), "{home}");
+    }
+    let chained = "x-tiers: [&long {retention_period: 90d}, &gold {<<: *long}]\noverrides:\n  a: &own {retention_period: 5d}\n  b: {<<: [*gold, *own]}\n";
+    assert_eq!(retentions(chained), expected(5, 90));
+    assert!(
+        retentions("overrides: {}\noverides: {a: {retention_period: 9d}}")
+            .unwrap_err()
+            .contains("did you mean overrides")
+    );
+    assert_eq!(
+        load("x-slow: &slow {bake-time: 3m}\noven: {<<: *slow}", &[]).unwrap().bake_time,
+        Duration::from_secs(180)
+    );
+}
+
+#[test]
+fn what_is_left_empty_is_refused() {
+    for text in ["", "\n", "# rendered by a tool\n", "---\n", "{}", "overrides:\n"] {
+        assert!(retentions(text).unwrap_err().contains("write `overrides: {}`"), "{text:?}");
+    }
+    assert!(retentions("overrides:\n  a:\n").unwrap_err().contains("overrides.a"));
+    assert!(retentions("overrides:\n  a:\n    retention_period:\n").unwrap_err().contains("retention_period in"));
+    let error = load("limits:\n  retention_period:\n", &[]).unwrap_err();
+    assert_eq!(
+        error,
+        "limits.retention_period in oven.yaml is nothing, expected a value; leave the key out to get its default"
+    );
+    assert_eq!(load("limits:\noven:\n  dishes:\n", &[]), Ok(Oven::default()), "an empty list or section is a value");
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::document::{Document, Node};
 use crate::yaml::{self, Entry};
 use crate::{ConfigError, Environment, Flags, FromText, KeySpec, UnknownKey, nearest, normal, read_text};
 
@@ -23,6 +24,8 @@ struct Given {
     origin: String,
     /// With variables, before they were replaced.
     template: Option<String>,
+    /// What YAML makes of the text, if that is a number with another spelling.
+    as_number: Option<String>,
     /// The text is the name of a file that holds the value.
     in_file: bool,
 }
@@ -65,29 +68,30 @@ impl Values {
 
     /// Lays a YAML document over what is there; `origin` names it in errors.
     pub fn add_yaml(&mut self, text: &str, origin: &str, environment: &Environment) -> Result<(), ConfigError> {
-        self.add_parsed(&yaml::parse(text, origin)?, origin, environment)
+        self.add_parsed(&Document::parse(text, origin)?.root, origin, environment)
     }
 
     /// The same with a part of a document that has been read already.
     pub(crate) fn add_parsed(
         &mut self,
-        document: &serde_yaml_ng::Value,
+        document: &Node,
         origin: &str,
         environment: &Environment,
     ) -> Result<(), ConfigError> {
-        let entries = yaml::entries(document, origin, environment, &|path| self.is_structured(path))?;
+        let entries = yaml::entries(document, origin, environment, &|path| self.spec_of(path))?;
         self.add(entries, |_| origin.to_owned(), true)
     }
 
-    /// Is the value of this key a block of its own, and no block of keys?
-    fn is_structured(&self, path: &str) -> bool {
-        let key = self.names.get(&normal(path));
-        key.is_some_and(|key| self.specs.iter().any(|spec| spec.structured && spec.key == *key))
+    /// The key that a path names, in any of its spellings.
+    fn spec_of(&self, path: &str) -> Option<&KeySpec> {
+        let key = self.names.get(&normal(path))?;
+        self.specs.iter().find(|spec| spec.key == *key)
     }
 
     /// Lays flags over what is there; of repeated ones the last counts.
     pub fn add_flags(&mut self, flags: Flags) -> Result<(), ConfigError> {
-        let entries = flags.given.into_iter().map(|(path, text)| Entry { path, text, template: None }).collect();
+        let entries =
+            flags.given.into_iter().map(|(path, text)| Entry { path, text, template: None, as_number: None }).collect();
         self.add(entries, |key| format!("flag --{key}"), false)
     }
 
@@ -99,7 +103,7 @@ impl Values {
     ) -> Result<(), ConfigError> {
         let mut layer: BTreeMap<&'static str, Given> = BTreeMap::new();
         let mut unknown = Vec::new();
-        for Entry { path, text, template } in entries {
+        for Entry { path, text, template, as_number } in entries {
             let name = normal(&path);
             let origin = origin(&name);
             let Some(key) = self.names.get(&name).copied() else {
@@ -107,7 +111,7 @@ impl Values {
                 continue;
             };
             let in_file = name.ends_with(FILE_SUFFIX) && self.is_secret(key);
-            let given = Given { text, name: path, origin, template, in_file };
+            let given = Given { text, name: path, origin, template, as_number, in_file };
             if let Some(before) = layer.get(key).filter(|_| unique) {
                 return Err(given_twice(key, before, &given));
             }
@@ -145,6 +149,12 @@ impl Values {
     /// Was the key given anywhere?
     pub fn is_given(&self, key: &str) -> bool {
         self.given.contains_key(key)
+    }
+
+    /// The text as written, and the number that YAML makes of it, if the two differ: `1.10` and `1.1`.
+    pub fn spellings(&self, key: &str) -> Option<(&str, &str)> {
+        let given = self.given.get(key)?;
+        Some((&given.text, given.as_number.as_deref()?))
     }
 
     /// Where the key was given, for errors.

@@ -2,8 +2,9 @@
 
 use serde_yaml_ng::{Mapping, Value};
 
+use crate::document::Node;
 use crate::environment::ExpandError;
-use crate::{ConfigError, Environment};
+use crate::{ConfigError, Environment, KeySpec};
 
 /// A scalar of a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,72 +15,78 @@ pub(crate) struct Entry {
     pub(crate) text: String,
     /// The value as written, where it has variables.
     pub(crate) template: Option<String>,
+    /// For a key that takes text: the number that YAML makes of it, if that is spelt differently.
+    pub(crate) as_number: Option<String>,
 }
 
-/// The keys of a document. Empty values (`key:`) count as not given. `is_structured` tells the keys whose values may be blocks themselves.
-pub(crate) fn entries(
-    document: &Value,
-    origin: &str,
-    environment: &Environment,
-    is_structured: &dyn Fn(&str) -> bool,
+/// The keys of a document. `spec_of` finds the key that a path names.
+pub(crate) fn entries<'a>(
+    document: &Node,
+    origin: &'a str,
+    environment: &'a Environment,
+    spec_of: &'a dyn Fn(&str) -> Option<&'a KeySpec>,
 ) -> Result<Vec<Entry>, ConfigError> {
-    let mut reader = Reader { origin, environment, is_structured, entries: Vec::new() };
+    let mut reader = Reader { origin, environment, spec_of, entries: Vec::new() };
     reader.map("", document)?;
     Ok(reader.entries)
-}
-
-/// Reads a document of any shape.
-pub(crate) fn parse(text: &str, origin: &str) -> Result<Value, ConfigError> {
-    serde_yaml_ng::from_str(text).map_err(|source| ConfigError::Yaml { origin: origin.to_owned(), source })
 }
 
 struct Reader<'a> {
     origin: &'a str,
     environment: &'a Environment,
-    is_structured: &'a dyn Fn(&str) -> bool,
+    spec_of: &'a dyn Fn(&str) -> Option<&'a KeySpec>,
     entries: Vec<Entry>,
 }
 
 impl Reader<'_> {
-    fn map(&mut self, path: &str, value: &Value) -> Result<(), ConfigError> {
-        let map = match value {
-            Value::Null => return Ok(()),
-            Value::Mapping(map) => map,
+    fn map(&mut self, path: &str, node: &Node) -> Result<(), ConfigError> {
+        let entries = match node {
+            Node::Nothing => return Ok(()),
+            Node::Map(entries) => entries,
             other => return Err(self.shape(path, other, "a block of keys")),
         };
-        for (key, value) in map {
-            let key = scalar(key).ok_or_else(|| self.shape(path, key, "a key"))?;
-            let path = if path.is_empty() { key } else { format!("{path}.{key}") };
-            self.value(path, value)?;
+        for (key, node) in entries {
+            self.value(if path.is_empty() { key.clone() } else { format!("{path}.{key}") }, node)?;
         }
         Ok(())
     }
 
-    fn value(&mut self, path: String, value: &Value) -> Result<(), ConfigError> {
+    fn value(&mut self, path: String, node: &Node) -> Result<(), ConfigError> {
+        let spec = (self.spec_of)(&path);
         // Rules, groups and the like: what they hold is read by their own type, and their `$1` and `${labels.team}` are no variables.
-        let is_value = match value {
-            Value::Mapping(_) => (self.is_structured)(&path),
-            Value::Sequence(items) => items.iter().any(Value::is_mapping),
-            _ => false,
+        let is_value = match node {
+            Node::Map(_) => spec.is_some_and(|spec| spec.structured),
+            Node::List(items) => items.iter().any(|item| matches!(item, Node::Map(_))),
+            Node::Nothing | Node::Scalar { .. } => false,
         };
         if is_value {
-            let text =
-                serde_json::to_string(value).map_err(|_| self.shape(&path, value, "blocks with texts as keys"))?;
-            self.entries.push(Entry { path, text, template: None });
+            let text = serde_json::to_string(&node.to_value()).map_err(|_| self.shape(&path, node, "plain blocks"))?;
+            self.entries.push(Entry { path, text, template: None, as_number: None });
             return Ok(());
         }
-        let written = match value {
-            Value::Mapping(_) | Value::Null => return self.map(&path, value),
-            Value::Sequence(items) => items
-                .iter()
-                .map(|item| scalar(item).ok_or_else(|| self.shape(&path, item, "a list of plain values")))
-                .collect::<Result<Vec<_>, _>>()?
-                .join(","),
-            other => scalar(other).ok_or_else(|| self.shape(&path, other, "a plain value"))?,
+        let takes_text = spec.is_none_or(|spec| matches!(spec.kind, "text" | "list" | "secret"));
+        let (written, as_number) = match node {
+            // A template whose variable was empty leaves this, and the default is then seldom what was meant.
+            Node::Nothing if !takes_text && spec.is_some_and(|spec| !spec.structured) => {
+                return Err(self.shape(&path, node, "a value; leave the key out to get its default"));
+            }
+            Node::Map(_) | Node::Nothing => return self.map(&path, node),
+            Node::List(items) => {
+                let text = |item: &Node| match item {
+                    Node::Scalar { written, .. } => Ok(written.clone()),
+                    other => Err(self.shape(&path, other, "a list of plain values")),
+                };
+                (items.iter().map(text).collect::<Result<Vec<_>, _>>()?.join(","), None)
+            }
+            Node::Scalar { written, value: Value::Number(number) } if takes_text => {
+                (written.clone(), Some(number.to_string()).filter(|number| number != written))
+            }
+            Node::Scalar { value: Value::Number(number), .. } => (number.to_string(), None),
+            Node::Scalar { written, .. } => (written.clone(), None),
         };
         let text = self.environment.expand(&written).map_err(|error| self.expand_error(&path, &written, error))?;
         let template = (text != written).then_some(written);
-        self.entries.push(Entry { path, text, template });
+        self.entries.push(Entry { path, text, template, as_number });
         Ok(())
     }
 
@@ -91,9 +98,9 @@ impl Reader<'_> {
         }
     }
 
-    fn shape(&self, path: &str, found: &Value, expected: &'static str) -> ConfigError {
+    fn shape(&self, path: &str, found: &Node, expected: &'static str) -> ConfigError {
         let path = if path.is_empty() { "the document" } else { path };
-        ConfigError::Shape { path: path.to_owned(), origin: self.origin.to_owned(), found: name_of(found), expected }
+        ConfigError::Shape { path: path.to_owned(), origin: self.origin.to_owned(), found: found.name(), expected }
     }
 }
 
@@ -118,26 +125,4 @@ pub(crate) fn underscored(text: &str) -> Option<Value> {
         }
     }
     rename(serde_yaml_ng::from_str(text).ok()?)
-}
-
-/// A plain value as text.
-pub(crate) fn scalar(value: &Value) -> Option<String> {
-    match value {
-        Value::Bool(bool) => Some(bool.to_string()),
-        Value::Number(number) => Some(number.to_string()),
-        Value::String(text) => Some(text.clone()),
-        _ => None,
-    }
-}
-
-pub(crate) fn name_of(value: &Value) -> &'static str {
-    match value {
-        Value::Null => "nothing",
-        Value::Bool(_) => "true or false",
-        Value::Number(_) => "a number",
-        Value::String(_) => "text",
-        Value::Sequence(_) => "a list",
-        Value::Mapping(_) => "a block of keys",
-        Value::Tagged(_) => "a tagged value",
-    }
 }

@@ -203,6 +203,7 @@ impl Store {
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StatusError> {
+        self.bucket.check_room().map_err(status)?;
         self.bucket.put(key, bytes).await.map_err(status)
     }
 

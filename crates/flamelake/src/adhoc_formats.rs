@@ -20,6 +20,13 @@ const TEXT_LOOKED_AT: usize = 4096;
 /// What a byte takes beside that, and a byte of other formats.
 const TEXT_FACTOR: usize = 2;
 const BINARY_FACTOR: usize = 10;
+/// By default, `/ingest` accepts profiles of this size. It reads any file within that limit, because most of a file only repeats stacks.
+const PUSH_PROFILE_BYTES_MAX: usize = 4 << 20;
+/// What the tables of such a profile take while they are built.
+const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
+/// What a list or an object of JSON takes once it is parsed, and any other value.
+const JSON_CONTAINER_BYTES: usize = 64;
+const JSON_VALUE_BYTES: usize = 8;
 /// Whoever uploads a file wants to see all of it.
 const LIMITS: DecodeLimits = DecodeLimits::of_bytes(UNPACKED_BYTES_MAX);
 
@@ -36,9 +43,13 @@ pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     if is_packed(&plain) {
         return Err("the file is packed by Zstandard or LZ4, or too often: unpack it, or pack it by gzip".to_owned());
     }
-    memory.take(grown(&plain)).map_err(|error| error.message)?;
+    let worst_bytes = grown(&plain);
+    let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes(&plain)).min(worst_bytes);
+    let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
+    memory.take(usual_bytes).map_err(|error| error.message)?;
     let format = Format::of(&plain).map_err(|error| error.to_string())?;
     if format == Format::Pprof {
+        take_the_rest()?;
         return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain }]);
     }
     let source = Source {
@@ -51,12 +62,27 @@ pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         sample_rate: if format == Format::Jfr { JFR_RATE } else { 0 },
         spy: "unknown".to_owned(),
     };
-    let decoded = read_file(&plain, "", Some(format), &source, LIMITS).map_err(|refused| refused.to_string())?;
+    let read = |bytes_max| read_file(&plain, "", Some(format), &source, DecodeLimits { bytes_max, ..LIMITS });
+    let decoded = match read(if usual_bytes < worst_bytes { PUSH_PROFILE_BYTES_MAX } else { LIMITS.bytes_max }) {
+        Ok(decoded) if decoded.skipped.is_empty() || usual_bytes == worst_bytes => decoded,
+        Err(refused) if usual_bytes == worst_bytes => return Err(refused.to_string()),
+        // Only a file with a larger profile is charged for the worst case.
+        _ => take_the_rest().and_then(|()| read(LIMITS.bytes_max).map_err(|refused| refused.to_string()))?,
+    };
     let of_series = |series: PushSeries| {
         let name = series.label("__name__").to_owned();
         series.profiles.into_iter().map(move |one| AdHocPprof { name: name.clone(), pprof: one.content.into_pprof() })
     };
     Ok(decoded.series.into_iter().flat_map(of_series).collect())
+}
+
+/// What a file takes beside the tables of its profile. JSON is parsed whole; the other formats are read in place.
+fn parsed_bytes(plain: &[u8]) -> usize {
+    if !matches!(plain.trim_ascii_start().first(), Some(b'{' | b'[')) {
+        return plain.len() / 2;
+    }
+    let containers = memchr::memchr2_iter(b'{', b'[', plain).count();
+    containers * JSON_CONTAINER_BYTES + memchr::memchr_iter(b',', plain).count() * JSON_VALUE_BYTES
 }
 
 /// Most that a file becomes on its way, told before it is looked at. Frames of text become nodes of a tree, and what is left of them entries

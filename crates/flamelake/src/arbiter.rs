@@ -24,19 +24,28 @@ pub(crate) fn open_bucket(
     registry: &Registry,
 ) -> anyhow::Result<Bucket> {
     let bucket = Bucket::open(&settings.storage, BucketDeps::new(Arc::clone(clock), registry))?;
+    check(settings)?;
+    if settings.journal.arbiter.is_empty() {
+        return Ok(bucket);
+    }
+    let names = EtcdNames::new(&settings.ring, Arc::clone(clock))?;
+    Ok(bucket.with_arbiter(Arc::new(ByEtcd(names))))
+}
+
+/// Refuses a `log.arbiter` that cannot work.
+pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
     match settings.journal.arbiter.as_str() {
-        "" => Ok(bucket),
+        "" => {}
         "etcd" => {
             ensure!(!settings.ring.etcd.endpoints.is_empty(), "log.arbiter is etcd: give ring.etcd.endpoints too");
             ensure!(
                 settings.storage.backend != "filesystem",
                 "log.arbiter is etcd: a folder needs none, leave it empty"
             );
-            let names = EtcdNames::new(&settings.ring, Arc::clone(clock))?;
-            Ok(bucket.with_arbiter(Arc::new(ByEtcd(names))))
         }
         other => bail!("log.arbiter is {other:?}: leave it empty, or use etcd"),
     }
+    Ok(())
 }
 
 /// As [`open_bucket`], for those who look at what a server left: a folder that is not there has a wrong name, and is not created.

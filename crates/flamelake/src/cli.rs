@@ -12,7 +12,7 @@ use flamelake_telemetry::BuildInfo;
 use crate::allocator::Arenas;
 use crate::config::ServerSettings;
 use crate::sql::Sql;
-use crate::{help, memory, offline, server, server_for_files};
+use crate::{check, help, memory, offline, server, server_for_files};
 
 /// Of a word, in order: the same for words in which two letters changed places.
 fn letters(word: &str) -> Vec<char> {
@@ -87,7 +87,9 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return print(&show(&settings, &values, Show::All));
     }
     if check_only.is_some() {
-        server::check(&settings)?;
+        for warning in check::settings(&settings, &values)? {
+            print(&format!("warning: {warning}\n"))?;
+        }
         return print("the configuration is valid\n");
     }
     runtime(0)?.block_on(server::run(settings, &values))

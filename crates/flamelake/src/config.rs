@@ -3,6 +3,7 @@
 mod self_profiling;
 mod sign_on;
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flamelake_config::{ByteSize, Word};
@@ -115,6 +116,12 @@ impl ServerSettings {
     /// Whether this process is a member of a cluster.
     pub(crate) fn has_peers(&self) -> bool {
         !self.ring.etcd.endpoints.is_empty()
+    }
+
+    /// Where the log is by default if the storage is a folder: one folder is the whole state then.
+    pub(crate) fn log_folder_beside_blocks(&self) -> Option<PathBuf> {
+        let storage = &self.storage;
+        (storage.backend == "filesystem").then(|| Path::new(&storage.filesystem.dir).join(&storage.prefix).join("log"))
     }
 
     /// Whether requests name their tenant.

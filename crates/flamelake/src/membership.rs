@@ -19,10 +19,6 @@ const ALONE: &str = "all";
 /// Reads who is a member. Waits for etcd as long as it takes.
 pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
     let Process { settings, roles, tls, clock, registry } = process;
-    ensure!(
-        !settings.has_peers() || settings.grpc_listen_port != 0,
-        "server.grpc-listen-port is 0: the other members could not reach this process"
-    );
     let log_url = log_url(settings);
     let config = ClusterConfig {
         is_alone: !settings.has_peers(),
@@ -43,6 +39,15 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
     let ring = Ring::open(settings.ring.clone(), deps).await?;
     let remote = GrpcRemote::new(Peers::new(settings.peers.clone()).with_tls(tls.peers.clone()));
     Ok(Cluster::new(config, instance, ClusterDeps { ring, remote: Arc::new(remote), clock: SharedClock::clone(clock) }))
+}
+
+/// Refuses settings with which this process cannot be a member.
+pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
+    ensure!(
+        !settings.has_peers() || settings.grpc_listen_port != 0,
+        "server.grpc-listen-port is 0: the other members could not reach this process"
+    );
+    member_id(&settings.ring).map(drop)
 }
 
 /// The name of this process, of its ingester and of its log. Without etcd it stays what it was before there was a ring.

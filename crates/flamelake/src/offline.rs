@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::verify::verify_block;
-use flamelake_catalog::{CatalogState, CatalogStore};
+use flamelake_catalog::{CatalogState, CatalogStore, Verification};
 use flamelake_cli::terminal::print;
 use flamelake_cli::{Exit, show_time};
 use flamelake_journal::{JournalConfig, LogStore, OldEpoch, Segment, older_epochs, open_log_store};
@@ -21,15 +21,16 @@ use prometheus::Registry;
 
 use crate::arbiter::{open_existing_bucket, tells_versions};
 use crate::config::ServerSettings;
+use crate::single;
 use crate::wiring::log_url;
 
 /// Each command with its arguments and what it does.
-const COMMANDS: [[&str; 3]; 11] = [
+const COMMANDS: [[&str; 3]; 12] = [
     ["blocks list", "TENANT", "List the live blocks: level, time range, services, profiles and bytes"],
     ["blocks inspect", "TENANT BLOCK", "Print the block.json of a block"],
     ["blocks verify", "TENANT [BLOCK]", "Read every byte of one block, or of all live blocks, and compare checksums"],
     ["catalog show", "TENANT", "Print the version, the watermarks of logs, the floor and lost rows"],
-    ["catalog verify", "TENANT", "Read the chain of commits, and list blocks that no commit names"],
+    ["catalog verify", "TENANT", "Compare the chain of commits with the blocks. Changes nothing"],
     [
         "catalog rebuild",
         "TENANT",
@@ -52,6 +53,7 @@ const COMMANDS: [[&str; 3]; 11] = [
         "INGESTER [EPOCH]",
         "List the segments: tenants, frames and bytes, and whether the frames are in blocks",
     ],
+    ["log abandon", "", "Let a single server start although the disk with the log of the last one is lost"],
 ];
 
 /// The commands that begin with these words; all of them if none does.
@@ -101,6 +103,7 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
         ["log", "list", ingester] => offline.log_list(Some(ingester)).await,
         ["log", "inspect", ingester] => offline.log_inspect(ingester, None).await,
         ["log", "inspect", ingester, epoch] => offline.log_inspect(ingester, Some(epoch)).await,
+        ["log", "abandon"] => abandon_logs(&offline.bucket).await,
         _ => bail!(Exit::Usage(format!("no such command: {}\n\n{}", words.join(" "), usage(words)))),
     }
 }
@@ -115,6 +118,13 @@ async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Resu
     }
     let failed = findings.iter().filter(|finding| finding.outcome.is_err()).count();
     ensure!(failed == 0, "{failed} of {} checks failed (docs/operations/storage.md)", findings.len());
+    Ok(())
+}
+
+async fn abandon_logs(bucket: &Bucket) -> anyhow::Result<()> {
+    for folder in single::abandon_logs(bucket, &SystemClock::shared()).await? {
+        print(&format!("{}: abandoned; profiles that were only in this log are lost\n", folder.display()))?;
+    }
     Ok(())
 }
 
@@ -209,32 +219,36 @@ impl Offline {
     }
 
     async fn catalog_verify(&self, tenant: &TenantId) -> anyhow::Result<()> {
-        let state = self.state(tenant).await?;
-        let uncommitted = self.catalog.uncommitted(tenant, &state).await?;
-        for block in &uncommitted {
-            print(&format!(
-                "{}: complete, but no commit names it (a flush is in progress, or the commit was lost)\n",
-                block.ulid
-            ))?;
+        let Verification { state, damage, adoptable, incomplete, kept } = self.catalog.verify(tenant).await?;
+        let mut text = String::new();
+        for (key, reason) in &damage {
+            writeln!(text, "{key}: damaged: {reason}")?;
         }
-        let mut missing = 0;
-        for ulid in state.blocks.keys() {
-            if self.bucket.head(&format!("tenants/{tenant}/blocks/{ulid}/block.json")).await?.is_none() {
-                print(&format!("{ulid}: live, but its block.json is missing\n"))?;
-                missing += 1;
-            }
+        for block in &adoptable {
+            writeln!(
+                text,
+                "{block}: complete, but no commit names it (a flush is in progress, or the commit was lost)"
+            )?;
         }
-        print(&format!(
-            "version {}, {} live blocks, {missing} missing, {} without a commit\n",
-            state.version,
-            state.blocks.len(),
-            uncommitted.len()
-        ))?;
-        if missing > 0 {
-            bail!(
-                "{missing} live blocks are missing: restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
-            );
+        for block in &incomplete {
+            writeln!(text, "{block}: live, but files are missing or have the wrong size")?;
         }
+        for (block, reason) in &kept {
+            writeln!(text, "{block}: not live, and kept: {reason}")?;
+        }
+        let (live, missing, uncommitted) = (state.blocks.len(), incomplete.len(), adoptable.len());
+        let summary =
+            format!("{live} live blocks, {missing} missing, {uncommitted} without a commit, {} kept", kept.len());
+        print(&format!("{text}version {}, {summary}\n", state.version))?;
+        ensure!(
+            damage.is_empty(),
+            "the catalog is damaged: a server repairs it by itself, or run `flamelake admin catalog rebuild {tenant}`"
+        );
+        ensure!(
+            missing == 0,
+            "{missing} live blocks are missing: restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
+        );
+        ensure!(kept.is_empty(), "{} blocks are kept: see docs/operations/runbooks/FlamelakeBlocksKept.md", kept.len());
         Ok(())
     }
 

@@ -1,14 +1,12 @@
 //! The life of the server: start in order, serve, stop in reverse order.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use flamelake_cluster::{Cluster, Life};
-use flamelake_config::{Show, TenantLimits, Values, show};
-use flamelake_rpc::auth::{Guard, Tokens};
-use flamelake_rpc::tls::ListenFiles;
-use flamelake_rpc::{AllowedHosts, Health, PathPrefix};
+use flamelake_config::{Show, Values, show};
+use flamelake_rpc::Health;
+use flamelake_rpc::auth::Guard;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::{Readiness, doom_task, stop_signal};
 use flamelake_telemetry::{Exemplars, TelemetryGuard};
@@ -17,6 +15,7 @@ use tracing::{info, warn};
 
 use crate::admin::{self, Admin, ConfigTexts};
 use crate::certificates;
+use crate::check;
 use crate::config::ServerSettings;
 use crate::contribution::Contribution;
 use crate::disks;
@@ -28,9 +27,10 @@ use crate::memory;
 use crate::ports::Ports;
 use crate::private_folders;
 use crate::process::Process;
+use crate::query_budget;
 use crate::reload::Reloader;
 use crate::self_profiling;
-use crate::sign_on;
+use crate::single::Tenure;
 use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, System};
@@ -38,6 +38,7 @@ use crate::wiring::{self, System};
 /// What a process that is not ready waits for, as `/ready` names it.
 const RING: &str = "ring (etcd)";
 const REPLAY: &str = "replay of older logs";
+const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
 
 /// Runs until SIGTERM or SIGINT. `flamelake_cluster::Life` tells in which order all of this stops.
@@ -46,12 +47,14 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     memory::derive(&mut settings, values);
     let roles = Roles::parse(&settings.target, settings.has_peers())?;
     let _telemetry = start_telemetry(&settings)?;
-    check_internal_port(&settings)?;
-    check_folder(&settings)?;
+    for warning in check::settings(&given, values)? {
+        warn!("{warning}");
+    }
     let (clock, registry) = (SystemClock::shared(), flamelake_telemetry::new_registry()?);
     let started = clock.monotonic();
     let process = Process { tls: Tls::open(&settings)?, settings, roles, clock, registry };
     let Process { settings, clock, registry, .. } = &process;
+    query_budget::install(&process)?;
     let state = State::new();
     let mut life = Life::new(Arc::clone(clock));
 
@@ -75,7 +78,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     // 3. The roles are built. An ingester reads its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
     let system = life.unless_failed(built).await?.context("start")?;
-    let ingester = system.ingester.clone();
+    let (ingester, tenure) = (system.ingester.clone(), system.tenure.clone());
     state.readiness.set(REPLAY, true);
 
     // 4. The ports serve what every part contributes, and the tasks begin.
@@ -85,6 +88,9 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     ports.serve(&mut life, settings, guard, &state.health, &admin, parts)?;
     tasks.into_iter().for_each(|begin| begin(&mut life));
     state.tell_the_end(&mut life);
+    if let Some(tenure) = &tenure {
+        state.follow(tenure, &mut life);
+    }
 
     // 5. The process joins the ring, and takes pushes until it is asked to stop.
     let ready = || {
@@ -100,6 +106,9 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     tokio::select! {
         stopped = life.run(&cluster, ingester.as_ref(), ready, asked) => stopped?,
         signal = asked_again(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
+    }
+    if let Some(tenure) = tenure.filter(|_| ingester.is_some_and(|ingester| ingester.has_left_nothing())) {
+        tenure.release_disks().await;
     }
     info!("stopped");
     Ok(())
@@ -162,6 +171,18 @@ impl State {
         self.health.set("", is_ready);
     }
 
+    /// A single server that another one has replaced is not ready any more, so that no load balancer sends it requests.
+    fn follow(&self, tenure: &Arc<Tenure>, life: &mut Life) {
+        let (tenure, readiness, health) = (Arc::clone(tenure), Arc::clone(&self.readiness), self.health.clone());
+        life.background("tenure", |stop| async move {
+            if stop.run_until_cancelled(tenure.until_replaced()).await.is_some() {
+                readiness.set(BUCKET, false);
+                health.set("", false);
+                stop.cancelled().await;
+            }
+        });
+    }
+
     /// Also if a part fails, whoever asks hears that this process goes.
     fn tell_the_end(&self, life: &mut Life) {
         let state = Self { readiness: Arc::clone(&self.readiness), health: self.health.clone() };
@@ -191,42 +212,4 @@ async fn asked_to_stop(cluster: &Cluster) {
 async fn asked_again(stopping: &CancellationToken) -> std::io::Result<&'static str> {
     stopping.cancelled().await;
     stop_signal().await
-}
-
-/// What a start would refuse, without a start: the roles, and the files that the settings name.
-pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
-    Roles::parse(&settings.target, !settings.ring.etcd.endpoints.is_empty())?;
-    let limits = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
-    TenantLimits::open(settings.limits.clone(), limits)?;
-    check_internal_port(settings)?;
-    check_folder(settings)?;
-    sign_on::check(&settings.sign_on, !settings.auth_tokens_file.is_empty())?;
-    Tls::open(settings)?;
-    AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
-    PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?;
-    if !settings.auth_tokens_file.is_empty() {
-        Tokens::open(Path::new(&settings.auth_tokens_file))?;
-    }
-    Ok(())
-}
-
-/// A shell does not expand `~` after `=`, and the server would create a folder of that name. A folder that exists may hold data, and is used.
-fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
-    let folder = std::path::Path::new(&settings.storage.filesystem.dir);
-    let is_unexpanded = settings.storage.backend == "filesystem" && folder.starts_with("~") && !folder.exists();
-    ensure!(!is_unexpanded, "storage.filesystem.dir begins with ~, which only a shell expands: write the whole path");
-    Ok(())
-}
-
-/// The internal port answers for every tenant: where the public one asks for tokens, it must ask for certificates.
-fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
-    let is_mutual = ListenFiles::of_grpc(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
-    let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
-    ensure!(
-        !is_open || settings.peers.allow_insecure,
-        "auth.tokens-file is set, but the internal port (server.grpc-listen-port) would give every tenant's data to every client that reaches it: set \
-         server.grpc-tls-client-auth=require with certificates for the members (docs/security.md), or rpc.allow-insecure=true if only \
-         members can reach that port"
-    );
-    Ok(())
 }

@@ -8,7 +8,6 @@ mod querier;
 mod compactor;
 mod distributor;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use flamelake_api::roles::{Alone, IngesterApi, Ingesters, Member, StoreGatewayApi};
@@ -23,6 +22,7 @@ use crate::config::ServerSettings;
 use crate::contribution::Contribution;
 use crate::limit_gauges;
 use crate::process::Process;
+use crate::single::Tenure;
 use crate::target::Roles;
 use store::LazyStore;
 
@@ -31,6 +31,8 @@ pub(crate) struct System {
     /// Of all of them.
     pub(crate) contribution: Contribution,
     pub(crate) ingester: Option<Arc<Ingester>>,
+    /// Of a single server.
+    pub(crate) tenure: Option<Arc<Tenure>>,
     pub(crate) limits: Arc<TenantLimits>,
 }
 
@@ -45,7 +47,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     // These two first: the other roles call them. A role that does not run here contributes nothing.
     let (ingester, ingesting) = ingester::build(&deps, &store).await?;
     let (gateway, answering_for_blocks) = store_gateway::build(&deps, &store).await?;
-    let near = Near { ingester: ingester.as_ref().map(|(_, api)| Arc::clone(api)), gateway };
+    let near = Near { ingester: ingester.as_ref().map(|built| Arc::clone(&built.api)), gateway };
     let contribution = Contribution::from_iter([
         membership(&deps),
         ingesting,
@@ -56,7 +58,8 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
         distributor::uploads(&deps, &store).await?,
         store.into_contribution(),
     ]);
-    Ok(System { contribution, ingester: ingester.map(|(ingester, _)| ingester), limits })
+    let (ingester, tenure) = ingester.map(|built| (built.ingester, built.tenure)).unzip();
+    Ok(System { contribution, ingester, tenure: tenure.flatten(), limits })
 }
 
 /// What all builders take.
@@ -106,12 +109,9 @@ fn membership(deps: &Deps<'_>) -> Contribution {
 
 /// One folder is the whole state: without `log.url` the log lies beside the blocks.
 pub(crate) fn log_url(settings: &ServerSettings) -> String {
-    match (settings.journal.url.as_str(), settings.storage.backend.as_str()) {
-        ("", "filesystem") => {
-            let folder = Path::new(&settings.storage.filesystem.dir).join(&settings.storage.prefix).join("log");
-            format!("file://{}", folder.display())
-        }
-        ("", _) => "bucket".to_owned(),
+    match (settings.journal.url.as_str(), settings.log_folder_beside_blocks()) {
+        ("", Some(folder)) => format!("file://{}", folder.display()),
+        ("", None) => "bucket".to_owned(),
         (url, _) => url.to_owned(),
     }
 }

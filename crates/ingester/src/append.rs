@@ -60,6 +60,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<Set
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
+    shared.bucket.check_room().map_err(|error| StatusError::from_coded(&error))?;
     shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let bytes: u64 = request.frames.iter().map(|frame| frame.len() as u64).sum();
     let room = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {

@@ -23,8 +23,8 @@ flamelake_config::section! {
         "ingester.dedup-ids-max" => pub dedup_ids_max: usize = 2_000_000,
         /// Maximum number of tenants with rows in the memory of this ingester.
         "ingester.tenants-max" => pub tenants_max: usize = 100_000,
-        /// How long an ingester that leaves the cluster may take to write its rows into blocks. The rest stays in its log, and is read by
-        /// another ingester or at the next start. Set it below the time after which the process is killed.
+        /// How long a single server that stops, or an ingester that leaves the cluster, may take to write its rows into blocks. The rest stays
+        /// in its log, and is read by another ingester or at the next start. Set it below the time after which the process is killed.
         "ingester.shutdown-timeout" => pub shutdown_timeout: Duration = Duration::from_secs(120),
         /// Maximum number of location-tree nodes per service. When a service reaches it, the ingester starts a new symbol table, so that
         /// constantly changing code cannot fill the memory.

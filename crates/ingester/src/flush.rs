@@ -11,6 +11,7 @@ use flamelake_block::writer::{BlockIdentity, FinishedBlock, PARTITIONS_MAX, bloc
 use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome};
 use flamelake_model::rows::SeriesRows;
 use flamelake_model::{Labels, TenantId};
+use flamelake_object_storage::StorageError;
 use flamelake_symbols::SymbolSource;
 use futures::future::try_join_all;
 use tracing::field::Empty;
@@ -18,7 +19,7 @@ use tracing::{Instrument as _, Span, debug, info, warn};
 
 use crate::error::IngesterError;
 use crate::head::generation::{Generation, PartitionHead};
-use crate::head::rows::{Chunk, SeriesHead};
+use crate::head::rows::Chunk;
 use crate::head::{FlushRetry, TenantHead};
 use crate::shared::Shared;
 
@@ -66,23 +67,24 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        let state = shared.catalog.load(tenant).await.map_err(catalog_error)?;
-        // An earlier commit whose answer was lost, or a peer's recovery, may have covered some of them.
+        let mut state = shared.catalog.load(tenant).await.map_err(catalog_error)?;
+        if let Some(evidence) = lost_watermark(&generations, &state) {
+            (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
+        }
+        // An earlier commit whose answer was lost, a peer's recovery or a repair may have covered some of them.
         generations.retain(|generation| generation.to > state.covered_of(&generation.log));
         if generations.is_empty() {
             return Ok(());
         }
-        let ranges = log_ranges(&generations);
+        let ranges = log_ranges(&generations, &state);
         let blocks = encode(shared, tenant, &state, &ranges, &generations).await?;
-        if let Err(error) = upload_all(shared, tenant, &blocks).await {
-            discard(shared, tenant, &blocks).await;
-            return Err(error);
-        }
+        upload_all(shared, tenant, &blocks).await?;
         let add: Vec<Arc<BlockMeta>> = blocks.into_iter().map(|block| Arc::new(block.meta)).collect();
         let ids = add.iter().map(|meta| meta.ulid.to_string()).collect::<Vec<_>>().join(" ");
         let bytes: u64 = add.iter().map(|meta| meta.bytes).sum();
         let profiles: u64 = add.iter().flat_map(|meta| &meta.partitions).map(|partition| partition.profiles).sum();
-        let covered = ranges.iter().map(|range| (range.log.clone(), (range.from, range.to))).collect();
+        let covered =
+            ranges.iter().map(|range| (range.log.clone(), (state.covered_of(&range.log), range.to))).collect();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
             CommitOutcome::Committed(state) => {
@@ -100,14 +102,24 @@ async fn commit_blocks(
     Err(catalog_error(CatalogError::Contention { tenant: tenant.clone(), attempts: COMMIT_ATTEMPTS_MAX }))
 }
 
-/// Neighbouring generations of one log become one range.
-fn log_ranges(generations: &[Arc<Generation>]) -> Vec<LogRange> {
+/// Evidence that the catalog has lost commits: a generation begins where this ingester's last commit ended.
+fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
+    let is_ahead = |range: &LogRange| range.from > state.covered_of(&range.log);
+    let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
+    Some(format!("it covers log {log} up to {}, and the ingester has committed up to {from}", state.covered_of(&log)))
+}
+
+/// The rows that no block holds. Neighbouring generations of one log become one range.
+fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogRange> {
     let mut by_log: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for generation in generations {
         let range = by_log.entry(&generation.log).or_insert((generation.from, generation.to));
         *range = (range.0.min(generation.from), range.1.max(generation.to));
     }
-    by_log.into_iter().map(|(log, (from, to))| LogRange { log: log.to_owned(), from, to }).collect()
+    by_log
+        .into_iter()
+        .map(|(log, (from, to))| LogRange { log: log.to_owned(), from: from.max(state.covered_of(log)), to })
+        .collect()
 }
 
 async fn encode(
@@ -120,8 +132,8 @@ async fn encode(
     let (shared, state, generations) = (Arc::clone(shared), Arc::clone(state), generations.to_vec());
     let (owner, log_ranges) = (tenant.clone(), ranges.to_vec());
     let write = move || {
-        let parts = partitions(&generations);
-        let of_block = |parts: &[Vec<&PartitionHead>]| {
+        let parts = partitions(&generations, &state);
+        let of_block = |parts: &[Vec<Uncovered<'_>>]| {
             let identity = BlockIdentity {
                 ulid: shared.catalog.next_block_id(&state),
                 tenant: owner.clone(),
@@ -139,9 +151,27 @@ async fn encode(
         .map_err(|source| IngesterError::WriteBlock { tenant: tenant.clone(), source })
 }
 
+/// A block with a `block.json` is whole, so that file comes last.
 async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
-    for block in blocks {
-        upload(shared, tenant, block).await?;
+    let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
+    for (at, block) in blocks.iter().enumerate() {
+        let folder = block_folder(tenant, block.meta.ulid);
+        let Some((description, tables)) = block.files.split_last() else { continue };
+        let put = |(file, bytes): &(String, Bytes)| {
+            let (key, bucket, bytes) = (format!("{folder}{file}"), shared.bucket.clone(), bytes.clone());
+            async move { bucket.put(&key, bytes).await }
+        };
+        if let Err(error) = try_join_all(tables.iter().map(put)).await {
+            discard(shared, tenant, blocks).await;
+            return Err(failed(error));
+        }
+        if let Err(error) = put(description).await {
+            // If the flush may be complete after all, a repair may adopt it at any time.
+            if at + 1 < blocks.len() || matches!(error, StorageError::OutOfSpace { .. }) {
+                discard(shared, tenant, blocks).await;
+            }
+            return Err(failed(error));
+        }
     }
     Ok(())
 }
@@ -159,73 +189,72 @@ async fn discard(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) {
     }
 }
 
-/// `block.json` last: what has one is whole.
-async fn upload(shared: &Shared, tenant: &TenantId, block: &FinishedBlock) -> Result<(), IngesterError> {
-    let folder = block_folder(tenant, block.meta.ulid);
-    let Some((last, others)) = block.files.split_last() else { return Ok(()) };
-    let put = |(file, bytes): &(String, Bytes)| {
-        let key = format!("{folder}{file}");
-        let (bucket, bytes) = (shared.bucket.clone(), bytes.clone());
-        async move { bucket.put(&key, bytes).await }
-    };
-    let uploaded = async {
-        try_join_all(others.iter().map(put)).await?;
-        put(last).await
-    };
-    uploaded.await.map_err(|source| IngesterError::Upload { tenant: tenant.clone(), source })
+/// The rows of a partition above the watermark of their log. A peer or a repair can move the watermark into a generation.
+#[derive(Clone, Copy)]
+struct Uncovered<'a> {
+    head: &'a PartitionHead,
+    above: u64,
 }
 
 /// The heads of each partition: those of one service in all generations.
-fn partitions(generations: &[Arc<Generation>]) -> Vec<Vec<&PartitionHead>> {
-    let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<&PartitionHead>> = BTreeMap::new();
-    for (key, head) in generations.iter().flat_map(|generation| &generation.partitions) {
-        by_service.entry(key).or_default().push(head);
+fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<Uncovered<'a>>> {
+    let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<Uncovered<'a>>> = BTreeMap::new();
+    for generation in generations {
+        let above = state.covered_of(&generation.log);
+        for (key, head) in generation.partitions.iter().filter(|(_, head)| head.has_rows_above(above)) {
+            by_service.entry(key).or_default().push(Uncovered { head, above });
+        }
     }
     by_service.into_values().flat_map(|heads| group_by_symbols(&heads)).collect()
 }
 
 /// Rows can share a partition only if their stack ids mean the same.
-fn group_by_symbols<'a>(heads: &[&'a PartitionHead]) -> Vec<Vec<&'a PartitionHead>> {
-    let mut groups: Vec<Vec<&PartitionHead>> = Vec::new();
-    for head in heads {
-        match groups.iter_mut().find(|group| Arc::ptr_eq(&group[0].symbols, &head.symbols)) {
-            Some(group) => group.push(head),
-            None => groups.push(vec![head]),
+fn group_by_symbols<'a>(heads: &[Uncovered<'a>]) -> Vec<Vec<Uncovered<'a>>> {
+    let mut groups: Vec<Vec<Uncovered<'a>>> = Vec::new();
+    for rows in heads {
+        match groups.iter_mut().find(|group| Arc::ptr_eq(&group[0].head.symbols, &rows.head.symbols)) {
+            Some(group) => group.push(*rows),
+            None => groups.push(vec![*rows]),
         }
     }
     groups
 }
 
 /// Series are copied one at a time, as they are written: a copy of all of them would be as large as the head.
-fn partition_rows<'a>(heads: &[&'a PartitionHead]) -> PartitionStream<'a> {
-    let mut by_labels: BTreeMap<&Labels, Vec<&SeriesHead>> = BTreeMap::new();
-    for series in heads.iter().flat_map(|head| &head.series) {
-        by_labels.entry(&series.labels).or_default().push(series);
-    }
-    let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].symbols.snapshot());
+fn partition_rows<'a>(heads: &[Uncovered<'a>]) -> PartitionStream<'a> {
+    let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
     let (mut used_stacks, mut samples) = (no_stacks(&*symbols), 0);
-    for chunk in by_labels.values().flatten().flat_map(|series| &series.chunks) {
-        chunk.stacks.iter().for_each(|stack| used_stacks[*stack as usize] = true);
-        samples += chunk.stacks.len() as u64;
+    let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
+    for Uncovered { head, above } in heads {
+        for (series, chunk) in
+            head.series.iter().flat_map(|series| series.chunks.iter().map(move |chunk| (series, chunk)))
+        {
+            // A chunk has its profiles in the order of the log.
+            let first = chunk.seqs.partition_point(|seq| seq <= above);
+            let Some(profile) = chunk.profiles.get(first) else { continue };
+            let stacks = &chunk.stacks[profile.samples_start as usize..];
+            stacks.iter().for_each(|stack| used_stacks[*stack as usize] = true);
+            samples += stacks.len() as u64;
+            by_labels.entry(&series.labels).or_default().push((chunk, first));
+        }
     }
     PartitionStream {
-        service_name: heads[0].service_name.to_string(),
+        service_name: heads[0].head.service_name.to_string(),
         symbols,
         used_stacks,
         samples,
-        series: Box::new(by_labels.into_iter().map(|(labels, parts)| series_rows(labels, &parts))),
+        series: Box::new(by_labels.into_iter().map(|(labels, chunks)| series_rows(labels, &chunks))),
     }
 }
 
-/// Copies a series' profiles in order of (time, id).
-fn series_rows(labels: &Labels, parts: &[&SeriesHead]) -> SeriesRows {
-    let chunks: Vec<&Chunk> = parts.iter().flat_map(|part| part.chunks.iter().map(Arc::as_ref)).collect();
+/// Copies a series' profiles in order of (time, id). Each chunk comes with the first of its profiles that counts.
+fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
     let mut order: Vec<(&Chunk, usize)> =
-        chunks.iter().flat_map(|chunk| (0..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
+        chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
     order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
     let mut rows = SeriesRows { labels: labels.clone(), ..SeriesRows::default() };
-    let has_spans = chunks.iter().any(|chunk| !chunk.spans.is_empty());
-    let has_traces = chunks.iter().any(|chunk| !chunk.traces.is_empty());
+    let has_spans = chunks.iter().any(|(chunk, _)| !chunk.spans.is_empty());
+    let has_traces = chunks.iter().any(|(chunk, _)| !chunk.traces.is_empty());
     for (chunk, at) in order {
         copy_profile(&mut rows, chunk, at, has_spans, has_traces);
     }

@@ -5,6 +5,7 @@ use flamelake_debuginfo::Symbolised;
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_engine::{SourceError, execute};
+use flamelake_runtime::query_memory::within_budget;
 
 use crate::error::IngesterError;
 use crate::head::Head;
@@ -19,7 +20,8 @@ pub(crate) async fn query(shared: &Shared, request: IngesterQuery) -> Result<Par
 pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
     let source = Symbolised::new(&source, &request.tenant, shared.symboliser.as_ref(), false);
-    let answer = shared.cores.share(request.tenant.clone(), execute(&source, &request.query)).await;
+    let attempt = || shared.cores.share(request.tenant.clone(), execute(&source, &request.query));
+    let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
     let mut answer = answer.map_err(|error| match error {
         SourceError::Status(status) => status,
         damaged @ SourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome};
+use flamelake_catalog::{CatalogState, Commit};
 use flamelake_journal::{JournalError, LogId, LogStore, OldEpoch, Segment, older_epochs};
 use flamelake_model::{TenantId, TimestampNs};
 use flamelake_pprof::frame::Frame;
@@ -281,11 +281,10 @@ async fn restore_tenant(
     Ok(())
 }
 
-/// Commits blocks that no commit names though their rows are gone from the log: a log goes only once its rows are covered, so there was
-/// such a commit, and it is lost. The newest state if there were any.
+/// Has the catalog repaired if a block is unlisted although its rows are gone from the log. A log goes only once its rows are covered, so
+/// there was a commit, and it is lost. The newest state if so.
 ///
-/// A crash amid a flush leaves such blocks too, but with their log. They must not count: a flush of very many services has several blocks, and the
-/// others may be missing.
+/// A crash amid a flush leaves an unlisted block too, but with its log, and the replay finds these rows.
 async fn adopt(
     shared: &Arc<Shared>,
     ingester: &str,
@@ -294,34 +293,25 @@ async fn adopt(
     state: &Arc<CatalogState>,
 ) -> Result<Option<Arc<CatalogState>>, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
-    // Looked at once: other ingesters go on cutting blocks, and each look would show new ones.
     let found = shared.catalog.uncommitted(tenant, state).await.map_err(catalog_error)?;
-    let mut commit = Commit::default();
-    // Newest first: a flush that was repeated after a crash holds the rows of the one before.
     for block in found {
-        let held: Vec<&LogRange> = commit.add.iter().flat_map(|block| &block.log_ranges).collect();
-        let is_held = block.log_ranges.iter().any(|range| held.iter().any(|held| held.overlaps(range)));
-        if is_held || !is_gone_from_logs(ingester, epochs, &block).await? {
+        if !is_gone_from_logs(ingester, epochs, &block).await? {
             continue;
         }
-        for LogRange { log, to, .. } in &block.log_ranges {
-            let covered = commit.covered.entry(log.clone()).or_insert((state.covered_of(log), *to));
-            covered.1 = covered.1.max(*to);
+        // A peer that recovers the same log may have committed the block since the state was read.
+        let newest = load_catalog(shared, tenant).await?;
+        if block.log_ranges.iter().all(|range| range.to <= newest.covered_of(&range.log))
+            && newest.version > state.version
+        {
+            continue;
         }
-        commit.add.push(block);
+        let evidence = format!("it does not list block {}, whose rows are gone from the log", block.ulid);
+        let (adopted, newest) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
+        shared.metrics.blocks_adopted_total.inc_by(adopted.len() as u64);
+        shared.note_covered(&newest.covered);
+        return Ok(Some(newest));
     }
-    if commit.add.is_empty() {
-        return Ok(None);
-    }
-    let blocks = commit.add.clone();
-    let CommitOutcome::Committed(newest) = shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? else {
-        return Ok(None);
-    };
-    for block in blocks {
-        warn!(%tenant, block = %block.ulid, "a block is committed again: its log is gone, so its commit was lost");
-        shared.metrics.blocks_adopted_total.inc();
-    }
-    Ok(Some(newest))
+    Ok(None)
 }
 
 /// Only of logs of our own: a peer may be at work on its.
@@ -337,6 +327,16 @@ async fn is_gone_from_logs(ingester: &str, epochs: &[OldEpoch], block: &BlockMet
         }
     }
     Ok(true)
+}
+
+/// Seals the logs of an ingester, and tells whether any of them still holds rows.
+pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Result<bool, IngesterError> {
+    for epoch in older_epochs(logs, ingester, None).await? {
+        if first_held(&epoch).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The first segment with rows that a log still holds. Behind damage nobody can tell: 0.

@@ -1,15 +1,16 @@
 //! The life of an ingester: replay, log, serve, flush, stop.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
-use flamelake_journal::JournalConfig;
+use flamelake_journal::{JournalConfig, LogId, OldEpoch};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::SupervisorError;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::append;
 use crate::config::IngesterConfig;
@@ -35,6 +36,7 @@ pub struct Ingester {
     /// Of ingesters that do not answer.
     side_heads: Arc<SideHeads>,
     deps: IngesterDeps,
+    has_left_nothing: AtomicBool,
 }
 
 impl Ingester {
@@ -61,7 +63,7 @@ impl Ingester {
         shared.tasks.spawn("flush", &shared.stopping, maintenance);
         shared.tasks.spawn("log cleaner", &shared.stopping, cleaning);
         shared.tasks.spawn("log keeper", &shared.stopping, keeper);
-        Ok(Self { shared, side_heads, deps })
+        Ok(Self { shared, side_heads, deps, has_left_nothing: AtomicBool::new(false) })
     }
 
     /// For an ingester that will not come back: refuses new pushes, closes the log, and commits everything. It still answers queries.
@@ -70,6 +72,38 @@ impl Ingester {
         flush_all(&self.shared).await?;
         self.stop().await;
         flush_all(&self.shared).await
+    }
+
+    /// Finishes, and deletes the logs that this process has written or read. Afterwards the blocks alone hold everything.
+    pub async fn finish_without_logs(&self) -> Result<(), IngesterError> {
+        let open = self.shared.journal().ok().map(|journal| journal.log_name());
+        self.finish().await?;
+        // Not all logs of this name: a server that has taken over may have the same one.
+        let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
+        for id in written.filter_map(|log| LogId::parse(&log)) {
+            self.shared.add_old_logs(vec![OldEpoch::open(&self.deps.logs, id).await?]);
+        }
+        if let Some(log) = delete_covered(&self.shared).await.into_iter().next() {
+            return Err(IngesterError::LogStays { log });
+        }
+        self.has_left_nothing.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Has [`finish_without_logs`](Self::finish_without_logs) succeeded?
+    pub fn has_left_nothing(&self) -> bool {
+        self.has_left_nothing.load(Ordering::Relaxed)
+    }
+
+    /// For a single server: recovers the logs of every other name, because they are its own from before `ring.instance-id` changed.
+    pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
+        for name in self.logged_ingesters().await?.iter().filter(|name| *name != own) {
+            if recovery::has_segments(&self.deps.logs, name).await? {
+                self.recover_peer(name).await?;
+                info!(ingester = name, "the log of an earlier ring.instance-id is taken over");
+            }
+        }
+        Ok(())
     }
 
     /// Seals all logs of an ingester that is gone, turns their uncovered rows into blocks and commits these. Nothing of it comes into

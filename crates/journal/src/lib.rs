@@ -16,6 +16,7 @@ mod journal;
 mod old_epoch;
 mod metrics;
 mod open;
+mod places;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
@@ -27,5 +28,6 @@ pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;
 pub use old_epoch::{OldEpoch, SegmentStream, older_epochs};
-pub use open::open_log_store;
+pub use open::{log_folder, open_log_store};
+pub use places::LogPlaces;
 pub use segment::{JournalEntry, Segment, SegmentError};

@@ -17,17 +17,20 @@ pub fn open_log_store(
     registry: &Registry,
 ) -> Result<Arc<dyn LogStore>, JournalError> {
     let metrics = JournalMetrics::register(registry);
-    // The folder of the blocks is not known here: who wires a folder says where the log lies.
-    if config.url == "bucket" || config.url.is_empty() {
-        return Ok(Arc::new(ObjectLogStore::new(bucket.clone(), config.tombstone_keep, clock, metrics)));
+    Ok(match log_folder(&config.url)? {
+        Some(folder) => Arc::new(FileLogStore::open(folder, config.file_bytes.0, clock, metrics)?),
+        None => Arc::new(ObjectLogStore::new(bucket.clone(), config.tombstone_keep, clock, metrics)),
+    })
+}
+
+/// The folder that a value of `log.url` names; `None` for the bucket.
+pub fn log_folder(url: &str) -> Result<Option<&Path>, JournalError> {
+    // The folder of the blocks is not known here, so the caller replaces an empty value if the log is beside them.
+    if url == "bucket" || url.is_empty() {
+        return Ok(None);
     }
-    match config.url.strip_prefix("file://") {
-        Some(path) if !path.is_empty() => {
-            Ok(Arc::new(FileLogStore::open(Path::new(path), config.file_bytes.0, clock, metrics)?))
-        }
-        _ => {
-            let reason = format!("log.url is {:?}; use file://<folder> or bucket", config.url);
-            Err(JournalError::Config { reason })
-        }
+    match url.strip_prefix("file://") {
+        Some(path) if !path.is_empty() => Ok(Some(Path::new(path))),
+        _ => Err(JournalError::Config { reason: format!("log.url is {url:?}; use file://<folder> or bucket") }),
     }
 }

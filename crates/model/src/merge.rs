@@ -22,7 +22,12 @@ pub trait ProfileSum: Default {
     fn add(&mut self, profile: &[u8]) -> Result<(), String>;
     /// The sum as one profile; no bytes when it has no samples.
     fn encode(&self) -> Vec<u8>;
+    /// The memory that the sum holds.
+    fn memory_bytes(&self) -> usize;
 }
+
+/// Memory for each byte of an encoded profile while it is added: the scanned message, and what the sum grows by.
+pub const PROFILE_READ_FACTOR: usize = 6;
 
 /// Collects partial answers to one question, in any order. Merging trees and profiles takes CPU: keep it off socket threads.
 #[derive(Debug)]
@@ -57,8 +62,13 @@ impl<P: ProfileSum> Merger<P> {
         match (&mut self.result, answer.result) {
             (PartialResult::Strings(all), PartialResult::Strings(part)) => unite(all, part),
             (PartialResult::LabelSets(all), PartialResult::LabelSets(part)) => unite(all, part),
-            (PartialResult::Tree(all), PartialResult::Tree(part)) if all.is_empty() => *all = part,
-            (PartialResult::Tree(all), PartialResult::Tree(part)) => all.merge(&part),
+            (PartialResult::Tree(all), PartialResult::Tree(mut part)) => {
+                // The smaller tree goes into the larger, so that the larger is never held twice.
+                if all.len() < part.len() {
+                    std::mem::swap(all, &mut part);
+                }
+                all.merge(&part);
+            }
             (PartialResult::Pprof(first), PartialResult::Pprof(part)) => {
                 add_profile(first, &mut self.profiles, part).map_err(|why| {
                     StatusError::internal(format!("internal error: a partial result is not a pprof profile: {why}"))
@@ -78,6 +88,22 @@ impl<P: ProfileSum> Merger<P> {
             }
         }
         self.bounds.check_part(&self.result)
+    }
+
+    /// The memory that it holds.
+    pub fn memory_bytes(&self) -> usize {
+        self.result.memory_bytes() + self.profiles.as_ref().map_or(0, P::memory_bytes)
+    }
+
+    /// By how much adding these parts can raise the memory beyond what it and the parts hold now.
+    pub fn bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
+        let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
+        let (sum, largest) = (sizes().sum::<usize>(), sizes().max().unwrap_or(0));
+        match self.result {
+            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PROFILE_READ_FACTOR,
+            // The largest stays where it is. The others are freed one by one, and have much in common with it.
+            _ => (sum - largest) / 2,
+        }
     }
 
     /// May a thread that serves sockets add these parts? Only if they are few and small, and so is what it has.

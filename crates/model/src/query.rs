@@ -167,6 +167,28 @@ impl PartialResult {
         }
     }
 
+    /// An estimate of the memory that it holds.
+    pub fn memory_bytes(&self) -> usize {
+        const POINT_BYTES: usize = 64;
+        const LABELS_BYTES: usize = 256;
+        match self {
+            Self::Strings(strings) => strings.len() * POINT_BYTES,
+            Self::LabelSets(sets) => sets.len() * LABELS_BYTES,
+            Self::Tree(tree) => tree.memory_bytes(),
+            Self::Pprof(bytes) => bytes.len(),
+            Self::TimeSeries(series) => {
+                let points = crate::time_series::count_points(series) + crate::time_series::count_exemplars(series);
+                series.len() * LABELS_BYTES + points * POINT_BYTES
+            }
+            Self::FunctionSeries(series) => {
+                series.functions.len() * LABELS_BYTES + series.count_points() * POINT_BYTES / 2
+            }
+            Self::Functions(index) => index.count_places() * LABELS_BYTES,
+            Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
+            Self::TimeSpan(_) => 0,
+        }
+    }
+
     /// The answer over no rows.
     pub fn empty(query: &PartialQuery) -> Self {
         match query {

@@ -95,6 +95,18 @@ impl Tree {
         self.nodes.len() - 1
     }
 
+    /// The memory that it holds. Capacity that was never written is not resident, and does not count.
+    pub fn memory_bytes(&self) -> usize {
+        self.nodes.len() * size_of::<Node>() + self.children.allocation_size() + self.names.memory_bytes()
+    }
+
+    /// How many nodes a cut to `max_nodes` leaves. Ties stay, so these can be many more.
+    pub fn count_drawn(&self, max_nodes: Option<usize>) -> usize {
+        let totals = self.totals();
+        let min = threshold(&totals[1..], max_nodes);
+        totals[1..].iter().filter(|total| **total != 0 && **total >= min).count()
+    }
+
     /// Wrapping sum of all values.
     pub fn total(&self) -> i64 {
         self.nodes.iter().fold(0, |sum, node| sum.wrapping_add(node.value))

@@ -22,6 +22,7 @@ use tracing::{Instrument as _, Span};
 use self::arbiter::Arbiter;
 use self::local_cache::LocalCache;
 use self::upload::Upload;
+use crate::disk::{Disk, Room};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::metrics::Metrics;
@@ -113,6 +114,7 @@ struct Inner {
     /// For a store that overwrites.
     arbiter: Option<Arc<dyn Arbiter>>,
     local_cache: Option<LocalCache>,
+    disk: Option<Arc<Disk>>,
 }
 
 impl fmt::Debug for Bucket {
@@ -146,6 +148,7 @@ impl Bucket {
                 spare_requests: Arc::new(Semaphore::new(SPARE_REQUESTS)),
                 arbiter: None,
                 local_cache: None,
+                disk: None,
             }),
         }
     }
@@ -184,7 +187,7 @@ impl Bucket {
 
     fn parts(&self) -> Inner {
         let Inner { store, uploads, pages, prefix, has_soft_delete, local, retry, .. } = &*self.inner;
-        let Inner { clock, metrics, hedges, spare_requests, arbiter, local_cache, .. } = &*self.inner;
+        let Inner { clock, metrics, hedges, spare_requests, arbiter, local_cache, disk, .. } = &*self.inner;
         Inner {
             store: Arc::clone(store),
             uploads: uploads.clone(),
@@ -199,6 +202,7 @@ impl Bucket {
             spare_requests: Arc::clone(spare_requests),
             arbiter: arbiter.clone(),
             local_cache: local_cache.clone(),
+            disk: disk.clone(),
         }
     }
 
@@ -210,6 +214,21 @@ impl Bucket {
     /// What to tell whoever wants to know that something is gone for good; `None`: nothing.
     pub fn keeps_deleted(&self) -> Option<&'static str> {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
+    }
+
+    /// The same bucket, which keeps a reserve on this disk.
+    pub(crate) fn with_disk(self, disk: Disk) -> Self {
+        Self { inner: Arc::new(Inner { disk: Some(Arc::new(disk)), ..self.parts() }) }
+    }
+
+    /// How much room the disk has, if the bucket is a folder.
+    pub fn room(&self) -> Room {
+        self.inner.disk.as_ref().map_or(Room::Enough, |disk| disk.room(&self.inner.clock))
+    }
+
+    /// Call it before accepting new data. The reserve is for flushes, deletes and commits.
+    pub fn check_room(&self) -> Result<(), StorageError> {
+        if self.room() == Room::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
 
     pub(crate) fn arbiter(&self) -> Option<Arc<dyn Arbiter>> {
@@ -556,7 +575,7 @@ fn outcome<T>(result: &Result<T, StorageError>) -> &'static str {
     match result {
         Ok(_) => "ok",
         Err(StorageError::NotFound { .. }) => "not_found",
-        Err(StorageError::OutOfSpace { .. }) => "out_of_space",
+        Err(StorageError::OutOfSpace { .. } | StorageError::OnlyReserveLeft) => "out_of_space",
         Err(StorageError::TimedOut { .. }) => "timed_out",
         Err(StorageError::Unusable { .. } | StorageError::Undecided { .. } | StorageError::Other { .. }) => "error",
     }

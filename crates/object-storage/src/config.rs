@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_config::{Secret, Word};
+use flamelake_config::{ByteSize, Secret, Word};
 
 flamelake_config::section! {
     /// Object storage: where blocks, catalogs and, in a cluster, logs are stored.
@@ -39,6 +39,10 @@ flamelake_config::section! {
     pub struct FilesystemConfig {
         /// The folder. It is created if it does not exist.
         "storage.filesystem.dir" => pub dir: String = "./data".to_owned(),
+        /// Disk space that stays free for flushes, deletes and retention, but at most a twentieth of the disk. With less free space, pushes
+        /// and uploads fail with `resource_exhausted`. With less than twice as much, merges pause and expired blocks are deleted without
+        /// `compactor.retention-grace`. 0 = none of this.
+        "storage.filesystem.reserve-bytes" => pub reserve_bytes: ByteSize = ByteSize(1 << 30),
     }
 }
 

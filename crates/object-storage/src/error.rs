@@ -18,6 +18,9 @@ pub enum StorageError {
         /// The object.
         key: String,
     },
+    /// The disk has only its reserve left.
+    #[error("the disk is full except for storage.filesystem.reserve-bytes: free some space, writing goes on by itself")]
+    OnlyReserveLeft,
     /// The store cannot be used: its configuration is wrong, or it failed the probe at start.
     #[error("storage cannot be used: {reason}")]
     Unusable {
@@ -114,7 +117,7 @@ impl Coded for StorageError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NotFound { .. } => ErrorCode::NotFound,
-            Self::OutOfSpace { .. } => ErrorCode::ResourceExhausted,
+            Self::OutOfSpace { .. } | Self::OnlyReserveLeft => ErrorCode::ResourceExhausted,
             Self::Unusable { .. } => ErrorCode::FailedPrecondition,
             Self::TimedOut { .. } | Self::Undecided { .. } | Self::Other { .. } => ErrorCode::Unavailable,
         }

@@ -15,6 +15,8 @@ use object_store::memory::InMemory;
 use object_store::{BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig};
 
 use crate::address_style::{EitherStyle, Found};
+use crate::config::FilesystemConfig;
+use crate::disk::Disk;
 use crate::faulty::{Faults, FaultyStore};
 use crate::{
     AzureConfig, Bucket, BucketDeps, GcsConfig, RetryPolicy, S3Config, StorageConfig, StorageError, TestingConfig,
@@ -75,7 +77,28 @@ impl Bucket {
         let pages = pages.map(|store| store as Arc<dyn PaginatedListStore>);
         let bucket = Self::from_store(store, retry, deps).with_uploads(uploads).with_pages(pages);
         let bucket = if config.backend == "gcs" { bucket.with_soft_delete() } else { bucket };
+        let FilesystemConfig { dir, reserve_bytes } = &config.filesystem;
+        let bucket = if local { bucket.with_disk(Disk::new(dir.into(), reserve_bytes.0)) } else { bucket };
         Ok(bucket.with_layout(&config.prefix, local))
+    }
+
+    /// Refuses what [`open`](Self::open) would refuse, without a request and without creating a folder.
+    pub fn check(config: &StorageConfig) -> Result<(), StorageError> {
+        let prefix = config.prefix.trim_matches('/');
+        object_store::path::Path::parse(prefix).map_err(|error| unusable(format!("storage.prefix: {error}")))?;
+        if config.backend != "filesystem" {
+            return Self::open(config, BucketDeps::default()).map(drop);
+        }
+        let folder = Path::new(&config.filesystem.dir);
+        require("storage.filesystem.dir", &config.filesystem.dir)?;
+        match folder.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
+            Some(file) => Err(unusable(format!(
+                "the folder storage.filesystem.dir={} cannot be made: {} is a file",
+                folder.display(),
+                file.display()
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// A folder of this machine, made if it is absent. Objects are written under a temporary name, synced, and linked to the final one.

@@ -83,6 +83,7 @@ pub(crate) fn is_transient(error: &StorageError) -> bool {
         StorageError::NotFound { .. }
         | StorageError::OutOfSpace { .. }
         | StorageError::Undecided { .. }
+        | StorageError::OnlyReserveLeft
         | StorageError::Unusable { .. } => false,
     }
 }

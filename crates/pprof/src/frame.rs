@@ -29,6 +29,10 @@ pub struct StringTable {
 }
 
 impl StringTable {
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.text.len() + size_of_val(&self.ends[..])
+    }
+
     /// Appends a text and tells its index.
     pub fn push(&mut self, text: &str) -> StringRef {
         self.text.push_str(text);

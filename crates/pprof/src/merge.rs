@@ -147,6 +147,18 @@ impl PprofBuilder {
         self.values.len()
     }
 
+    /// The memory that it holds. Capacity that was never written is not resident, and does not count.
+    pub fn memory_bytes(&self) -> usize {
+        let rows = size_of_val(&self.functions[..])
+            + size_of_val(&self.locations[..])
+            + size_of_val(&self.lines[..])
+            + size_of_val(&self.stack_locations[..])
+            + size_of_val(&self.stack_ends[..])
+            + size_of_val(&self.values[..]);
+        let indexes = [&self.string_index, &self.location_index, &self.stack_index].map(HashTable::allocation_size);
+        rows + self.strings.memory_bytes() + self.function_index.allocation_size() + indexes.iter().sum::<usize>()
+    }
+
     /// Interns a mapping.
     pub fn mapping(&mut self, parts: MappingParts<'_>) -> MappingRef {
         let (filename, build_id) = (self.string(parts.filename), self.string(parts.build_id));

@@ -22,4 +22,8 @@ impl ProfileSum for PprofSum {
     fn encode(&self) -> Vec<u8> {
         self.0.encode(None)
     }
+
+    fn memory_bytes(&self) -> usize {
+        self.0.memory_bytes()
+    }
 }

@@ -10,12 +10,12 @@ use flamelake_model::merge::Bounds;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
-use futures::future::{Either, select, try_join_all};
+use futures::future::{Either, select};
 use tracing::Instrument as _;
 
 use crate::error::QuerierError;
 use crate::members::AllIngesters;
-use crate::merge::merge;
+use crate::merge::{charged, gather, merge};
 use crate::metrics::Metrics;
 use crate::missing::Patience;
 use crate::plan::{Catalog, Plan};
@@ -49,7 +49,7 @@ impl FanOut {
     pub(crate) async fn ask(&self, tenants: &[TenantId], query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
         for some in tenants.chunks(TENANTS_CONCURRENT_MAX) {
-            parts.extend(try_join_all(some.iter().map(|tenant| self.ask_tenant(tenant, query))).await?);
+            parts.extend(gather(some.iter().map(|tenant| self.ask_tenant(tenant, query))).await?);
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         Bounds::of_process().check_whole(&answer.result)?;
@@ -144,7 +144,8 @@ impl FanOut {
         let Some(gateways) = plan.gateways else { return recent.await };
         self.metrics.blocks.inc_by(gateways.blocks.len() as u64);
         let span = span!("ask store-gateways", blocks = gateways.blocks.len());
-        let (recent, committed) = futures::try_join!(recent, self.gateways.query(gateways).instrument(span))?;
+        let committed = self.gateways.query(gateways).instrument(span);
+        let ((recent, _), (committed, _)) = futures::try_join!(charged(recent), charged(committed))?;
         merge(&query, vec![recent, committed]).await
     }
 }

@@ -17,6 +17,7 @@ mod fan_out;
 mod members;
 mod missing;
 mod merge;
+mod budget;
 mod render;
 mod series;
 mod heatmap;

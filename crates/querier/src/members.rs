@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterApi, IngesterQuery, Member, StoreGatewayApi, StoreGatewayQuery, StoreGateways};
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 
-use crate::merge::merge;
+use crate::merge::{charged, gather, merge};
 use crate::missing::{Patience, ask_twice};
 
 /// Store-gateways that are asked for a block before the question fails.
@@ -30,7 +30,7 @@ impl AllIngesters {
         if self.members.is_empty() {
             return Err(StatusError::unavailable("no ingester is known: the answer would be incomplete"));
         }
-        let parts = try_join_all(self.members.iter().map(|member| async move {
+        let parts = gather(self.members.iter().map(|member| async move {
             let answer = match &self.patience {
                 Some(patience) => patience.ask(member, request).await,
                 None => ask_twice(member, request).await,
@@ -118,12 +118,12 @@ impl StoreGatewayApi for ShardedGateways {
             let (tenant, query) = (&tenant, &query);
             let calls = groups.iter().map(|Group { member, blocks }| {
                 let (tenant, query, blocks) = (tenant.clone(), query.clone(), blocks.clone());
-                member.api.query(StoreGatewayQuery { tenant, blocks, query, set_missing_aside })
+                charged(member.api.query(StoreGatewayQuery { tenant, blocks, query, set_missing_aside }))
             });
             let answers = join_all(calls).await;
             for (group, answer) in groups.into_iter().zip(answers) {
                 match answer {
-                    Ok(part) => parts.push(part),
+                    Ok((part, _)) => parts.push(part),
                     // A part counts only whole, so nothing of this one is in the sum.
                     Err(error) if error.code == ErrorCode::Unavailable => {
                         tracing::warn!(gateway = group.member.name, %error, "a store-gateway is passed over");

@@ -4,6 +4,7 @@ use flamelake_model::StatusError;
 use flamelake_model::merge::Merger;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_pprof::PprofSum;
+use flamelake_runtime::query_memory::Charge;
 
 use crate::error::QuerierError;
 
@@ -14,11 +15,31 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
     }
     let mut merger = Merger::<PprofSum>::new(query);
     let is_quick = parts.is_empty() || merger.is_quick(&parts);
+    let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
+    let charge = Charge::of(held + merger.bytes_to_add(&parts)).await;
     let merge = move || {
+        let _charge = charge;
         parts.into_iter().try_for_each(|part| merger.add(part))?;
         merger.finish()
     };
     if is_quick { merge() } else { off_reactor(merge).await? }
+}
+
+/// The parts of all calls. Each one is charged while it waits for the others.
+pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>>>(
+    calls: impl IntoIterator<Item = F>,
+) -> Result<Vec<PartialAnswer>, StatusError> {
+    let charged = futures::future::try_join_all(calls.into_iter().map(charged)).await?;
+    Ok(charged.into_iter().map(|(part, _)| part).collect())
+}
+
+/// The part that a call returns, with a charge of its size.
+pub(crate) async fn charged(
+    call: impl Future<Output = Result<PartialAnswer, StatusError>>,
+) -> Result<(PartialAnswer, Charge), StatusError> {
+    let part = call.await?;
+    let charge = Charge::of(part.result.memory_bytes()).await;
+    Ok((part, charge))
 }
 
 /// Runs what may take longer than a millisecond where it holds up no socket.

@@ -35,17 +35,17 @@ pub(crate) enum Reader {
     File,
 }
 
-/// A merged profile of the answered type; an empty message when there are no samples.
+/// A merged profile of the answered type, encoded; no bytes when there are no samples.
 pub(crate) fn profile(
-    bytes: &[u8],
+    bytes: Vec<u8>,
     profile_type: &ProfileType,
     end: TimestampMs,
     max_nodes: Option<usize>,
     reader: Reader,
-) -> Result<pprof::Profile, StatusError> {
+) -> Result<Vec<u8>, StatusError> {
     let mut builder = read(bytes)?;
     if builder.is_empty() {
-        return Ok(pprof::Profile::default());
+        return Ok(Vec::new());
     }
     let meta = match reader {
         Reader::Program => PprofMeta::of(profile_type, end),
@@ -57,12 +57,16 @@ pub(crate) fn profile(
     if let Some(max_nodes) = max_nodes {
         builder.truncate(max_nodes);
     }
-    let encoded = builder.encode(Some(&meta));
-    pprof::Profile::decode(encoded.as_slice()).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
+    Ok(builder.encode(Some(&meta)))
+}
+
+/// The message of what [`profile`] has encoded.
+pub(crate) fn message(encoded: &[u8]) -> Result<pprof::Profile, StatusError> {
+    pprof::Profile::decode(encoded).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
 }
 
 /// Graphviz text; empty when there are no samples.
-pub(crate) fn dot(bytes: &[u8], profile_type: &ProfileType, max_nodes: Option<usize>) -> Result<String, StatusError> {
+pub(crate) fn dot(bytes: Vec<u8>, profile_type: &ProfileType, max_nodes: Option<usize>) -> Result<String, StatusError> {
     let mut builder = read(bytes)?;
     builder.name_addresses();
     let max_nodes = max_nodes.unwrap_or(DOT_NODES_DEFAULT);
@@ -70,8 +74,9 @@ pub(crate) fn dot(bytes: &[u8], profile_type: &ProfileType, max_nodes: Option<us
     Ok(flamelake_pprof::dot(&builder, &profile_type.to_string(), &profile_type.sample_unit, max_nodes))
 }
 
-fn read(bytes: &[u8]) -> Result<PprofBuilder, StatusError> {
+/// Takes the bytes, so that they are freed before the profile is cut.
+fn read(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
     let mut builder = PprofBuilder::new();
-    builder.merge_encoded(bytes).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
+    builder.merge_encoded(&bytes).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
     Ok(builder)
 }

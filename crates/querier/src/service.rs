@@ -27,6 +27,7 @@ use tracing::Instrument as _;
 
 use self::answers::Whole;
 use crate::admission::Admission;
+use crate::budget::in_budget;
 use crate::check::{Checker, Now};
 use crate::config::QuerierConfig;
 use crate::error::QuerierError;
@@ -161,7 +162,7 @@ impl Querier {
     /// Steps 2 to 4: plan, fan out, merge.
     pub(crate) async fn whole<T: Whole>(&self, caller: &Caller, query: PartialQuery) -> Result<Answer<T>, StatusError> {
         // Large: boxed here once and not in each future that asks.
-        let answer = Box::pin(self.shared.fan_out.ask(&caller.tenants, &query)).await?;
+        let answer = in_budget(|| Box::pin(self.shared.fan_out.ask(&caller.tenants, &query))).await?;
         let value = T::of(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))?;
         Ok(Answer { value, set_aside: answer.stats.set_aside })
     }

@@ -1,6 +1,7 @@
 //! What a query will read of a block, known before it reads: a block that is far away is then fetched in few rounds, and its partitions can be
 //! summed side by side.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -38,9 +39,22 @@ impl BlockPlan {
     /// # Errors
     /// As [`execute`](crate::execute()).
     pub async fn new(reader: &BlockReader, query: &PartialQuery, has_names: bool) -> Result<Option<Self>, SourceError> {
+        Self::of_partitions(reader, query, has_names, 0..usize::MAX).await
+    }
+
+    /// The same for some of the block's partitions.
+    ///
+    /// # Errors
+    /// As [`execute`](crate::execute()).
+    pub async fn of_partitions(
+        reader: &BlockReader,
+        query: &PartialQuery,
+        has_names: bool,
+        range: Range<usize>,
+    ) -> Result<Option<Self>, SourceError> {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let admitted = ProfileSource::partitions(reader).into_iter().filter(|partition| filter.admits(partition));
-        let admitted: Vec<_> = admitted.collect();
+        let admitted: Vec<_> = admitted.filter(|partition| range.contains(&(partition.part as usize))).collect();
         if has_names && admitted.iter().any(|partition| !partition.native_build_ids.is_empty()) {
             let reads_symbols = needs.symbols.is_some() || needs.functions;
             needs.symbols = reads_symbols.then_some(SymbolDetail::Locations);
@@ -50,7 +64,7 @@ impl BlockPlan {
         let mut index = None;
         if !filter.takes_partitions_whole() && needs != Needs::default() {
             index = Some(reader.read_index_ahead(&parts, needs).boxed().await?);
-            let selected = select(reader, &filter).await?;
+            let selected = select(&SomePartitions::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         }
         Ok(Some(Self { parts, needs, index }))

@@ -16,6 +16,7 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
+use flamelake_runtime::query_memory::Charge;
 
 /// An uncompressed `google.v1.Profile`; no bytes when nothing matched.
 pub(crate) async fn pprof(
@@ -27,6 +28,7 @@ pub(crate) async fn pprof(
 ) -> Result<Vec<u8>, SourceError> {
     let series_filter = SeriesFilter::for_values(query);
     let (mut builder, mut covered) = (PprofBuilder::with_go_pgo(go_pgo), Covered::default());
+    let mut charge = Charge::empty();
     // Shaping for PGO looks at whole profiles (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select(source, &series_filter).await? {
@@ -37,12 +39,34 @@ pub(crate) async fn pprof(
         }
         let stacks = symbols.stack_count();
         let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, false, stats).await?;
+        // Stacks share their nodes in a block, and are spelt out in a profile. So one partition can become very large.
+        charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
         Translation::new(&*symbols).add(&sums, &site, &mut builder);
         covered.add(source, &partition, &series_filter, filter).await?;
         pause().await;
     }
     builder.cover(covered.coverage);
+    // The encoded profile is smaller than the tables that it is written from.
+    charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
+}
+
+/// The locations of all stacks with a value together, if the partition has enough stacks for them to matter.
+fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -> usize {
+    const STACKS_MIN: u32 = 4096;
+    if symbols.stack_count() < STACKS_MIN {
+        return 0;
+    }
+    // Parents have smaller ids.
+    let mut depths = vec![0_u32; symbols.stack_count() as usize];
+    for stack in 1..symbols.stack_count() {
+        depths[stack as usize] = depths[symbols.stack_parent(stack) as usize] + 1;
+    }
+    let mut frames = 0;
+    sums.each(|stack, _| {
+        frames += if site.takes(symbols.function_node(stack)) { depths[stack as usize] as usize } else { 0 }
+    });
+    frames
 }
 
 /// Profiles of an answer that are told apart; beyond, each series of a profile counts.

@@ -10,6 +10,7 @@ use crate::select::{SeriesFilter, select};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
+use flamelake_runtime::query_memory::Charge;
 
 /// The exact tree of function names over all matching samples above 0.
 pub(crate) async fn tree(
@@ -19,7 +20,7 @@ pub(crate) async fn tree(
     stats: &mut QueryStats,
 ) -> Result<Tree, SourceError> {
     let series_filter = SeriesFilter::for_values(query);
-    let mut tree = Tree::default();
+    let (mut tree, mut charge) = (Tree::default(), Charge::empty());
     for partition in select(source, &series_filter).await? {
         let symbols = source.symbols(partition.part, SymbolDetail::Functions).await?;
         let site = CallSite::resolve(&*symbols, &filter.call_site);
@@ -30,6 +31,7 @@ pub(crate) async fn tree(
         let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, true, stats).await?;
         let nodes = FunctionNodes::fold(&*symbols, &site, &sums);
         nodes.merge_into(&mut tree, &*symbols);
+        charge.set(tree.memory_bytes()).await;
         pause().await;
     }
     Ok(tree)

@@ -8,6 +8,8 @@ use std::sync::{Arc, OnceLock};
 
 use flamelake_model::StatusError;
 use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::query_memory::Charge;
+use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 
 tokio::task_local! {
@@ -34,7 +36,12 @@ impl RequestPool {
 
     /// For one request.
     pub fn share(&self) -> RequestMemory {
-        let share = Share { pool: self.clone(), bytes: AtomicUsize::new(0), refusal: OnceLock::new() };
+        let share = Share {
+            pool: self.clone(),
+            bytes: AtomicUsize::new(0),
+            refusal: OnceLock::new(),
+            charges: Mutex::default(),
+        };
         RequestMemory(Some(Arc::new(share)))
     }
 
@@ -90,6 +97,7 @@ struct Share {
     pool: RequestPool,
     bytes: AtomicUsize,
     refusal: OnceLock<Refusal>,
+    charges: Mutex<Vec<Charge>>,
 }
 
 impl Drop for Share {
@@ -130,6 +138,13 @@ impl RequestMemory {
     pub fn take(&self, bytes: usize) -> Result<(), StatusError> {
         let Some(share) = &self.0 else { return Ok(()) };
         share.take(bytes).map_err(|refusal| share.refuse(refusal))
+    }
+
+    /// Keeps a charge of the memory of queries until the request is answered.
+    pub fn hold(&self, charge: Charge) {
+        if let Some(share) = &self.0 {
+            share.charges.lock().push(charge);
+        }
     }
 
     /// Others have held the memory for too long.

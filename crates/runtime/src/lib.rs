@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub mod memory;
+pub mod query_memory;
 mod cores;
 mod blocking;
 mod pause;

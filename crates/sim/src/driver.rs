@@ -23,8 +23,9 @@ use tracing_subscriber::{Layer, Registry};
 
 use crate::clock::ProcessClock;
 use crate::face::{Ending, Front};
-use crate::ledger::Ledger;
+use crate::ledger::{DESTROYED, Ledger};
 use crate::life::{Seat, outcome_name};
+use crate::mistake::{Mistake, RETENTION};
 use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::Plant;
 use crate::process::Process;
@@ -33,8 +34,13 @@ use crate::world::{EPOCH_NS, Event, ProcessId, World, panic_text};
 
 /// After everything is mended, queries must be answered within this time.
 const HEALED_WITHIN: Duration = Duration::from_secs(240);
+/// After a mistake, long enough for every process to list the catalog, and for the sweeper to destroy whatever it is going to.
+const SWEPT_WITHIN: Duration = Duration::from_secs(200);
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(4);
+/// The phases that end a story with a mistake.
+const SWEEPING: u32 = 3;
+const RESTARTING: u32 = 4;
 /// A story that goes on and on is a failure.
 const EVENTS_MAX: u64 = 2_000_000;
 
@@ -333,8 +339,48 @@ impl Driver {
                     self.processes[process].clock.set_error(error_ms * 1_000_000);
                 }
             }
+            Step::Mistake(mistake) => self.make_mistake(mistake),
+            Step::RestoreRetention => *self.world.retention.lock() = RETENTION,
+            Step::PowerOff => {
+                self.world.trace("world", || "the power is off".to_owned());
+                self.processes.iter_mut().for_each(Process::kill);
+                self.away.extend(self.kinds.keys().cloned());
+                self.world.wake_all();
+            }
+            Step::PowerOn => {
+                for name in std::mem::take(&mut self.away) {
+                    self.start_after(&name, self.world.latency(0, 3000));
+                }
+            }
             Step::Heal => self.heal(),
             Step::Look(number) => self.look(number),
+        }
+    }
+
+    fn make_mistake(&mut self, mistake: Mistake) {
+        self.world.trace("world", || format!("an operator's mistake: {mistake:?}"));
+        self.ledger.lock().has_mistake = true;
+        match mistake {
+            Mistake::LoseCatalog { tenant, from, chance, cuts } => {
+                let keys = self.world.objects.lock().catalog(tenant);
+                for key in &keys[(keys.len() as f64 * from) as usize..] {
+                    if self.world.draw(|rng| rng.random_bool(chance)) {
+                        self.world.trace("world", || format!("{key} is lost"));
+                        self.world.objects.lock().lose(key, cuts);
+                    }
+                }
+            }
+            Mistake::ShortenRetention(time) => {
+                *self.world.retention.lock() = Duration::from_millis(1);
+                self.world.schedule(time, Event::Step(Step::RestoreRetention));
+            }
+            Mistake::JumpClock { name: only, by_ms, time } => {
+                let names = self.kinds.keys().filter(|name| only.as_ref().is_none_or(|only| only == *name));
+                for name in names.cloned().collect::<Vec<_>>() {
+                    self.step(Step::SetClock { name: name.clone(), error_ms: by_ms });
+                    self.world.schedule(time, Event::Step(Step::SetClock { name, error_ms: 0 }));
+                }
+            }
         }
     }
 
@@ -488,16 +534,21 @@ impl Driver {
                 Ok(answer) => {
                     world.trace(&who, || format!("is answered for {tenant}"));
                     let wrong = ledger.lock().judge(tenant, &must, &answer);
+                    let (missing, wrong): (Vec<_>, Vec<_>) =
+                        wrong.into_iter().partition(|wrong| wrong.starts_with(DESTROYED));
                     wrong.into_iter().for_each(|wrong| world.fail(wrong));
-                    if let Some(look) = look {
-                        look.lock().0 -= 1;
+                    match (look, missing.into_iter().next()) {
+                        (Some(look), None) => look.lock().0 -= 1,
+                        (Some(look), missing) => look.lock().1 = missing,
+                        (None, _) => {}
                     }
                 }
                 Err((status, text)) => {
                     let text = text.replace('\n', " ");
                     world.trace(&who, || format!("is not answered for {tenant}: {status} {text}"));
                     ledger.lock().unanswered += 1;
-                    if status == StatusCode::OK || status == StatusCode::INTERNAL_SERVER_ERROR {
+                    let may_be_partial = ledger.lock().has_mistake;
+                    if (status == StatusCode::OK && !may_be_partial) || status == StatusCode::INTERNAL_SERVER_ERROR {
                         world.fail(format!("a query failed as none may: {status} {text}"));
                     }
                     if let Some(look) = look {
@@ -549,12 +600,22 @@ impl Driver {
     fn look(&mut self, number: u32) {
         if self.look.asked {
             let (open, error) = self.look.open.lock().clone();
-            if open == 0 {
+            if open == 0 && self.look.phase == SWEEPING && self.world.now() < self.look.began + SWEPT_WITHIN {
+                self.look.asked = false;
+                return self
+                    .world
+                    .schedule(self.look.began + SWEPT_WITHIN - self.world.now(), Event::Step(Step::Look(number)));
+            } else if open == 0 {
                 self.next_phase();
-            } else if self.world.now() > self.look.began + HEALED_WITHIN {
+            } else if self.world.now()
+                > self.look.began
+                    + HEALED_WITHIN
+                    + if self.look.phase == SWEEPING { SWEPT_WITHIN } else { Duration::ZERO }
+            {
                 let error = error.unwrap_or_else(|| "no answer came".to_owned());
-                self.world
-                    .fail(format!("everything was mended {HEALED_WITHIN:?} ago and queries are not answered: {error}"));
+                self.world.fail(format!(
+                    "everything was mended {HEALED_WITHIN:?} ago and queries are not answered in full: {error}"
+                ));
                 return;
             }
         }
@@ -588,6 +649,13 @@ impl Driver {
                     .map(|(name, _)| name.clone())
                     .collect();
                 for name in ingesters {
+                    self.kill(&name, Some(Duration::from_secs(1)));
+                }
+            }
+            SWEEPING if self.ledger.lock().has_mistake => {}
+            // Nothing that a process remembers may hide a loss.
+            RESTARTING => {
+                for name in self.kinds.keys().cloned().collect::<Vec<_>>() {
                     self.kill(&name, Some(Duration::from_secs(1)));
                 }
             }

@@ -1,4 +1,4 @@
-//! What was pushed and what queries said of it: the judge of the promises P1 to P4.
+//! What was pushed and what queries said of it: the judge of the promises P1 to P4, and P9.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +8,8 @@ use serde::Deserialize;
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     frames: BTreeMap<String, BTreeMap<String, Standing>>,
+    /// An operator has made a mistake. From then on rows may be missing from an answer, but they must all come back.
+    pub(crate) has_mistake: bool,
     pub(crate) acknowledged: u64,
     pub(crate) refused: u64,
     pub(crate) answered: u64,
@@ -21,6 +23,9 @@ struct Standing {
     /// Some answer showed it.
     seen: bool,
 }
+
+/// How a failure begins that only counts if it lasts.
+pub(crate) const DESTROYED: &str = "P9";
 
 /// What an answer must show: all that was acknowledged before the question was asked, and what was seen before.
 pub(crate) type Must = BTreeSet<String>;
@@ -60,7 +65,10 @@ impl Ledger {
         for name in must.iter().filter(|name| !found.contains_key(*name)) {
             let standing = self.frames.get(tenant).and_then(|frames| frames.get(name)).copied().unwrap_or_default();
             let was = if standing.acknowledged { "was acknowledged" } else { "was seen" };
-            wrong.push(format!("P1: {name} of {tenant} {was} and is missing"));
+            wrong.push(format!(
+                "{}: {name} of {tenant} {was} and is missing",
+                if self.has_mistake { DESTROYED } else { "P1" }
+            ));
         }
         for (name, count) in &found {
             match self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(name)) {

@@ -17,6 +17,7 @@ mod life;
 mod ledger;
 mod plant;
 mod plan;
+mod mistake;
 mod driver;
 
 pub use driver::{Report, run, run_traced};

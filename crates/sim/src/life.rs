@@ -35,6 +35,8 @@ use crate::world::{ProcessId, World};
 pub(crate) const TOMBSTONE_KEEP: Duration = Duration::from_secs(120);
 /// As above, of the catalog.
 pub(crate) const DELETE_DELAY: Duration = Duration::from_secs(80);
+/// As above, of unlisted blocks.
+pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 const LEASE_TTL: Duration = Duration::from_secs(4);
 const COMMIT_WITHIN: Duration = Duration::from_secs(120);
 
@@ -76,7 +78,7 @@ impl Seat {
         let bucket = Bucket::from_store(store, retry, BucketDeps::new(Arc::clone(&self.clock), &registry));
         let config = CatalogConfig {
             delete_delay: DELETE_DELAY,
-            orphan_grace: Duration::from_secs(40),
+            orphan_grace: ORPHAN_GRACE,
             checkpoint_every: 4,
             ..CatalogConfig::default()
         };
@@ -182,7 +184,7 @@ impl Seat {
             ingesters: cluster.members(),
             gateways: Arc::new(gateway),
             catalog,
-            limits: limits(),
+            limits: Arc::new(WorldLimits(Arc::clone(&self.world))),
             clock: Arc::clone(&self.clock),
             registry,
         };
@@ -200,15 +202,17 @@ impl Seat {
             cleanup_interval: Duration::from_secs(20),
             compaction_interval: Duration::from_secs(15),
             blocks_per_merge_max: 4,
+            retention_grace: self.world.plant.retention_grace(),
             ..CompactorConfig::default()
         };
+        let planted = self.world.plant.sweep(bucket.clone(), Arc::clone(&catalog), Arc::clone(&self.clock));
         let (ownership, clock) = (Arc::new(OwnsAll), Arc::clone(&self.clock));
         let deps = CompactorDeps {
             bucket,
             catalog,
             ownership,
             ingesters: Arc::new(Nobody),
-            limits: limits(),
+            limits: Arc::new(WorldLimits(Arc::clone(&self.world))),
             clock,
             registry,
         };
@@ -217,6 +221,7 @@ impl Seat {
         tokio::select! {
             biased;
             _ = stop => {}
+            () = planted => {}
             () = compactor.run(token) => {}
         }
         Ok("was stopped")
@@ -262,13 +267,27 @@ impl Ingesters for Nobody {
     }
 }
 
-fn limits() -> Arc<dyn LimitsSource> {
-    Arc::new(Arc::new(Limits {
-        max_query_lookback: Duration::ZERO,
-        max_query_length: Duration::ZERO,
-        retention_period: Duration::ZERO,
-        ..Limits::default()
-    }))
+/// The limits of all tenants, whose retention an operator can change.
+#[derive(Debug)]
+struct WorldLimits(Arc<World>);
+
+impl LimitsSource for WorldLimits {
+    fn for_tenant(&self, _: &TenantId) -> Arc<Limits> {
+        self.for_others()
+    }
+
+    fn named(&self) -> Vec<TenantId> {
+        Vec::new()
+    }
+
+    fn for_others(&self) -> Arc<Limits> {
+        Arc::new(Limits {
+            max_query_lookback: Duration::ZERO,
+            max_query_length: Duration::ZERO,
+            retention_period: *self.0.retention.lock(),
+            ..Limits::default()
+        })
+    }
 }
 
 /// A push's outcome in a word.

@@ -5,7 +5,7 @@
 //! | `SEED` | play this one and print its trace |
 //! | `SEEDS` | how many to play otherwise, 10000 if it is not set |
 //! | `FIRST` | the first one, 1 if it is not set |
-//! | `PLANT` | a bug to plant: `AcknowledgeBeforeDurable`, `CommitWithoutCovered` or `IgnoreWatermarks` |
+//! | `PLANT` | a bug to plant: a variant of `Plant`, such as `IgnoreWatermarks` or `SweepByAge` |
 
 use std::io::Write;
 use std::process::ExitCode;

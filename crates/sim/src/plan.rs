@@ -6,6 +6,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
+use crate::mistake::Mistake;
 use crate::step::{EtcdFault, Kind, Step, Weather};
 use crate::world::{ETCD, STORE};
 
@@ -13,13 +14,16 @@ use crate::world::{ETCD, STORE};
 pub(crate) const TENANTS: [&str; 2] = ["red", "blue"];
 const SERVICES: [&str; 3] = ["api", "web", "db"];
 
+/// The other stories have no mistake that would excuse a missing row, so every answer is checked in full.
+const MISTAKES_CHANCE: f64 = 0.35;
+
 /// Who takes part, and when what happens.
 pub(crate) struct Plan {
     pub(crate) steps: Vec<(Duration, Step)>,
     pub(crate) names: Vec<(String, Kind)>,
 }
 
-fn seconds(rng: &mut StdRng, from: f64, to: f64) -> Duration {
+pub(crate) fn seconds(rng: &mut StdRng, from: f64, to: f64) -> Duration {
     Duration::from_secs_f64(rng.random_range(from..to)).max(Duration::from_millis(1))
 }
 
@@ -59,7 +63,26 @@ pub(crate) fn draw(rng: &mut StdRng) -> Plan {
         steps.push((at, fault));
     }
     steps.push((Duration::from_secs_f64(length), Step::Heal));
+    if rng.random_bool(MISTAKES_CHANCE) {
+        add_mistakes(rng, &mut steps, &names, length);
+    }
     Plan { steps, names }
+}
+
+/// Adds mistakes of operators, and mostly a pause of days: blocks are old then, as in an installation that has run for a while.
+fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(String, Kind)], length: f64) {
+    let names: Vec<String> = names.iter().map(|(name, _)| name.clone()).collect();
+    for _ in 0..rng.random_range(1..=3) {
+        steps.push((seconds(rng, 20.0, length), Step::Mistake(Mistake::draw(rng, &names))));
+    }
+    if rng.random_bool(0.7) {
+        let (off_at, days) = (seconds(rng, 25.0, length), Duration::from_secs(24 * 3600) * rng.random_range(2..9));
+        steps.iter_mut().filter(|(at, _)| *at > off_at).for_each(|(at, _)| *at += days);
+        steps.extend([(off_at, Step::PowerOff), (off_at + days, Step::PowerOn)]);
+        if rng.random_bool(0.5) {
+            steps.push((off_at + days - Duration::from_secs(1), Step::Mistake(Mistake::draw(rng, &names))));
+        }
+    }
 }
 
 /// Mostly shorter than a lease or a little longer, sometimes longer than what is kept.

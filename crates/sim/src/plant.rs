@@ -7,14 +7,18 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
-use flamelake_catalog::StoredCommit;
+use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit};
 use flamelake_journal::log::{Log, OldLog, PutError, SegmentStream};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt, stream};
 use ulid::Ulid;
+
+use crate::life::ORPHAN_GRACE;
+use crate::mistake::RETENTION_GRACE;
 
 /// What is wrong with the system on purpose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,12 +34,38 @@ pub enum Plant {
     IgnoreWatermarks,
     /// Who reads the log of somebody that may still write to it does not see the newest segment.
     OpenLogLags,
+    /// The sweeper of release `462965c`: it destroys every unlisted block whose id is older than the grace period.
+    SweepByAge,
+    /// Expired blocks are removed at once.
+    RetentionWithoutGrace,
 }
 
 impl Plant {
     /// All that are wrong.
-    pub const ALL: [Self; 4] =
-        [Self::AcknowledgeBeforeDurable, Self::CommitWithoutCovered, Self::IgnoreWatermarks, Self::OpenLogLags];
+    pub const ALL: [Self; 6] = [
+        Self::AcknowledgeBeforeDurable,
+        Self::CommitWithoutCovered,
+        Self::IgnoreWatermarks,
+        Self::OpenLogLags,
+        Self::SweepByAge,
+        Self::RetentionWithoutGrace,
+    ];
+
+    pub(crate) fn retention_grace(self) -> Duration {
+        if self == Self::RetentionWithoutGrace { Duration::ZERO } else { RETENTION_GRACE }
+    }
+
+    /// Runs beside the compactor, and never ends.
+    pub(crate) async fn sweep(self, bucket: Bucket, catalog: Arc<CatalogStore>, clock: SharedClock) {
+        while self == Self::SweepByAge {
+            for tenant in catalog.tenants().await.unwrap_or_default() {
+                // A failure is tried again in the next round.
+                let _ = sweep_by_age(&bucket, &catalog, &clock, &tenant).await;
+            }
+            clock.sleep(Duration::from_secs(20)).await;
+        }
+        std::future::pending().await
+    }
 
     pub(crate) fn logs(self, logs: Arc<dyn LogStore>) -> Arc<dyn LogStore> {
         match self {
@@ -57,6 +87,31 @@ impl Plant {
     pub(crate) fn asked(self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
         if self == Self::IgnoreWatermarks { Arc::new(AskedForAll(ingester)) } else { ingester }
     }
+}
+
+async fn sweep_by_age(
+    bucket: &Bucket,
+    catalog: &CatalogStore,
+    clock: &SharedClock,
+    tenant: &TenantId,
+) -> Result<(), CatalogError> {
+    let state = catalog.load(tenant).await?;
+    let stored = catalog.stored_blocks(tenant).await?;
+    let now_ms = u64::try_from(clock.unix_nanos() / 1_000_000).unwrap_or(0);
+    let floor = Ulid::from_parts(now_ms.saturating_sub(ORPHAN_GRACE.as_secs() * 1000), 0);
+    let orphans = |state: &CatalogState| -> Vec<Ulid> {
+        let is_unlisted = |block: &Ulid| !state.blocks.contains_key(block) && !state.removed.contains_key(block);
+        stored.iter().copied().filter(|block| *block <= floor && is_unlisted(block)).collect()
+    };
+    if orphans(&state).is_empty() {
+        return Ok(());
+    }
+    let commit = Commit { floor: Some(floor.max(state.floor)), ..Commit::default() };
+    for block in orphans(catalog.commit(tenant, commit).await?.state()) {
+        let files = bucket.list(&format!("tenants/{tenant}/blocks/{block}/")).await?;
+        bucket.delete_all(&files.into_iter().map(|file| file.key).collect::<Vec<_>>()).await?;
+    }
+    Ok(())
 }
 
 /// As a disk that keeps writes in its own memory for a while.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::mistake::Mistake;
+
 /// What a process is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -64,6 +66,11 @@ pub(crate) enum Step {
         name: String,
         error_ms: i64,
     },
+    Mistake(Mistake),
+    RestoreRetention,
+    /// All processes are killed, so that days can pass without their timers.
+    PowerOff,
+    PowerOn,
     /// All that is planned has happened: everything is mended, then looked at.
     Heal,
     /// Is everything there?

@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use self::etcd::Etcd;
 use self::store::Objects;
 use crate::face::Service;
+use crate::mistake::RETENTION;
 use crate::plant::Plant;
 use crate::step::{Step, Weather};
 
@@ -60,6 +61,8 @@ pub(crate) struct World {
     pub(crate) objects: Mutex<Objects>,
     pub(crate) etcd: Mutex<Etcd>,
     pub(crate) plant: Plant,
+    /// Of all tenants, as the file of limits says at the moment.
+    pub(crate) retention: Mutex<Duration>,
     seed: u64,
     stood_in: AtomicU64,
 }
@@ -101,7 +104,15 @@ impl World {
             failures: Vec::new(),
         };
         let (objects, etcd) = (Mutex::default(), Mutex::default());
-        Arc::new(Self { state: Mutex::new(state), objects, etcd, plant, seed, stood_in: AtomicU64::new(0) })
+        Arc::new(Self {
+            state: Mutex::new(state),
+            objects,
+            etcd,
+            plant,
+            retention: Mutex::new(RETENTION),
+            seed,
+            stood_in: AtomicU64::new(0),
+        })
     }
 
     /// Is a member of a version before ingesters answered for each other?

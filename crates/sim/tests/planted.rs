@@ -17,5 +17,8 @@ fn planted_bugs_are_found() {
         // What is acknowledged too early is lost; the others double rows, or lead to answers that never come or say damage.
         let is_loss = failures.iter().any(|failure| failure.starts_with("P1"));
         assert!(is_loss || plant != Plant::AcknowledgeBeforeDurable, "{plant:?}, seed {seed}: {failures:?}");
+        let is_destroyed = failures.iter().any(|failure| failure.contains("P9: "));
+        let destroys = matches!(plant, Plant::SweepByAge | Plant::RetentionWithoutGrace);
+        assert!(is_destroyed || !destroys, "{plant:?}, seed {seed}: {failures:?}");
     }
 }

@@ -25,6 +25,7 @@ pub(crate) struct BlockCache {
     open: Cache<Key, Arc<BlockReader>, foldhash::fast::RandomState>,
     /// Of one block.
     samples_bytes_max: usize,
+    block_bytes_max: usize,
     metrics: Metrics,
 }
 
@@ -41,7 +42,9 @@ impl BlockCache {
             .weigher(|_: &Key, reader: &Arc<BlockReader>| weight(reader))
             .build_with_hasher(foldhash::fast::RandomState::default());
         let samples_bytes_max = usize::try_from(bytes_max / SAMPLES_SHARE).unwrap_or(usize::MAX);
-        Self { bucket, open, samples_bytes_max, metrics }
+        // A block that outgrows the cache is evicted as a whole.
+        let block_bytes_max = usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX);
+        Self { bucket, open, samples_bytes_max, block_bytes_max, metrics }
     }
 
     /// The block, opened once however many ask at the same time.
@@ -49,7 +52,7 @@ impl BlockCache {
         let open = async {
             self.metrics.blocks_opened.inc();
             let reader = BlockReader::open(self.bucket.clone(), tenant, ulid).await?;
-            Ok(Arc::new(reader.keeping(self.samples_bytes_max)))
+            Ok(Arc::new(reader.keeping(self.samples_bytes_max).keeping_symbols_up_to(self.block_bytes_max)))
         };
         self.open.try_get_with((tenant.clone(), ulid), open).await
     }

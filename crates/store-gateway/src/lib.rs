@@ -9,6 +9,7 @@ mod service;
 mod shared;
 mod block_cache;
 mod query;
+mod total;
 mod shares;
 mod read_budget;
 mod warm_up;

@@ -1,14 +1,16 @@
 //! One question: its blocks side by side, their answers merged as they come.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_api::roles::StoreGatewayQuery;
-use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
 use flamelake_debuginfo::Symbolised;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
-use flamelake_query_engine::{BlockPlan, Merger, SomePartitions, SourceError, execute};
+use flamelake_query_engine::{BlockPlan, SomePartitions, SourceError, execute};
+use flamelake_runtime::query_memory::{QueryMemory, within_budget};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 use tracing::{Instrument, warn};
@@ -17,40 +19,97 @@ use crate::error::StoreGatewayError;
 use crate::read_budget::Reservation;
 use crate::shared::Shared;
 use crate::shares::shares;
+use crate::total::{Parts, Total};
+
+/// A frugal query adds up this many stacks of a block at a time, unless one service has more.
+const FRUGAL_STACKS_MAX: u64 = 200_000;
 
 /// What reading one block gave.
 enum BlockAnswer {
     /// Parts that add up to it.
-    Answer(Vec<PartialAnswer>),
+    Answer(Parts),
     /// Damaged: its name and what is wrong.
     SetAside(String),
 }
 
 pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_coded(&error))?;
-    let query = Arc::new(request.query);
-    let set_missing_aside = request.set_missing_aside;
-    let mut merger = Merger::new(&query);
+    let StoreGatewayQuery { tenant, query, set_missing_aside, .. } = request;
+    let read = BlockRead { shared: Arc::clone(shared), tenant, query: Arc::new(query), set_missing_aside };
+    let attempt = || async {
+        match QueryMemory::current().is_frugal() {
+            true => Box::pin(one_by_one(&read, &blocks)).await?.finish().await,
+            false => side_by_side(&read, &blocks).await?.finish().await,
+        }
+    };
+    let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
+    shared.metrics.samples.inc_by(answer.stats.samples);
+    Ok(answer)
+}
+
+/// What the reads of all blocks of a query share.
+#[derive(Clone)]
+struct BlockRead {
+    shared: Arc<Shared>,
+    tenant: TenantId,
+    query: Arc<PartialQuery>,
+    set_missing_aside: bool,
+}
+
+/// Fast, but each block that is being read holds an answer of its own.
+async fn side_by_side(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+    let mut total = Total::new(&read.query);
     // Dropping the set ends its tasks: a query that is given up reads no further.
     let mut tasks = JoinSet::new();
-    let mut waiting = blocks.into_iter().peekable();
+    let mut waiting = blocks.iter().copied().peekable();
     loop {
         while let Some(&block) = waiting.peek()
-            && let Some(reservation) = reserve(shared, tasks.len())
+            && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = read(Arc::clone(shared), request.tenant.clone(), block, Arc::clone(&query), set_missing_aside);
+            let read = QueryMemory::current().scope(read.clone().whole(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
-        let Some(done) = tasks.join_next().await else { break };
+        let Some(done) = tasks.join_next().await else { return Ok(total) };
         // A partial answer holds its memory until it is merged.
         let (done, _reservation) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
-        merger = merge(merger, done?).await?;
+        match done? {
+            BlockAnswer::Answer(parts) => total = total.add(parts).await?,
+            BlockAnswer::SetAside(note) => total.set_aside(note),
+        }
     }
-    let answer = merger.finish()?;
-    shared.metrics.samples.inc_by(answer.stats.samples);
-    Ok(answer)
+}
+
+/// Holds little more than the total: a few services of one block are added to it at a time. Of a damaged block, the services before the
+/// damage count.
+async fn one_by_one(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+    let BlockRead { shared, tenant, query, .. } = read;
+    let (mut total, _reservation) = (Total::new(query), shared.budget.reserve());
+    for &block in blocks {
+        let _turn = shared.turns.acquire(tenant).await;
+        let mut next = Some(0);
+        while let Some(first) = next.take() {
+            let few = execute_block(shared, tenant, block, query, |meta| few_partitions(meta, first)).await;
+            match few {
+                Ok((parts, rest)) => (total, next) = (total.add(parts).await?, rest),
+                Err(error) => total.set_aside(read.set_aside(block, error).await?),
+            }
+        }
+        shared.metrics.blocks_read.inc();
+    }
+    Ok(total)
+}
+
+/// The partitions from `first` on that have about [`FRUGAL_STACKS_MAX`] stacks together; at least one.
+fn few_partitions(meta: &BlockMeta, first: usize) -> Range<usize> {
+    let mut stacks = 0;
+    let is_room = |partition: &&PartitionMeta| {
+        let before = stacks;
+        stacks += partition.tables.stacks.count;
+        before < FRUGAL_STACKS_MAX
+    };
+    first..first + meta.partitions.iter().skip(first).take_while(is_room).count()
 }
 
 /// Room for the next block of a query that is `reading` some already.
@@ -59,25 +118,6 @@ fn reserve(shared: &Shared, reading: usize) -> Option<Reservation> {
         0 => Some(shared.budget.reserve()),
         _ if reading < shared.config.blocks_concurrent_max => shared.budget.try_reserve(),
         _ => None,
-    }
-}
-
-/// Trees and profiles take milliseconds to merge: not on a thread that serves sockets.
-async fn merge(mut merger: Merger, done: BlockAnswer) -> Result<Merger, StatusError> {
-    match done {
-        BlockAnswer::SetAside(note) => {
-            merger.set_aside(note);
-            Ok(merger)
-        }
-        BlockAnswer::Answer(parts) => {
-            let is_quick = merger.is_quick(&parts);
-            let add = move || parts.into_iter().try_for_each(|part| merger.add(part)).map(|()| merger);
-            if is_quick {
-                return add();
-            }
-            let added = flamelake_runtime::spawn_blocking(add).await;
-            added.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?
-        }
     }
 }
 
@@ -94,51 +134,65 @@ fn parse(shared: &Shared, request: &StoreGatewayQuery) -> Result<Vec<Ulid>, Stor
     Ok(blocks)
 }
 
-async fn read(
-    shared: Arc<Shared>,
-    tenant: TenantId,
-    block: Ulid,
-    query: Arc<PartialQuery>,
-    set_missing_aside: bool,
-) -> Result<BlockAnswer, StatusError> {
-    let _turn = shared.turns.acquire(&tenant).await;
-    match execute_block(&shared, &tenant, block, &query).await {
-        Ok(parts) => {
-            shared.metrics.blocks_read.inc();
-            Ok(BlockAnswer::Answer(parts))
-        }
-        Err(SourceError::Status(status)) => Err(status),
-        Err(SourceError::Damaged { name, reason, missing: true }) if !set_missing_aside => {
-            shared.metrics.blocks_missing.inc();
-            shared.cache.forget(&tenant, block).await;
-            Err(StatusError::from_coded(&StoreGatewayError::Missing { block: name, reason }))
-        }
-        Err(SourceError::Damaged { name, reason, missing: _ }) => {
-            shared.metrics.blocks_set_aside.inc();
-            shared.cache.forget(&tenant, block).await;
-            if shared.is_news(&tenant, block) {
-                warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
+impl BlockRead {
+    async fn whole(self, block: Ulid) -> Result<BlockAnswer, StatusError> {
+        let Self { shared, tenant, query, .. } = &self;
+        let _turn = shared.turns.acquire(tenant).await;
+        match execute_block(shared, tenant, block, query, |meta| 0..meta.partitions.len()).await {
+            Ok((parts, _)) => {
+                shared.metrics.blocks_read.inc();
+                Ok(BlockAnswer::Answer(parts))
             }
-            Ok(BlockAnswer::SetAside(format!("block {name}: {reason}")))
+            Err(error) => self.set_aside(block, error).await.map(BlockAnswer::SetAside),
+        }
+    }
+
+    /// The note with which the answer leaves the block out, or the error with which the query fails.
+    async fn set_aside(&self, block: Ulid, error: SourceError) -> Result<String, StatusError> {
+        let Self { shared, tenant, set_missing_aside, .. } = self;
+        match error {
+            SourceError::Status(status) => Err(status),
+            SourceError::Damaged { name, reason, missing: true } if !set_missing_aside => {
+                shared.metrics.blocks_missing.inc();
+                shared.cache.forget(tenant, block).await;
+                Err(StatusError::from_coded(&StoreGatewayError::Missing { block: name, reason }))
+            }
+            SourceError::Damaged { name, reason, missing: _ } => {
+                shared.metrics.blocks_set_aside.inc();
+                shared.cache.forget(tenant, block).await;
+                if shared.is_news(tenant, block) {
+                    warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
+                }
+                Ok(format!("block {name}: {reason}"))
+            }
         }
     }
 }
 
-/// Partial answers that add up to the block's.
+/// Partial answers that add up to that of the partitions which `select` names, and the first partition after them that is still to be read.
 async fn execute_block(
     shared: &Arc<Shared>,
     tenant: &TenantId,
     block: Ulid,
     query: &Arc<PartialQuery>,
-) -> Result<Vec<PartialAnswer>, SourceError> {
+    select: impl FnOnce(&BlockMeta) -> Range<usize>,
+) -> Result<(Parts, Option<usize>), SourceError> {
     let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
-    let before = reader.memory_bytes();
+    let (before, selected) = (reader.memory_bytes(), select(reader.meta()));
     let query = whole_hours(reader.meta(), query);
-    let answers = answers(shared, tenant, &reader, &query).await?;
+    let plan = BlockPlan::of_partitions(&reader, &query, shared.symboliser.is_some(), selected.clone());
+    let (mut parts, mut rest) = (Parts::default(), None);
+    match shared.cores.share(tenant.clone(), plan).await? {
+        Some(plan) => {
+            parts = answers(shared, tenant, &reader, &query, plan).await?;
+            rest = Some(selected.end).filter(|rest| *rest < reader.meta().partitions.len());
+        }
+        None => parts.push(shared.cores.share(tenant.clone(), execute(&*reader, &query)).await?).await,
+    }
     if reader.memory_bytes() != before {
         shared.cache.weigh_again(tenant, block, reader).await;
     }
-    Ok(answers)
+    Ok((parts, rest))
 }
 
 /// Where the range of a sum begins before the block's first profile, or ends after its last one, it may as well begin or end with the hour. Then no
@@ -166,15 +220,10 @@ async fn answers(
     tenant: &TenantId,
     reader: &Arc<BlockReader>,
     query: &Arc<PartialQuery>,
-) -> Result<Vec<PartialAnswer>, SourceError> {
-    let plan = BlockPlan::new(reader, query, shared.symboliser.is_some());
-    let plan = shared.cores.share(tenant.clone(), plan).await?;
-    let Some(plan) = plan else {
-        let answer = shared.cores.share(tenant.clone(), execute(&**reader, query)).await?;
-        return Ok(vec![answer]);
-    };
+    plan: BlockPlan,
+) -> Result<Parts, SourceError> {
     let plan = Arc::new(plan);
-    let mut answers = Vec::new();
+    let mut answers = Parts::default();
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
         let shares = shares(run, |part| plan.work(reader, part), flamelake_runtime::cores());
@@ -185,12 +234,13 @@ async fn answers(
         });
         // The first one here, so that a small question needs no task of its own.
         let first = shares.next();
-        let mut others: JoinSet<_> = shares.map(Instrument::in_current_span).collect();
+        let mut others: JoinSet<_> =
+            shares.map(|share| QueryMemory::current().scope(share).in_current_span()).collect();
         if let Some(first) = first {
-            answers.extend(first.await?);
+            answers.append(first.await?);
         }
         while let Some(done) = others.join_next().await {
-            answers.extend(done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))??);
+            answers.append(done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))??);
         }
     }
     Ok(answers)
@@ -205,16 +255,16 @@ async fn sum(
     plan: Arc<BlockPlan>,
     parts: Vec<u16>,
     ahead_bytes_max: u64,
-) -> Result<Vec<PartialAnswer>, SourceError> {
+) -> Result<Parts, SourceError> {
     let answers = async {
         let samples = plan.samples(&reader, &query, &parts).await?;
-        let (mut answers, mut rest) = (Vec::new(), &*parts);
+        let (mut answers, mut rest) = (Parts::default(), &*parts);
         while !rest.is_empty() {
             let step = samples.fitting(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch(&reader, step).boxed().await?;
             let some = SomePartitions::new(&*reader, step);
             let source = Symbolised::new(&some, &tenant, shared.symboliser.as_ref(), true);
-            answers.push(execute(&source, &query).await?);
+            answers.push(execute(&source, &query).await?).await;
             rest = &rest[step.len()..];
         }
         Ok(answers)

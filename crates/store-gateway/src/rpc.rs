@@ -16,6 +16,7 @@ use flamelake_model::StatusError;
 use flamelake_model::query::PartialAnswer;
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::peer::{self, Peers};
+use flamelake_runtime::query_memory::Charge;
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 
@@ -78,8 +79,10 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let request = peer::request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(request).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = AnswerAssembler::new(bytes_max);
+        let mut charge = Charge::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.push(piece)?;
+            charge.set(assembler.decoded_bytes_estimate()).await;
         }
         assembler.finish()
     }

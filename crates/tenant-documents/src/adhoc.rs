@@ -107,7 +107,9 @@ impl AdHocProfiles {
             let why = format!("the file has {} bytes; {FILE_BYTES_MAX} are allowed", file.len());
             return Err(StatusError::invalid_argument(why));
         }
-        let file = Bytes::from(file);
+        let (file, text_bytes) = (Bytes::from(file), request.profile.len());
+        drop(request.profile);
+        RequestMemory::current().give_back(text_bytes);
         let types = self.read(file.clone()).await?;
         let kept = self.store.add(tenant, &request.name, file).await?;
         off_thread(move || answer(kept, &types, None, nodes)).await

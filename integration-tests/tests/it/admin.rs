@@ -35,7 +35,8 @@ async fn a_lost_catalog_is_rebuilt_and_damage_is_found() -> anyhow::Result<()> {
     ensure!(!ok && text.contains("tenant"), "{text}");
 
     push_cpu(&server.client(), "a", "main 1", now_ns()).await?;
-    server.stop().await?;
+    // A clean stop would leave no log.
+    server.kill()?;
     let (ok, text) = admin(&server, "log list")?;
     ensure!(ok && text.contains("all "), "{text}");
     let (ok, text) = admin(&server, "log inspect all")?;

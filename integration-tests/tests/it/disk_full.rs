@@ -111,7 +111,9 @@ async fn run(server: Option<Server>, who: &str) -> anyhow::Result<()> {
 }
 
 fn options() -> ServerOptions {
-    ServerOptions::new().fast_pushes().flags(["ingester.flush-interval=2s", "ingester.retain-after-commit=1s"])
+    // Without a reserve, the log itself meets the full disk. `mistakes.rs` tests the reserve.
+    let flags = ["ingester.flush-interval=2s", "ingester.retain-after-commit=1s", "storage.filesystem.reserve-bytes=0"];
+    ServerOptions::new().fast_pushes().flags(flags)
 }
 
 #[tokio::test]

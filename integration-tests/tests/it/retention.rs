@@ -16,6 +16,7 @@ async fn old_profiles_are_hidden_and_their_blocks_deleted() -> anyhow::Result<()
         "validation.reject-older-than=0",
         "querier.max-query-lookback=0",
         "querier.max-query-length=0",
+        "compactor.retention-grace=0",
         "compactor.cleanup-interval=200ms",
         "catalog.delete-delay=1s",
     ]);

@@ -59,6 +59,11 @@ impl AnswerAssembler {
         Ok(())
     }
 
+    /// The memory that the pieces so far need while they are decoded. A node of a tree has about six bytes here, and thirty there.
+    pub fn decoded_bytes_estimate(&self) -> usize {
+        self.data.len() * 6
+    }
+
     /// The answer, if all of it has come; `unavailable` if not.
     pub fn finish(self) -> Result<PartialAnswer, StatusError> {
         let end = self.end.ok_or_else(|| torn("it ended without an end mark"))?;

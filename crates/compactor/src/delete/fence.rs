@@ -21,7 +21,8 @@ impl Compactor {
         for (member, flushed) in members.iter().zip(flushed) {
             flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
         }
-        let state = self.deps.catalog.load(tenant).await?;
+        // If the catalog is behind its blocks, the fence would leave their rows out.
+        let (_, state) = self.deps.catalog.rebuild(tenant).await?;
         folder.put_first(&Fence::new(self.now_ms(), state.version, logs(&state))).await
     }
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, LogRange, Ulid, check_checksum, with_checksum};
-use flamelake_catalog::CatalogState;
+use flamelake_catalog::delete_objects::{self, EMPTIED, REMOVED};
+use flamelake_catalog::{CatalogState, EmptiedBlock};
 use flamelake_model::{StatusError, TenantId, TimestampMs};
 use flamelake_object_storage::{Bucket, StorageError};
 use serde::de::DeserializeOwned;
@@ -16,8 +17,6 @@ use crate::error::DeleteError;
 
 /// The format that this code writes and reads.
 const FORMAT: u32 = 1;
-/// Names of files that tell what a rewrite left out.
-const REMOVED: &str = "removed-";
 
 /// An object with a fixed name.
 pub(super) trait Stored: Serialize + DeserializeOwned {
@@ -145,7 +144,7 @@ impl Stored for Fence {
 }
 
 impl Stored for Rewritten {
-    const NAME: &'static str = "rewritten.json";
+    const NAME: &'static str = delete_objects::REWRITTEN;
 }
 
 impl Stored for Receipt {
@@ -178,6 +177,11 @@ impl Fence {
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
 
+    /// Does a block of these ranges hold only rows from before?
+    fn holds_all(&self, ranges: &[LogRange]) -> bool {
+        ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
+    }
+
     /// Live blocks that hold rows from before.
     pub(super) fn blocks_below<'a>(&'a self, state: &'a CatalogState) -> impl Iterator<Item = &'a Arc<BlockMeta>> {
         state.blocks.values().filter(|meta| self.holds(&meta.log_ranges))
@@ -187,6 +191,13 @@ impl Fence {
 impl Rewritten {
     pub(super) fn new(at_ms: i64, version: u64, waiting: BTreeSet<Ulid>) -> Self {
         Self { format: FORMAT, at_ms, version, waiting }
+    }
+
+    /// Live blocks that may hold a match all the same, because a repair or a restore has made them or their sources live again.
+    pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
+        let was_not_live =
+            |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
+        state.blocks.values().filter(|meta| was_not_live(meta) && fence.holds_all(&meta.log_ranges)).cloned().collect()
     }
 }
 
@@ -222,13 +233,9 @@ pub(super) struct Folder {
     pub(super) id: Ulid,
 }
 
-fn all(tenant: &TenantId) -> String {
-    format!("tenants/{tenant}/deletes/")
-}
-
 impl Folder {
     pub(super) fn new(bucket: &Bucket, tenant: &TenantId, id: Ulid) -> Self {
-        Self { bucket: bucket.clone(), prefix: format!("{}{id}/", all(tenant)), id }
+        Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::folder(tenant)), id }
     }
 
     /// All deletes of a tenant that have a request, with the names of their objects.
@@ -236,7 +243,7 @@ impl Folder {
         bucket: &Bucket,
         tenant: &TenantId,
     ) -> Result<BTreeMap<Ulid, BTreeSet<String>>, DeleteError> {
-        let prefix = all(tenant);
+        let prefix = delete_objects::folder(tenant);
         let entries = bucket.list(&prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
         let mut found: BTreeMap<Ulid, BTreeSet<String>> = BTreeMap::new();
@@ -297,10 +304,19 @@ impl Folder {
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
+    pub(super) async fn put_emptied(&self, emptied: &EmptiedBlock) -> Result<(), DeleteError> {
+        let key = format!("{}{EMPTIED}{}.json", self.prefix, emptied.block);
+        let put = self.bucket.put(&key, encode(emptied)).await;
+        put.map_err(|source| DeleteError::Storage { key, source })
+    }
+
     /// The rewrite was not committed.
     pub(super) async fn take_back(&self, block: Ulid) -> Result<(), DeleteError> {
-        let key = format!("{}{REMOVED}{block}.json", self.prefix);
-        self.bucket.delete(&key).await.map_err(|source| DeleteError::Storage { key, source })
+        for name in [EMPTIED, REMOVED] {
+            let key = format!("{}{name}{block}.json", self.prefix);
+            self.bucket.delete(&key).await.map_err(|source| DeleteError::Storage { key, source })?;
+        }
+        Ok(())
     }
 
     pub(super) async fn removed(&self) -> Result<Vec<Removed>, DeleteError> {

@@ -1,5 +1,6 @@
 //! After the rewrite: waits until files and logs that held what was deleted are gone, then writes the receipt.
 
+use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 use futures::future::join_all;
 use tracing::info;
@@ -9,17 +10,17 @@ use crate::Compactor;
 use crate::error::DeleteError;
 
 impl Compactor {
-    /// True once the receipt is there; `false` while files wait for their time to be deleted.
+    /// True once the receipt is there; `false` while files wait for their time to be deleted. No live block of `state` holds a match.
     pub(super) async fn purge(
         &self,
         tenant: &TenantId,
         folder: &Folder,
         request: &Request,
         rewritten: &Rewritten,
+        state: &CatalogState,
     ) -> Result<bool, DeleteError> {
-        let state = self.deps.catalog.load(tenant).await?;
         let rewritten_ms = u64::try_from(rewritten.at_ms).unwrap_or(0);
-        let not_live = self.not_live(tenant, &state).await?;
+        let not_live = self.not_live(tenant, state).await?;
         // Blocks removed since held no match; uploads that came to nothing may hold one, if they began before.
         let is_in_the_way = |block: &_| {
             let block: &flamelake_block::meta::Ulid = block;

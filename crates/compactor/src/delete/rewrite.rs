@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, Needs};
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome};
+use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, Removal};
 use flamelake_model::{TenantId, TimestampNs, label_name};
 use tracing::info;
 
@@ -27,20 +27,36 @@ impl Compactor {
         fence: &Fence,
         doomed: &Doomed,
     ) -> Result<Rewritten, DeleteError> {
+        let state = self
+            .rewrite_until_clean(tenant, folder, doomed, |state| fence.blocks_below(state).cloned().collect())
+            .await?;
+        let waiting = self.not_live(tenant, &state).await?;
+        info!(%tenant, delete = %folder.id, version = state.version, "no live block holds a match of the delete");
+        folder.put_first(&Rewritten::new(self.now_ms(), state.version, waiting)).await
+    }
+
+    /// Rewrites the blocks that `select` names, until none of them holds a match. Returns the state for which that is true.
+    pub(super) async fn rewrite_until_clean(
+        &self,
+        tenant: &TenantId,
+        folder: &Folder,
+        doomed: &Doomed,
+        select: impl Fn(&CatalogState) -> Vec<Arc<BlockMeta>>,
+    ) -> Result<Arc<CatalogState>, DeleteError> {
         // Blocks never change, so what was looked at once holds no match for ever.
         let mut clean = BTreeSet::new();
         for _ in 0..PASSES_MAX {
             let state = self.deps.catalog.load(tenant).await?;
             let mut found = false;
-            for meta in fence.blocks_below(&state) {
-                if clean.contains(&meta.ulid) || !may_hold(meta, doomed) {
+            for meta in select(&state) {
+                if clean.contains(&meta.ulid) || !may_hold(&meta, doomed) {
                     continue;
                 }
                 match self.holds_match(tenant, meta.ulid, doomed).await {
                     Ok(false) => drop(clean.insert(meta.ulid)),
                     Ok(true) => {
                         found = true;
-                        self.rewrite_block(tenant, folder, &state, meta, doomed).await?;
+                        self.rewrite_block(tenant, folder, &state, &meta, doomed).await?;
                     }
                     // Removed and swept since the state was read.
                     Err(error) if error.missing_block().is_some() => {
@@ -53,9 +69,7 @@ impl Compactor {
                 }
             }
             if !found {
-                let waiting = self.not_live(tenant, &state).await?;
-                info!(%tenant, delete = %folder.id, version = state.version, "no live block holds a match of the delete");
-                return folder.put_first(&Rewritten::new(self.now_ms(), state.version, waiting)).await;
+                return Ok(state);
             }
         }
         Err(DeleteError::Contention)
@@ -95,7 +109,7 @@ impl Compactor {
         source: &Arc<BlockMeta>,
         doomed: &Doomed,
     ) -> Result<(), DeleteError> {
-        let ulid = self.deps.catalog.next_block_id(state);
+        let ulid = self.deps.catalog.next_block_id_after(state, &[source.ulid]);
         let job = MergeJob {
             ulid,
             level: source.level,
@@ -106,12 +120,13 @@ impl Compactor {
         let Merged { block, uploads, counts } = merge(&self.deps.bucket, tenant, job).await?;
         let rest = Some(block).filter(|block| !block.meta.partitions.is_empty());
         let bytes = source.bytes.saturating_sub(rest.as_ref().map_or(0, |block| block.meta.bytes));
-        if let Some(block) = &rest {
-            uploads.finish(block).await?;
+        match &rest {
+            Some(block) => uploads.finish(block).await?,
+            None => folder.put_emptied(&EmptiedBlock::new(source, ulid)).await?,
         }
         folder.put_removed(&Removed::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes)).await?;
         let add: Vec<Arc<BlockMeta>> = rest.into_iter().map(|block| Arc::new(block.meta)).collect();
-        let commit = Commit { add, remove: vec![source.ulid], ..Commit::default() };
+        let commit = Commit { add, remove: vec![source.ulid], reason: Some(Removal::Deleted), ..Commit::default() };
         match self.deps.catalog.commit(tenant, commit).await? {
             CommitOutcome::Committed(_) => {
                 let Removed { profiles, samples, .. } =
@@ -141,11 +156,9 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<BTreeSet<Ulid>, DeleteError> {
-        let key = format!("tenants/{tenant}/blocks/");
-        let names = self.deps.bucket.list_folders(&key).await;
-        let names = names.map_err(|source| DeleteError::Storage { key, source })?;
-        let found = names.iter().filter_map(|name| Ulid::from_string(name).ok());
-        Ok(found.filter(|block| !state.blocks.contains_key(block)).collect())
+        let mut blocks = self.deps.catalog.stored_blocks(tenant).await?;
+        blocks.retain(|block| !state.blocks.contains_key(block));
+        Ok(blocks)
     }
 }
 

@@ -228,3 +228,42 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     finish(&world, status.id).await;
     check(&world.answers().await, &expected, "after merge and delete");
 }
+
+/// The sources of a merge still have their files, and hold the deleted rows too.
+#[tokio::test]
+async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_one() {
+    let mut rng = seeded_rng("a_delete_survives_the_loss_of_the_catalog");
+    for (deletes_all, restores) in [(false, false), (false, true), (true, false), (true, true)] {
+        let when = format!("deletes all: {deletes_all}, restores: {restores}");
+        let world = World::new(1 << 30);
+        let (blocks, some_left, _) = blocks(&mut rng, 3).await;
+        for block in blocks {
+            world.add(block, 0).await;
+        }
+        let backup = world.lose_catalog().await;
+        let restore = async || {
+            for (key, bytes) in &backup {
+                world.bucket.put(key, bytes.clone()).await.unwrap();
+            }
+        };
+        restore().await;
+        world.merge_all().await;
+        let request = if deletes_all { DeleteRequest::parse("{}", None, None, None).unwrap() } else { request() };
+        let expected = if deletes_all { World::new(1 << 30).answers().await } else { some_left };
+        let id = world.compactor.create_delete(&world.tenant, &request).await.unwrap().id;
+        assert_eq!(world.compactor.work_on_deletes(&world.tenant).await.unwrap(), 1);
+        let covered = world.state().await.covered.clone();
+        world.lose_catalog().await;
+        if restores {
+            restore().await;
+            world.sweep_after(Duration::ZERO).await;
+        }
+        check(&world.answers().await, &expected, &when);
+        world.sweep_after(Duration::ZERO).await;
+        assert_eq!(world.state().await.covered, covered, "{when}: the rows must not be read from a log again");
+        finish(&world, id).await;
+        check(&world.answers().await, &expected, &when);
+        let stored = world.bucket.list_folders(&format!("tenants/{}/blocks/", world.tenant)).await.unwrap();
+        assert_eq!(stored.len(), usize::from(!deletes_all), "{when}");
+    }
+}

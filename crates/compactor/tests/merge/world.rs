@@ -43,6 +43,8 @@ pub(crate) struct World {
     pub(crate) faults: Faults,
     pub(crate) compactor: Arc<Compactor>,
     pub(crate) ingester: Arc<FakeIngester>,
+    /// The compactor's, which remembers how long it has seen a block.
+    catalog: Arc<CatalogStore>,
     /// Of the bucket's requests.
     registry: Registry,
     clock: Shifted,
@@ -152,9 +154,10 @@ impl World {
             Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::new(SystemClock::shared(), &registry))
                 .with_soft_delete();
         let config = CompactorConfig { memory_bytes_max: ByteSize(memory_bytes_max), ..CompactorConfig::default() };
+        let catalog = Arc::new(catalog(&bucket, &clock));
         let deps = CompactorDeps {
             bucket: bucket.clone(),
-            catalog: Arc::new(catalog(&bucket, &clock)),
+            catalog: Arc::clone(&catalog),
             ownership: Arc::new(OwnsAll),
             ingesters: Arc::new(Alone(Member { name: "one".to_owned(), api: Arc::clone(&ingester) as _ })),
             limits: Arc::new(Arc::new(Limits::default())),
@@ -168,6 +171,7 @@ impl World {
             registry,
             faults,
             compactor,
+            catalog,
             ingester,
             clock,
             logged: AtomicU64::new(0),
@@ -177,7 +181,17 @@ impl World {
     /// Time passes, and files that nothing needs are deleted.
     pub(crate) async fn sweep_after(&self, time: Duration) {
         self.clock.by.fetch_add(time.as_nanos() as i64, Ordering::Relaxed);
-        catalog(&self.bucket, &self.clock).sweep(&self.tenant).await.unwrap();
+        self.catalog.sweep(&self.tenant).await.unwrap();
+    }
+
+    /// Deletes every object of the catalog, and returns them.
+    pub(crate) async fn lose_catalog(&self) -> Vec<(String, bytes::Bytes)> {
+        let mut objects = Vec::new();
+        for entry in self.bucket.list(&format!("tenants/{}/catalog/", self.tenant)).await.unwrap() {
+            objects.push((entry.key.clone(), self.bucket.get(&entry.key).await.unwrap()));
+            self.bucket.delete(&entry.key).await.unwrap();
+        }
+        objects
     }
 
     /// Another tenant of the same bucket and compactor.
@@ -188,6 +202,7 @@ impl World {
             registry: self.registry.clone(),
             faults: self.faults.clone(),
             compactor: Arc::clone(&self.compactor),
+            catalog: Arc::clone(&self.catalog),
             ingester: Arc::clone(&self.ingester),
             clock: self.clock.clone(),
             logged: AtomicU64::new(0),

@@ -12,37 +12,60 @@ use super::store::LazyStore;
 use super::{Deps, log_url};
 use crate::contribution::Contribution;
 use crate::leftovers;
+use crate::single::{Takeover, Tenure};
 
-/// The ingester, and how roles of this process call it.
-type Built = (Arc<Ingester>, Arc<dyn IngesterApi>);
+/// The ingester of this process.
+pub(super) struct Built {
+    pub(super) ingester: Arc<Ingester>,
+    /// How roles of this process call it.
+    pub(super) api: Arc<dyn IngesterApi>,
+    /// Of a single server.
+    pub(super) tenure: Option<Arc<Tenure>>,
+}
 
 /// Returns when older logs are replayed.
 pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<Built>, Contribution)> {
     if !deps.roles.has(Role::Ingester) {
         return Ok((None, Contribution::default()));
     }
-    let ingester = Arc::new(start(deps, store).await?);
-    let api = deps.cluster.admit(Arc::clone(&ingester) as _);
+    let (ingester, tenure) = start(deps, store).await?;
+    let ingester = Arc::new(ingester);
+    let api: Arc<dyn IngesterApi> = Arc::clone(&ingester) as _;
+    let api = deps.cluster.admit(tenure.as_ref().map_or(Arc::clone(&api), |tenure| tenure.guard(api)));
     let service = ingester_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: App::new().grpc(service), ..Contribution::default() };
     let (living, cluster) = (Arc::clone(&ingester), Arc::clone(deps.cluster));
-    Ok((Some((ingester, api)), contribution.living(move |life| life.ingester(&living, &cluster))))
+    Ok((Some(Built { ingester, api, tenure }), contribution.living(move |life| life.ingester(&living, &cluster))))
 }
 
-async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<Ingester> {
+async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, Option<Arc<Tenure>>)> {
     let (settings, store) = (deps.settings, store.open(deps).await?);
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
-    // From here on nobody else has the log, and with it the folder of a process without a ring.
-    let logs = open_log_store(&journal, &store.bucket, Arc::clone(deps.clock), deps.registry)?;
+    // From here on no other process has the log, and with it the folder of a process without a ring.
+    let takeover = match deps.cluster.is_alone() {
+        true => Some(Takeover::begin(settings, &journal, &store.bucket, deps.clock, deps.registry).await?),
+        false => None,
+    };
+    let (logs, registrar) = match &takeover {
+        Some(takeover) => (Arc::clone(&takeover.logs), Arc::clone(&takeover.tenure) as _),
+        None => {
+            (open_log_store(&journal, &store.bucket, Arc::clone(deps.clock), deps.registry)?, deps.cluster.registrar())
+        }
+    };
     leftovers::remove(settings, deps.clock).await;
     let ingester_deps = IngesterDeps {
         bucket: store.bucket.clone(),
         logs,
         catalog: Arc::clone(&store.catalog),
-        registrar: deps.cluster.registrar(),
+        registrar,
         symboliser: store.symboliser.clone(),
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
-    Ok(Ingester::start(deps.cluster.own_id().as_str(), settings.ingester.clone(), journal, ingester_deps).await?)
+    let name = deps.cluster.own_id().as_str();
+    let ingester = Ingester::start(name, settings.ingester.clone(), journal, ingester_deps).await?;
+    let Some(takeover) = takeover else { return Ok((ingester, None)) };
+    let tenure = Arc::clone(&takeover.tenure);
+    takeover.complete(&ingester, name).await?;
+    Ok((ingester, Some(tenure)))
 }

@@ -10,6 +10,7 @@ use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::from_grpc_number;
 use flamelake_rpc::peer::{self, Peers};
+use flamelake_runtime::query_memory::Charge;
 use tonic::transport::Channel;
 
 /// An ingester in another process.
@@ -36,8 +37,10 @@ impl RemoteIngester {
     async fn assemble(&self, answer: Answer) -> Result<PartialAnswer, StatusError> {
         let mut pieces = answer.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = AnswerAssembler::new(self.peers.config().message_bytes_max.as_usize());
+        let mut charge = Charge::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.push(piece)?;
+            charge.set(assembler.decoded_bytes_estimate()).await;
         }
         assembler.finish()
     }

@@ -116,6 +116,8 @@ impl Writer {
             if needed > open.allocated {
                 // A little at first: most logs of a quiet server stay small.
                 let step = needed.clamp(ALLOCATE_FIRST_BYTES, ALLOCATE_STEP_BYTES);
+                // On a small disk, a whole step would take the reserve that cleanup needs.
+                let step = fs4::available_space(&open.path).map_or(step, |free| step.min(free / 32).max(1));
                 open.allocated =
                     allocate(&open.file, needed.next_multiple_of(step)).or_else(|_| allocate(&open.file, needed))?;
             }

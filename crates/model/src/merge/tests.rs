@@ -37,6 +37,10 @@ impl ProfileSum for Stacks {
     fn encode(&self) -> Vec<u8> {
         self.0.iter().flat_map(|(stack, count)| std::iter::repeat_n(*stack, *count)).collect()
     }
+
+    fn memory_bytes(&self) -> usize {
+        self.0.len()
+    }
 }
 
 fn selection() -> Selection {

@@ -19,6 +19,10 @@ impl Names {
         self.ends.len()
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.text.len() + self.ends.len() * size_of::<usize>() + self.index.allocation_size()
+    }
+
     pub(super) fn get(&self, id: u32) -> &str {
         slice(&self.text, &self.ends, id)
     }

@@ -14,8 +14,10 @@ use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, Sel
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimestampMs, label_name};
+use flamelake_runtime::query_memory::Charge;
 
 use super::{Answer, Caller, Querier, joined};
+use crate::budget::{ChargedTree, charge_profile_cut, charge_profile_response, in_budget};
 use crate::check::{Checker, HeatmapInput, PprofQuestion, SeriesInput, StacktracesInput, TreeQuestion};
 use crate::merge::off_reactor;
 use crate::render::Reader;
@@ -129,8 +131,11 @@ impl Querier {
     ) -> Result<Answer<v1::FlameGraph>, StatusError> {
         let question = self.check(caller, |checker| checker.tree(input))?;
         let max_nodes = max_nodes(question.as_ref());
-        let tree = self.tree(caller, question).await?;
-        cut_and_render(tree, move |tree| Ok(render::flamegraph(&tree, max_nodes))).await
+        in_budget(|| async {
+            let tree = self.tree(caller, question.clone(), max_nodes, 1).await?;
+            cut_and_render(tree, move |whole| Ok(render::flamegraph(&whole.tree, max_nodes))).await
+        })
+        .await
     }
 
     /// The tree as bytes, cut once.
@@ -141,8 +146,11 @@ impl Querier {
     ) -> Result<Answer<Vec<u8>>, StatusError> {
         let question = self.check(caller, |checker| checker.tree(input))?;
         let max_nodes = max_nodes(question.as_ref());
-        let tree = self.tree(caller, question).await?;
-        cut_and_render(tree, move |tree| Ok(render::tree_bytes(&tree, max_nodes))).await
+        in_budget(|| async {
+            let tree = self.tree(caller, question.clone(), max_nodes, 1).await?;
+            cut_and_render(tree, move |whole| Ok(render::tree_bytes(&whole.tree, max_nodes))).await
+        })
+        .await
     }
 
     /// Both exact trees side by side, cut once.
@@ -156,15 +164,30 @@ impl Querier {
             Checker::diff_types(left, right)?;
             Ok((checker.diff_nodes(left, right)?.0, checker.tree(left)?, checker.tree(right)?))
         })?;
-        let (left, right) = futures::try_join!(self.tree(caller, left), self.tree(caller, right))?;
-        let both = Answer { value: (left.value, right.value), set_aside: joined(left.set_aside, right.set_aside) };
-        cut_and_render(both, move |(left, right)| render::diff(&left, &right, max_nodes)).await
+        in_budget(|| async {
+            let side = |question: &Option<TreeQuestion>| self.tree(caller, question.clone(), max_nodes, 2);
+            let (left, right) = futures::try_join!(side(&left), side(&right))?;
+            let both = Answer { value: (left.value, right.value), set_aside: joined(left.set_aside, right.set_aside) };
+            cut_and_render(both, move |(left, right)| render::diff(&left.tree, &right.tree, max_nodes)).await
+        })
+        .await
     }
 
-    /// The exact tree; empty without a question.
-    async fn tree(&self, caller: &Caller, question: Option<TreeQuestion>) -> Result<Answer<Tree>, StatusError> {
-        let Some(TreeQuestion { selection, filter, .. }) = question else { return Ok(Answer::default()) };
-        self.whole(caller, PartialQuery::Tree { selection, filter }).await
+    /// The exact tree, charged for being drawn as [`ChargedTree::new`] says; empty without a question.
+    async fn tree(
+        &self,
+        caller: &Caller,
+        question: Option<TreeQuestion>,
+        max_nodes: Option<usize>,
+        copies: usize,
+    ) -> Result<Answer<ChargedTree>, StatusError> {
+        let Answer { value, set_aside } = match question {
+            Some(TreeQuestion { selection, filter, .. }) => {
+                self.whole(caller, PartialQuery::Tree { selection, filter }).await?
+            }
+            None => Answer::default(),
+        };
+        Ok(Answer { value: ChargedTree::new(value, max_nodes, copies).await?, set_aside })
     }
 
     /// A merged profile; an empty message when nothing matched.
@@ -177,23 +200,43 @@ impl Querier {
         let question = self.check(caller, |checker| checker.pprof(input))?;
         let Some(question) = question else { return Ok(Answer::default()) };
         let max_nodes = question.go_pgo.is_none().then_some(question.max_nodes.0).flatten();
-        let (profile_type, end) = (question.profile_type.clone(), TimestampMs(input.end));
-        let whole = self.pprof_bytes(caller, question).await?;
-        cut_and_render(whole, move |whole| render::profile(&whole, &profile_type, end, max_nodes, reader)).await
+        let end = TimestampMs(input.end);
+        in_budget(|| async {
+            let (whole, profile_type) =
+                (self.pprof_bytes(caller, question.clone()).await?, question.profile_type.clone());
+            let cut = move |(whole, _charge): (Vec<u8>, Charge)| {
+                render::profile(whole, &profile_type, end, max_nodes, reader)
+            };
+            let cut = cut_and_render(whole, cut).await?;
+            charge_profile_response(&cut.value).await;
+            cut_and_render(cut, |cut| render::message(&cut)).await
+        })
+        .await
     }
 
     /// Graphviz text; empty when there are no samples.
     pub(crate) async fn dot(&self, caller: &Caller, input: &StacktracesInput) -> Result<Answer<String>, StatusError> {
         let question = self.check(caller, |checker| checker.pprof(input))?;
         let Some(question) = question else { return Ok(Answer::default()) };
-        let (max_nodes, profile_type) = (question.max_nodes.0, question.profile_type.clone());
-        let whole = self.pprof_bytes(caller, question).await?;
-        cut_and_render(whole, move |whole| render::dot(&whole, &profile_type, max_nodes)).await
+        let max_nodes = question.max_nodes.0;
+        in_budget(|| async {
+            let (whole, profile_type) =
+                (self.pprof_bytes(caller, question.clone()).await?, question.profile_type.clone());
+            cut_and_render(whole, move |(whole, _charge)| render::dot(whole, &profile_type, max_nodes)).await
+        })
+        .await
     }
 
-    async fn pprof_bytes(&self, caller: &Caller, question: PprofQuestion) -> Result<Answer<Vec<u8>>, StatusError> {
+    /// The exact profile, charged for being cut.
+    async fn pprof_bytes(
+        &self,
+        caller: &Caller,
+        question: PprofQuestion,
+    ) -> Result<Answer<(Vec<u8>, Charge)>, StatusError> {
         let PprofQuestion { selection, filter, go_pgo, .. } = question;
-        self.whole(caller, PartialQuery::Pprof { selection, filter, go_pgo }).await
+        let whole: Answer<Vec<u8>> = self.whole(caller, PartialQuery::Pprof { selection, filter, go_pgo }).await?;
+        let charge = charge_profile_cut(&whole.value).await;
+        Ok(whole.map(|bytes| (bytes, charge)))
     }
 
     /// Totals over time.

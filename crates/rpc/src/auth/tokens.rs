@@ -52,6 +52,12 @@ pub enum TokensError {
         /// Which.
         path: PathBuf,
     },
+    /// It has become blank.
+    #[error("auth.tokens-file {path} is empty: to revoke all tokens, leave a comment in it")]
+    Empty {
+        /// The file.
+        path: PathBuf,
+    },
     /// A line is no token's.
     #[error("auth.tokens-file line {line}: {problem}")]
     Line {
@@ -119,6 +125,10 @@ impl Tokens {
         let text = read_text(&self.path).map_err(read)?;
         if self.state.read().text == text {
             return Ok(false);
+        }
+        // A file is blank while a tool rewrites it. A comment says that no token is left on purpose.
+        if text.trim().is_empty() && self.count() > 0 {
+            return Err(TokensError::Empty { path: self.path.clone() });
         }
         let grants = Arc::new(parse(&text)?);
         *self.state.write() = State { text, grants };

@@ -45,6 +45,22 @@ impl Objects {
         }
     }
 
+    /// The objects of a tenant's catalog, by version.
+    pub(crate) fn catalog(&self, tenant: &str) -> Vec<String> {
+        let mut keys: Vec<String> =
+            self.below(&format!("tenants/{tenant}/catalog/")).map(|(key, _)| key.clone()).collect();
+        keys.sort_by(|a, b| a.rsplit('/').next().cmp(&b.rsplit('/').next()));
+        keys
+    }
+
+    /// Deletes an object, or leaves its first bytes.
+    pub(crate) fn lose(&mut self, key: &str, cuts: bool) {
+        match self.objects.get_mut(key) {
+            Some(object) if cuts => object.bytes.truncate(30),
+            _ => drop(self.objects.remove(key)),
+        }
+    }
+
     /// Everything below a folder.
     fn below<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = (&'a String, &'a Object)> {
         let rest = self.objects.range(folder.to_owned()..);

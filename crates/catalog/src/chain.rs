@@ -1,0 +1,189 @@
+//! Reads the chain as a listing shows it: the newest readable checkpoint and the commits above it. It notes damage and repairs nothing.
+
+use std::collections::BTreeMap;
+
+use flamelake_block::meta::Ulid;
+use flamelake_model::TenantId;
+use flamelake_object_storage::StorageError;
+use futures::future::join_all;
+use futures::stream::{self, StreamExt};
+
+use crate::cache::Moment;
+use crate::commit::{FORMAT, Seal, StoredCommit, is_newer};
+use crate::keys::{self, Listed};
+use crate::{CatalogError, CatalogState, CatalogStore};
+
+/// Commits that are fetched at once: as many as there are between two checkpoints, and the request for one more.
+pub(crate) const FETCH_AHEAD: u64 = 65;
+
+/// Ids of the commits that were read. A writer looks for its own among them.
+pub(crate) type MetIds = Vec<Ulid>;
+
+/// The object of one version.
+#[derive(Debug)]
+pub(crate) enum Link {
+    Commit(Box<StoredCommit>),
+    Seal(Seal),
+    Absent,
+    /// With the reason.
+    Unreadable(String),
+}
+
+/// Objects that were fetched before it was clear whether they are needed.
+type Prefetched = BTreeMap<u64, Result<Link, CatalogError>>;
+
+/// What the objects of a catalog say.
+#[derive(Debug)]
+pub(crate) struct Chain {
+    /// Its version is that of the last object, even if that one is unreadable.
+    pub(crate) state: CatalogState,
+    pub(crate) damage: Damage,
+    /// Set if the last object is a seal: a repair has begun, and its checkpoint does not exist yet.
+    pub(crate) seal: Option<Seal>,
+    /// When the listing was requested.
+    pub(crate) listed_at: Moment,
+    /// When the version after the last one was requested, if it was absent.
+    pub(crate) confirmed_at: Option<Moment>,
+}
+
+/// What is wrong with a chain.
+#[derive(Debug, Default)]
+pub(crate) struct Damage {
+    /// Keys and what is wrong with them.
+    pub(crate) objects: Vec<(String, String)>,
+    /// Nothing is left of the beginning, so a gap below a watermark does not prove that rows are lost.
+    pub(crate) base_lost: bool,
+}
+
+impl Damage {
+    pub(crate) fn note(&mut self, key: String, reason: impl Into<String>) {
+        self.objects.push((key, reason.into()));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.objects.is_empty()
+    }
+}
+
+impl CatalogStore {
+    pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<Listed, CatalogError> {
+        Ok(Listed::of(tenant, self.inner.bucket.list(&keys::catalog_folder(tenant)).await?))
+    }
+
+    /// Takes two rounds of requests if nothing is damaged.
+    pub(crate) async fn read_chain(&self, tenant: &TenantId, met: &mut MetIds) -> Result<Chain, CatalogError> {
+        self.inner.metrics.listings.inc();
+        let listed_at = Moment::now(&self.inner.clock);
+        let listed = self.list_catalog(tenant).await?;
+        let asked_at = Moment::now(&self.inner.clock);
+        let (state, mut prefetched) =
+            futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
+        let is_newest = matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(Link::Absent)));
+        let confirmed_at = is_newest.then_some(asked_at);
+        let mut chain = Chain { state: state?, damage: Damage::default(), seal: None, listed_at, confirmed_at };
+        let read = |version| {
+            let prefetched = prefetched.remove(&version);
+            async move {
+                match prefetched {
+                    Some(link) => (version, link),
+                    None => (version, self.read_link(tenant, version).await),
+                }
+            }
+        };
+        let versions = versions_above(chain.state.version, &listed);
+        chain.damage.base_lost = chain.state.version == 0 && listed.commits.first().is_none_or(|(first, _)| *first > 1);
+        let mut links = stream::iter(versions).map(read).buffered(FETCH_AHEAD as usize);
+        while let Some((version, link)) = links.next().await {
+            chain.follow(tenant, version, link?, listed.last_version(), met);
+        }
+        Ok(chain)
+    }
+
+    /// The commits above the newest checkpoint, as if it were whole, and the version after the last.
+    async fn prefetch(&self, tenant: &TenantId, listed: &Listed) -> Prefetched {
+        let versions = listed.last_checkpoint().saturating_add(1)..=listed.last_version().saturating_add(1);
+        let read = |version| async move { (version, self.read_link(tenant, version).await) };
+        join_all(versions.take(FETCH_AHEAD as usize).map(read)).await.into_iter().collect()
+    }
+
+    async fn newest_checkpoint(&self, tenant: &TenantId, listed: &Listed) -> Result<CatalogState, CatalogError> {
+        for (version, entry) in listed.checkpoints.iter().rev() {
+            let read = match self.inner.bucket.get(&entry.key).await {
+                Ok(bytes) if is_newer(&bytes) => return Err(newer(&entry.key)),
+                Ok(bytes) => CatalogState::from_checkpoint(&bytes),
+                Err(StorageError::NotFound { .. }) => Err("it is gone".to_owned()),
+                Err(error) => return Err(error.into()),
+            };
+            let reason = match read {
+                Ok(state) if state.version == *version => return Ok(state),
+                Ok(state) => format!("it says version {}", state.version),
+                Err(reason) => reason,
+            };
+            self.inner.metrics.damaged_objects.inc();
+            tracing::error!(%tenant, key = entry.key, reason, "a checkpoint of the catalog is damaged; the one before it is used");
+        }
+        Ok(CatalogState::default())
+    }
+
+    pub(crate) async fn read_link(&self, tenant: &TenantId, version: u64) -> Result<Link, CatalogError> {
+        let key = keys::commit(tenant, version);
+        match self.inner.bucket.get(&key).await {
+            Ok(bytes) if is_newer(&bytes) => Err(newer(&key)),
+            Ok(bytes) => Ok(match StoredCommit::parse(&bytes) {
+                Ok(commit) if commit.version == version => Link::Commit(Box::new(commit)),
+                Ok(commit) => Link::Unreadable(format!("it says version {}", commit.version)),
+                Err(reason) => Seal::parse(&bytes).map_or(Link::Unreadable(reason), Link::Seal),
+            }),
+            Err(StorageError::NotFound { .. }) => Ok(Link::Absent),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+impl Chain {
+    /// Takes the step to `version`, whatever its object turned out to be. `last` is the highest version of the listing.
+    fn follow(&mut self, tenant: &TenantId, version: u64, link: Link, last: u64, met: &mut MetIds) {
+        let (key, next) = (keys::commit(tenant, version), self.state.version + 1);
+        if version > next {
+            let reason =
+                format!("it and all versions up to {} are missing, and no checkpoint covers them", version - 1);
+            self.damage.note(keys::commit(tenant, next), reason);
+            self.state.version = version - 1;
+        }
+        match link {
+            Link::Commit(commit) => {
+                met.push(commit.id);
+                if let Err(reason) = self.state.apply(&commit) {
+                    self.damage.note(key, format!("it does not fit what is left before it: {reason}"));
+                    self.state.apply_behind_damage(&commit);
+                }
+            }
+            Link::Seal(seal) if version == last && seal.continues_at > last => self.seal = Some(seal),
+            Link::Seal(seal) => {
+                self.damage.note(keys::checkpoint(tenant, seal.continues_at), "it is missing or unreadable");
+            }
+            Link::Absent => self.damage.note(key, "it is missing"),
+            Link::Unreadable(reason) => self.damage.note(key, reason),
+        }
+        self.state.version = version;
+    }
+}
+
+/// The versions to read above `base`, ascending. Small gaps are read too, because a listing can miss a commit that is written meanwhile.
+fn versions_above(base: u64, listed: &Listed) -> Vec<u64> {
+    // An unreadable checkpoint still says how far the chain went.
+    let ends = listed.commits.iter().map(|(version, _)| *version).chain([listed.last_version()]);
+    let (mut versions, mut previous) = (Vec::new(), base);
+    for version in ends {
+        if version > previous {
+            let first = if version - previous <= FETCH_AHEAD && previous > 0 { previous + 1 } else { version };
+            versions.extend(first..=version);
+            previous = version;
+        }
+    }
+    versions
+}
+
+fn newer(key: &str) -> CatalogError {
+    CatalogError::Newer { key: key.to_owned(), reason: format!("this binary reads format {FORMAT}") }
+}

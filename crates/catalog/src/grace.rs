@@ -1,0 +1,148 @@
+//! Measures grace periods: how long this and earlier processes have seen a block in a condition (docs/design/catalog.md#grace-periods).
+//!
+//! Only the monotonic clock counts, and every failure errs towards a longer wait.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use flamelake_block::meta::{Ulid, with_checksum};
+use flamelake_model::TenantId;
+use flamelake_object_storage::StorageError;
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use crate::commit::{FORMAT, check_format};
+use crate::{CatalogError, CatalogStore, keys};
+
+/// A restart loses at most this share of a grace period.
+const SAVES_PER_PERIOD: u32 = 8;
+
+/// What a block must be during its grace period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Condition {
+    /// Live, and past the retention.
+    Expired,
+    /// Stored, and not live.
+    Unlisted,
+}
+
+/// One block's progress.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Wait {
+    waited_ms: u64,
+    /// What the caller said when it first saw the block in the condition.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sudden: bool,
+}
+
+impl Wait {
+    /// How long the block has been seen in the condition.
+    pub fn elapsed(self) -> Duration {
+        Duration::from_millis(self.waited_ms)
+    }
+}
+
+/// What this process has seen, for the tenants that it cleans.
+pub(crate) type Countdowns = HashMap<(TenantId, Condition), Countdown>;
+
+/// The waiting blocks of one tenant. Times are monotonic.
+#[derive(Clone, Debug)]
+pub(crate) struct Countdown {
+    blocks: BTreeMap<Ulid, Wait>,
+    began_at: Duration,
+    seen_at: Duration,
+    /// When the stored object last had these blocks; `None` if it has others.
+    saved_at: Option<Duration>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct StoredWaits {
+    format: u32,
+    blocks: BTreeMap<Ulid, Wait>,
+}
+
+impl CatalogStore {
+    /// Records that exactly the blocks of `seen` are in the condition now, and returns how long each has been. Every other block starts
+    /// from zero the next time. The value of a block in `seen` becomes [`Wait::is_sudden`].
+    pub async fn observe(
+        &self,
+        tenant: &TenantId,
+        condition: Condition,
+        seen: BTreeMap<Ulid, bool>,
+        period: Duration,
+    ) -> Result<BTreeMap<Ulid, Wait>, CatalogError> {
+        let key = keys::grace(tenant, if condition == Condition::Expired { "expired" } else { "unlisted" });
+        let known = self.inner.countdowns.lock().get(&(tenant.clone(), condition)).cloned();
+        let mut countdown = match known {
+            Some(countdown) => countdown,
+            None => self.read_countdown(&key).await?,
+        };
+        let now = self.inner.clock.monotonic();
+        countdown.advance(seen, now);
+        if countdown.is_save_due(now, period) {
+            match self.save_countdown(&key, &countdown.blocks).await {
+                Ok(()) => countdown.saved_at = Some(now),
+                // On a full disk, cleanup must go on.
+                Err(error) => {
+                    warn!(key, error = &error as &dyn std::error::Error, "the progress of grace periods was not stored")
+                }
+            }
+        }
+        let waits = countdown.blocks.clone();
+        self.inner.countdowns.lock().insert((tenant.clone(), condition), countdown);
+        Ok(waits)
+    }
+
+    /// Another process cleans the tenant from now on. The time until this one does it again must not count as observed.
+    pub fn stop_observing(&self, tenant: &TenantId) {
+        let mut countdowns = self.inner.countdowns.lock();
+        for condition in [Condition::Expired, Condition::Unlisted] {
+            countdowns.remove(&(tenant.clone(), condition));
+        }
+    }
+
+    async fn read_countdown(&self, key: &str) -> Result<Countdown, CatalogError> {
+        let parse = |bytes: &[u8]| {
+            check_format(bytes).ok()?;
+            serde_json::from_slice::<StoredWaits>(bytes).ok().map(|stored| stored.blocks)
+        };
+        let blocks = match self.inner.bucket.get(key).await {
+            Ok(bytes) => parse(&bytes),
+            Err(StorageError::NotFound { .. }) => Some(BTreeMap::new()),
+            Err(error) => return Err(error.into()),
+        };
+        let now = self.inner.clock.monotonic();
+        let saved_at = blocks.is_some().then_some(now);
+        Ok(Countdown { blocks: blocks.unwrap_or_default(), began_at: now, seen_at: now, saved_at })
+    }
+
+    async fn save_countdown(&self, key: &str, blocks: &BTreeMap<Ulid, Wait>) -> Result<(), StorageError> {
+        if blocks.is_empty() {
+            return self.inner.bucket.delete(key).await;
+        }
+        let json = serde_json::to_vec(&StoredWaits { format: FORMAT, blocks: blocks.clone() });
+        self.inner.bucket.put(key, with_checksum(&json.expect("strings and numbers only")).into()).await
+    }
+}
+
+impl Countdown {
+    fn advance(&mut self, seen: BTreeMap<Ulid, bool>, now: Duration) {
+        if !self.blocks.keys().eq(seen.keys()) {
+            self.saved_at = None;
+        }
+        let passed_ms = u64::try_from(now.saturating_sub(self.seen_at).as_millis()).unwrap_or(0);
+        let wait = |(block, is_sudden)| match self.blocks.get(&block) {
+            Some(wait) => (block, Wait { waited_ms: wait.waited_ms.saturating_add(passed_ms), ..*wait }),
+            None => (block, Wait { waited_ms: 0, is_sudden }),
+        };
+        self.blocks = seen.into_iter().map(wait).collect();
+        self.seen_at = now;
+    }
+
+    /// A young process saves more often, so that a server that is restarted every hour makes progress too.
+    fn is_save_due(&self, now: Duration, period: Duration) -> bool {
+        let Some(saved_at) = self.saved_at else { return true };
+        let every = (period / SAVES_PER_PERIOD).min(now.saturating_sub(self.began_at) / 2);
+        !self.blocks.is_empty() && now.saturating_sub(saved_at) > every
+    }
+}

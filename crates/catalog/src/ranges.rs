@@ -1,0 +1,59 @@
+//! Arithmetic on the rows of logs, by which blocks are compared without reading their tables.
+
+use flamelake_block::meta::LogRange;
+
+/// The rows of `ranges` that are in none of `holes`.
+pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = &'a LogRange>) -> Vec<LogRange> {
+    let mut rest = ranges.to_vec();
+    for hole in holes {
+        if rest.iter().any(|range| range.overlaps(hole)) {
+            rest = rest.into_iter().flat_map(|range| without(range, hole)).collect();
+        }
+    }
+    rest
+}
+
+/// What is left of a range without another one.
+fn without(range: LogRange, hole: &LogRange) -> Vec<LogRange> {
+    if !range.overlaps(hole) {
+        return vec![range];
+    }
+    let before = LogRange { to: hole.from.max(range.from), ..range.clone() };
+    let after = LogRange { from: hole.to.min(range.to), ..range };
+    [before, after].into_iter().filter(|rest| rest.from < rest.to).collect()
+}
+
+/// All pairs of owners whose ranges overlap; a pair can be repeated. Sorting keeps the time close to linear, because few blocks overlap.
+pub(crate) fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(usize, usize)> {
+    let mut sorted: Vec<(usize, &LogRange)> = ranges.collect();
+    sorted.sort_by_key(|(_, range)| (&range.log, range.from));
+    let mut pairs = Vec::new();
+    for (at, (owner, range)) in sorted.iter().enumerate() {
+        let later = sorted[at + 1..].iter().take_while(|(_, next)| next.log == range.log && next.from < range.to);
+        pairs.extend(later.filter(|(other, _)| other != owner).map(|(other, _)| (*owner, *other)));
+    }
+    pairs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `from-to` of one log.
+    fn check(range: (u64, u64), hole: (u64, u64), expected: &[(u64, u64)]) {
+        let of = |(from, to)| LogRange { log: "one/a".to_owned(), from, to };
+        let rest: Vec<_> = subtract(&[of(range)], [&of(hole)]).into_iter().map(|rest| (rest.from, rest.to)).collect();
+        assert_eq!(rest, expected, "{range:?} without {hole:?}");
+    }
+
+    #[test]
+    fn what_is_found_is_not_lost() {
+        check((5, 10), (5, 10), &[]);
+        check((5, 10), (0, 20), &[]);
+        check((5, 10), (6, 8), &[(5, 6), (8, 10)]);
+        check((5, 10), (0, 7), &[(7, 10)]);
+        check((5, 10), (7, 10), &[(5, 7)]);
+        check((5, 10), (10, 12), &[(5, 10)]);
+        check((5, 10), (0, 5), &[(5, 10)]);
+    }
+}

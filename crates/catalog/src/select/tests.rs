@@ -1,0 +1,131 @@
+//! Blocks as text in, the selection out.
+
+use proptest::prelude::*;
+
+use super::*;
+
+const LOG: &str = "one/01ARZ3NDEKTSV4RRFFQ69G5FAV";
+
+fn id(number: u64) -> Ulid {
+    Ulid::from_parts(number, 0)
+}
+
+/// `number: from-to`, optionally followed by `of` and the numbers of its sources with `+` between them.
+fn block(text: &str) -> Arc<BlockMeta> {
+    let number = |text: &str| text.trim().parse::<u64>().unwrap();
+    let (own, rest) = text.split_once(':').unwrap();
+    let (range, sources) = rest.split_once("of").unwrap_or((rest, ""));
+    let (from, to) = range.split_once('-').unwrap();
+    let sources: Vec<Ulid> = sources.split_terminator('+').map(|source| id(number(source))).collect();
+    let meta = serde_json::json!({
+        "version": 1, "ulid": id(number(own)), "tenant": "t", "min_time_ns": 0, "max_time_ns": 1, "bytes": 1,
+        "level": u32::from(!sources.is_empty()), "sources": sources, "partitions": [], "files": [],
+        "log_ranges": [LogRange { log: LOG.to_owned(), from: number(from), to: number(to) }],
+    });
+    Arc::new(serde_json::from_value(meta).unwrap())
+}
+
+fn select(live: &[Arc<BlockMeta>], unlisted: &[Arc<BlockMeta>], erasures: &Erasures) -> Vec<Arc<BlockMeta>> {
+    let candidate =
+        |is_live| move |meta: &Arc<BlockMeta>| Candidate { meta: Arc::clone(meta), is_live, is_eligible: true };
+    let candidates = live.iter().map(candidate(true)).chain(unlisted.iter().map(candidate(false))).collect();
+    let selection = Selection::new(candidates, erasures, false);
+    let selected = selection.candidates.iter().enumerate().filter(|(at, _)| selection.is_selected(*at));
+    selected.map(|(_, candidate)| Arc::clone(&candidate.meta)).collect()
+}
+
+#[track_caller]
+fn check_after(erasures: &Erasures, live: &[&str], unlisted: &[&str], expected: &[u64]) {
+    let blocks = |texts: &[&str]| texts.iter().map(|text| block(text)).collect::<Vec<_>>();
+    let selected = select(&blocks(live), &blocks(unlisted), erasures);
+    let numbers: BTreeSet<u64> = selected.iter().map(|meta| meta.ulid.timestamp_ms()).collect();
+    assert_eq!(Vec::from_iter(numbers), expected);
+}
+
+#[track_caller]
+fn check(live: &[&str], unlisted: &[&str], expected: &[u64]) {
+    check_after(&Erasures::default(), live, unlisted, expected);
+}
+
+#[test]
+fn a_block_of_a_lost_commit_is_rescued_once() {
+    check(&["1: 0-5"], &["2: 5-9"], &[1, 2]);
+    check(&["1: 0-5", "3: 9-12"], &["2: 5-9"], &[1, 2, 3]);
+    // Two commits in a row.
+    check(&["1: 0-5"], &["2: 5-9", "3: 9-11"], &[1, 2, 3]);
+    // An orphan of a crash holds rows that another block holds too.
+    check(&["1: 0-5", "3: 5-9"], &["2: 5-9"], &[1, 3]);
+    check(&["1: 0-5"], &["2: 5-9", "3: 5-11"], &[1, 3]);
+    // It was committed, or it would begin at the watermark. The rows in between are reported as lost.
+    check(&["1: 0-5"], &["2: 7-9"], &[1, 2]);
+}
+
+#[test]
+fn a_merged_block_takes_the_place_of_its_sources() {
+    // Only if a source is missing: otherwise its commit may still be on the way.
+    check(&["1: 0-5", "2: 5-9"], &["3: 0-9 of 1+2"], &[1, 2]);
+    check(&["1: 0-5"], &["3: 0-9 of 1+2"], &[3]);
+    check(&["3: 0-9 of 1+2"], &["1: 0-5", "2: 5-9"], &[3]);
+    // The commit of a merge is lost, and a later one has merged its result.
+    check(&["1: 0-5", "2: 5-9", "5: 0-12 of 3+4"], &[], &[5]);
+}
+
+#[test]
+fn without_a_base_all_is_rescued_that_is_no_copy() {
+    check(&[], &["1: 0-5", "2: 5-9", "3: 0-9 of 1+2", "4: 9-11"], &[3, 4]);
+    check(&[], &["5: 40-45", "6: 45-49"], &[5, 6]);
+    // The later merge lost the race, and would leave out the rows of block 3.
+    check(&[], &["1: 0-5", "4: 5-12 of 2+3", "5: 0-9 of 1+2"], &[1, 4]);
+}
+
+#[test]
+fn nothing_is_selected_that_a_delete_has_replaced() {
+    let replaced = Erasures { replaced: [id(3)].into(), ..Erasures::default() };
+    let before = ["1: 0-5", "2: 5-9", "3: 0-9 of 1+2"];
+    check_after(&replaced, &[], &[&before[..], &["4: 0-9 of 3"]].concat(), &[4]);
+    // An older catalog was restored.
+    check_after(&replaced, &before[..2], &["4: 0-9 of 3"], &[4]);
+    let emptied = Erasures { emptied: vec![crate::EmptiedBlock::new(&block(before[2]), id(4))], ..replaced };
+    check_after(&emptied, &[], &[&before[..], &["5: 9-11"]].concat(), &[5]);
+}
+
+#[test]
+fn the_blocks_of_one_flush_are_no_rivals() {
+    let part = |text: &str, services: std::ops::Range<usize>| {
+        let partition = |service: usize| flamelake_block::meta::PartitionMeta {
+            part: 0,
+            service_name: format!("s{service}"),
+            profile_types: Vec::new(),
+            min_time_ns: 0,
+            max_time_ns: 0,
+            series: 1,
+            profiles: 1,
+            samples: 1,
+            native_build_ids: Vec::new(),
+            tables: Default::default(),
+        };
+        Arc::new(BlockMeta { partitions: services.map(partition).collect(), ..BlockMeta::clone(&block(text)) })
+    };
+    let (first, rest) = (0..PARTITIONS_MAX, PARTITIONS_MAX..PARTITIONS_MAX + 9);
+    let failed = [part("1: 0-5", first.clone()), part("2: 0-5", rest.clone())];
+    let repeated = [part("3: 0-7", first), part("4: 0-7", rest)];
+    assert!(select(&[], &[failed, repeated.clone()].concat(), &Erasures::default()) == repeated);
+}
+
+proptest! {
+    /// The blocks that were live cut the rows at some points. Any blocks of failed merges and flushes lie beside them.
+    #[test]
+    fn no_row_counts_twice_and_a_live_set_is_kept(
+        cuts in proptest::collection::btree_set(1..30_u64, 0..8),
+        others in proptest::collection::vec((0..30_u64, 1..10_u64), 0..8),
+    ) {
+        let ends: Vec<u64> = [0].into_iter().chain(cuts).chain([30]).collect();
+        let live: Vec<_> = ends.windows(2).map(|ends| block(&format!("{}: {}-{}", ends[1], ends[0], ends[1]))).collect();
+        let other = |(at, (from, length)): (usize, &(u64, u64))| block(&format!("{}: {from}-{}", 100 + at, (from + length).min(30)));
+        let others: Vec<_> = others.iter().enumerate().map(other).collect();
+        prop_assert_eq!(&select(&live, &others, &Erasures::default()), &live);
+        let selected = select(&[], &[live, others].concat(), &Erasures::default());
+        let rows: Vec<u64> = selected.iter().flat_map(|meta| meta.log_ranges[0].from..meta.log_ranges[0].to).collect();
+        prop_assert_eq!(rows.iter().collect::<BTreeSet<_>>().len(), rows.len());
+    }
+}

@@ -1,0 +1,213 @@
+//! Compares a state of the catalog with the files of blocks, and says what may happen to each block (docs/design/catalog.md#deleting-files).
+//!
+//! The sweeper, the repair and `catalog verify` all act on this one judgement. A survey writes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
+use flamelake_model::TenantId;
+
+use crate::erasures::Erasures;
+use crate::inventory::{Description, Inventory};
+use crate::ranges::subtract;
+use crate::select::{Candidate, Selection, is_part_of_a_flush};
+use crate::{CatalogError, CatalogState, CatalogStore, Removal};
+
+/// Why a block is neither live nor destroyed. An operator has to decide.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeepReason {
+    /// Its `block.json` is damaged or was written by a later release.
+    Unreadable(String),
+    /// Files that its `block.json` names are missing or have another size.
+    Incomplete,
+    /// It had no `block.json` when a damaged catalog was repaired.
+    Unexplained,
+    /// Making it live would count some rows twice or bring deleted rows back, and destroying it would lose other rows.
+    PartlyHeld,
+    /// It was merged into a live block whose files are missing.
+    SuccessorMissing,
+    /// Its flush had several blocks, and the last one is missing.
+    FlushIncomplete,
+}
+
+impl fmt::Display for KeepReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreadable(reason) => write!(f, "its block.json cannot be used: {reason}"),
+            Self::Incomplete => f.write_str("some of its files are missing or have the wrong size"),
+            Self::Unexplained => {
+                f.write_str("it has no block.json, and it may have been live before the catalog was damaged")
+            }
+            Self::PartlyHeld => f.write_str("only some of its rows are in live blocks or were deleted"),
+            Self::SuccessorMissing => f.write_str("files of the block that it was merged into are missing"),
+            Self::FlushIncomplete => f.write_str("other blocks of its flush are missing"),
+        }
+    }
+}
+
+/// Why an unlisted block can be destroyed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Garbage {
+    Unfinished,
+    Duplicate,
+    Deleted,
+}
+
+/// The judgement of all blocks that are not simply live.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    pub(crate) inventory: Inventory,
+    /// Complete blocks that should be live.
+    pub(crate) adoptable: Vec<Arc<BlockMeta>>,
+    /// Live blocks that adoptable ones or a delete have replaced.
+    pub(crate) displaced: Vec<Ulid>,
+    /// Rows of displaced blocks that no other block holds.
+    pub(crate) left_out: Vec<LogRange>,
+    /// Live blocks with missing files.
+    pub(crate) incomplete: Vec<Ulid>,
+    pub(crate) garbage: BTreeMap<Ulid, Garbage>,
+    pub(crate) kept: BTreeMap<Ulid, KeepReason>,
+    /// Rows that deletes have removed altogether.
+    pub(crate) erased: Vec<LogRange>,
+}
+
+impl CatalogStore {
+    /// The inventory must show the files of all blocks that `state` has committed. `trusts_live` is false for a state from a damaged chain.
+    pub(crate) async fn survey(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+        inventory: Inventory,
+        trusts_live: bool,
+    ) -> Result<Survey, CatalogError> {
+        let unlisted: Vec<Ulid> = inventory.blocks().filter(|block| !state.lists(*block)).collect();
+        let is_whole = state.blocks.values().all(|meta| inventory.is_complete(meta));
+        if unlisted.is_empty() && is_whole && trusts_live {
+            return Ok(Survey { inventory, ..Survey::default() });
+        }
+        let mut reads = unlisted;
+        if !is_whole {
+            // The sources of a merge can stand in for a result that is missing.
+            let was_merged = |block: &Ulid| matches!(state.reason_of(*block), Removal::Merged | Removal::Unknown);
+            reads.extend(inventory.blocks().filter(|block| state.removed.contains_key(block)).filter(was_merged));
+        }
+        let (found, erasures) = futures::try_join!(self.describe_all(tenant, reads), self.read_erasures(tenant))?;
+        Ok(Survey::new(state, inventory, &found, erasures, trusts_live))
+    }
+}
+
+impl Survey {
+    pub(crate) fn new(
+        state: &CatalogState,
+        inventory: Inventory,
+        found: &BTreeMap<Ulid, Description>,
+        erasures: Erasures,
+        trusts_live: bool,
+    ) -> Self {
+        let mut survey = Self { inventory, ..Self::default() };
+        let incomplete = state.blocks.values().filter(|meta| !survey.inventory.is_complete(meta));
+        survey.incomplete = incomplete.map(|meta| meta.ulid).collect();
+        let selection = Selection::new(survey.candidates(state, found), &erasures, trusts_live);
+        for at in 0..selection.candidates.len() {
+            survey.judge(state, &selection, at, &erasures);
+        }
+        for (block, description) in found.iter().filter(|(block, _)| !state.lists(**block)) {
+            let reason = match description {
+                Description::Read(_) => continue,
+                Description::Unreadable(reason) => Some(KeepReason::Unreadable(reason.clone())),
+                Description::Absent => state.unexplained.contains(block).then_some(KeepReason::Unexplained),
+            };
+            match reason {
+                _ if erasures.replaced.contains(block) => drop(survey.garbage.insert(*block, Garbage::Deleted)),
+                Some(reason) => drop(survey.kept.insert(*block, reason)),
+                None => drop(survey.garbage.insert(*block, Garbage::Unfinished)),
+            }
+        }
+        Self { erased: erasures.ranges, ..survey }
+    }
+
+    fn candidates(&self, state: &CatalogState, found: &BTreeMap<Ulid, Description>) -> Vec<Candidate> {
+        let read = found.values().filter_map(|description| match description {
+            Description::Read(meta) => Some(meta),
+            Description::Absent | Description::Unreadable(_) => None,
+        });
+        let has_missing_successor =
+            |meta: &BlockMeta| self.incomplete.iter().any(|live| share_rows(meta, &state.blocks[live]));
+        let others = read.filter(|meta| !state.removed.contains_key(&meta.ulid) || has_missing_successor(meta));
+        let all: Vec<&Arc<BlockMeta>> = state.blocks.values().chain(others).collect();
+        // The last block of a flush is uploaded last. Without it, the watermark must not move.
+        let is_flush_complete = |meta: &BlockMeta| {
+            !is_part_of_a_flush(meta)
+                || meta.log_ranges.iter().all(|range| range.to <= state.covered_of(&range.log))
+                || all
+                    .iter()
+                    .any(|last| !is_part_of_a_flush(last) && subtract(&meta.log_ranges, &last.log_ranges).is_empty())
+        };
+        let candidate = |meta: &&Arc<BlockMeta>| {
+            let is_live = state.blocks.contains_key(&meta.ulid);
+            // A block that names neither rows nor sources cannot be compared with any other.
+            let is_comparable = !meta.log_ranges.is_empty() || !meta.sources.is_empty();
+            let is_eligible =
+                self.inventory.is_complete(meta) && (is_live || (is_comparable && is_flush_complete(meta)));
+            Candidate { meta: Arc::clone(meta), is_live, is_eligible }
+        };
+        all.iter().map(candidate).collect()
+    }
+
+    fn judge(&mut self, state: &CatalogState, selection: &Selection, at: usize, erasures: &Erasures) {
+        let Candidate { meta, is_live, is_eligible } = &selection.candidates[at];
+        if selection.is_selected(at) {
+            self.adoptable.extend((!is_live).then(|| Arc::clone(meta)));
+            return;
+        }
+        let erased = if is_part_of_a_flush(meta) { &[][..] } else { &erasures.ranges };
+        let left_out = subtract(&selection.rows_left_out(at), erased);
+        let has_selected_rival = selection.rivals(at).any(|rival| selection.is_selected(rival));
+        let is_replaced = left_out.is_empty() && (has_selected_rival || selection.is_erased(at));
+        if *is_live {
+            if is_replaced || has_selected_rival {
+                self.displaced.push(meta.ulid);
+                self.left_out.extend(left_out);
+            }
+        } else if state.removed.contains_key(&meta.ulid) {
+            self.kept.extend((!is_replaced).then_some((meta.ulid, KeepReason::SuccessorMissing)));
+        } else if erasures.replaced.contains(&meta.ulid) || (is_replaced && selection.is_erased(at)) {
+            self.garbage.insert(meta.ulid, Garbage::Deleted);
+        } else if is_replaced {
+            self.garbage.insert(meta.ulid, Garbage::Duplicate);
+        } else if !self.inventory.is_complete(meta) {
+            self.kept.insert(meta.ulid, KeepReason::Incomplete);
+        } else if !is_eligible && is_part_of_a_flush(meta) {
+            self.kept.insert(meta.ulid, KeepReason::FlushIncomplete);
+        } else {
+            self.kept.insert(meta.ulid, KeepReason::PartlyHeld);
+        }
+    }
+
+    /// Does the state differ from what the blocks say? Until it is repaired, no garbage may be destroyed: its rows may be in adoptable blocks.
+    pub(crate) fn changes_state(&self) -> bool {
+        !self.adoptable.is_empty() || !self.displaced.is_empty()
+    }
+
+    /// Why the catalog must have lost a commit. `None` if every adoptable block can be from a flush whose commit is on the way.
+    pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
+        let continues = |range: &LogRange| range.from == state.covered_of(&range.log);
+        let was_committed = |meta: &&Arc<BlockMeta>| !meta.sources.is_empty() || !meta.log_ranges.iter().all(continues);
+        if let Some(meta) = self.adoptable.iter().find(was_committed) {
+            return Some(format!("it does not list block {}, which holds rows that no live block holds", meta.ulid));
+        }
+        self.displaced.first().map(|block| format!("it lists block {block}, which has been replaced"))
+    }
+
+    /// Blocks that have no `block.json`.
+    pub(crate) fn without_description(&self) -> BTreeSet<Ulid> {
+        let unfinished = self.garbage.iter().filter(|(_, garbage)| **garbage == Garbage::Unfinished);
+        unfinished.map(|(block, _)| *block).collect()
+    }
+}
+
+fn share_rows(a: &BlockMeta, b: &BlockMeta) -> bool {
+    a.log_ranges.iter().any(|a| b.log_ranges.iter().any(|b| a.overlaps(b)))
+}

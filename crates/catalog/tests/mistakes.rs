@@ -1,0 +1,376 @@
+//! Promise P9: whatever is lost of a catalog, and whatever the clock says, the sweeper destroys no row that only one block holds.
+#![allow(missing_docs)]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flamelake_block::meta::{BlockMeta, FileMeta, LogRange};
+use flamelake_catalog::{
+    CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, Condition, KeepReason, Removal, SweepReport, Ulid,
+};
+use flamelake_model::TenantId;
+use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_runtime::clock::{Clock as _, SystemClock};
+use flamelake_testkit::{FakeClock, seeded_rng};
+use object_store::memory::InMemory;
+use prometheus::Registry;
+use rand::Rng;
+
+const LOG: &str = "one/01ARZ3NDEKTSV4RRFFQ69G5FAV";
+const HOUR: Duration = Duration::from_secs(3600);
+const DAY: Duration = Duration::from_secs(24 * 3600);
+const YEAR_NS: i64 = 365 * 86_400_000_000_000;
+
+fn tenant() -> TenantId {
+    TenantId::parse("t").unwrap()
+}
+
+/// A bucket, a clock, and the process that has written to it.
+struct Installation {
+    bucket: Bucket,
+    faults: Faults,
+    clock: FakeClock,
+    catalog: CatalogStore,
+}
+
+impl Installation {
+    fn new() -> Self {
+        let faults = Faults::default();
+        let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+        // The store in memory stamps objects with the machine's time.
+        let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
+        Self { catalog: open(&bucket, &clock), bucket, faults, clock }
+    }
+
+    /// Each day has two flushes, their merge and a sweep. The rows are 1 to twice the days.
+    async fn after_days(days: u64) -> Self {
+        let installation = Self::new();
+        for _ in 0..days {
+            let sources = [installation.flush().await, installation.flush().await];
+            installation.merge(&sources).await;
+            installation.clock.advance(DAY);
+            installation.catalog.sweep(&tenant()).await.unwrap();
+        }
+        installation
+    }
+
+    fn restart(&mut self) {
+        self.catalog = open(&self.bucket, &self.clock);
+    }
+
+    async fn state(&self) -> Arc<CatalogState> {
+        self.catalog.load(&tenant()).await.unwrap()
+    }
+
+    async fn upload(&self, from: u64, to: u64, sources: &[Ulid]) -> Arc<BlockMeta> {
+        let ulid = self.catalog.next_block_id_after(&*self.state().await, sources);
+        let table = FileMeta {
+            name: "samples.parquet".to_owned(),
+            bytes: 1,
+            checksum_chunk_bytes: 1,
+            crc32c: "00000000".to_owned(),
+            ..FileMeta::default()
+        };
+        let meta = BlockMeta {
+            version: 1,
+            ulid,
+            tenant: "t".to_owned(),
+            min_time_ns: 0,
+            max_time_ns: 1,
+            bytes: 1,
+            level: u32::from(!sources.is_empty()),
+            log_ranges: vec![LogRange { log: LOG.to_owned(), from, to }],
+            sources: sources.to_vec(),
+            partitions: Vec::new(),
+            files: vec![table],
+        };
+        self.bucket.put(&file(ulid, "samples.parquet"), Bytes::from_static(b"x")).await.unwrap();
+        self.bucket.put(&file(ulid, "block.json"), meta.to_json().into()).await.unwrap();
+        Arc::new(meta)
+    }
+
+    async fn commit(&self, commit: Commit) {
+        let outcome = self.catalog.commit(&tenant(), commit).await.unwrap();
+        assert!(matches!(outcome, CommitOutcome::Committed(_)), "{outcome:?}");
+    }
+
+    async fn flush(&self) -> Arc<BlockMeta> {
+        let from = self.state().await.covered_of(LOG);
+        let meta = self.upload(from, from + 1, &[]).await;
+        let covered = BTreeMap::from([(LOG.to_owned(), (from, from + 1))]);
+        self.commit(Commit { add: vec![Arc::clone(&meta)], covered, ..Commit::default() }).await;
+        meta
+    }
+
+    async fn merge(&self, [first, second]: &[Arc<BlockMeta>; 2]) -> Arc<BlockMeta> {
+        let remove = vec![first.ulid, second.ulid];
+        let meta = self.upload(first.log_ranges[0].from, second.log_ranges[0].to, &remove).await;
+        self.commit(Commit {
+            add: vec![Arc::clone(&meta)],
+            remove,
+            reason: Some(Removal::Merged),
+            ..Commit::default()
+        })
+        .await;
+        meta
+    }
+
+    /// Deletes the objects below a prefix that `is_lost` selects, and returns them.
+    async fn lose(&self, prefix: &str, mut is_lost: impl FnMut(&str) -> bool) -> Vec<(String, Bytes)> {
+        let mut lost = Vec::new();
+        for entry in self.bucket.list(prefix).await.unwrap().into_iter().filter(|entry| is_lost(&entry.key)) {
+            lost.push((entry.key.clone(), self.bucket.get(&entry.key).await.unwrap()));
+            self.bucket.delete(&entry.key).await.unwrap();
+        }
+        lost
+    }
+
+    async fn restore(&self, objects: &[(String, Bytes)]) {
+        for (key, bytes) in objects {
+            self.bucket.put(key, bytes.clone()).await.unwrap();
+        }
+    }
+
+    /// Sweeps through three days, and returns the last report.
+    async fn sweep_for_days(&self) -> SweepReport {
+        for _ in 0..3 {
+            self.catalog.sweep(&tenant()).await.unwrap();
+            self.clock.advance(DAY);
+        }
+        self.catalog.sweep(&tenant()).await.unwrap()
+    }
+
+    /// The rows of the live blocks that have their files, as a process that starts now finds them.
+    async fn rows(&self) -> Vec<u64> {
+        let state = open(&self.bucket, &self.clock).load(&tenant()).await.unwrap();
+        let mut rows = Vec::new();
+        for meta in state.blocks.values() {
+            if self.bucket.head(&file(meta.ulid, "samples.parquet")).await.unwrap().is_some() {
+                rows.extend(meta.log_ranges[0].from + 1..=meta.log_ranges[0].to);
+            }
+        }
+        rows.sort_unstable();
+        rows
+    }
+
+    async fn stored(&self) -> BTreeSet<Ulid> {
+        self.catalog.stored_blocks(&tenant()).await.unwrap()
+    }
+}
+
+fn open(bucket: &Bucket, clock: &FakeClock) -> CatalogStore {
+    let config = CatalogConfig { checkpoint_every: 4, ..CatalogConfig::default() };
+    CatalogStore::new(bucket.clone(), clock.shared(), config, &Registry::new())
+}
+
+fn file(block: Ulid, name: &str) -> String {
+    format!("tenants/t/blocks/{block}/{name}")
+}
+
+fn up_to(last: u64) -> Vec<u64> {
+    (1..=last).collect()
+}
+
+#[tokio::test]
+async fn a_lost_catalog_is_found_by_verify_and_repaired_by_the_first_reader() {
+    let mut old = Installation::after_days(5).await;
+    old.lose("tenants/t/catalog/", |_| true).await;
+    old.restart();
+    let found = old.catalog.verify(&tenant()).await.unwrap();
+    assert_eq!((found.damage.len(), found.adoptable.len()), (1, 5), "{found:?}");
+    assert!(old.bucket.list("tenants/t/catalog/").await.unwrap().is_empty(), "verify writes nothing");
+    assert_eq!(old.rows().await, up_to(10));
+    assert!(old.catalog.verify(&tenant()).await.unwrap().damage.is_empty());
+    old.sweep_for_days().await;
+    assert_eq!(old.rows().await, up_to(10));
+}
+
+#[tokio::test]
+async fn any_objects_of_a_catalog_may_be_lost_or_cut() {
+    let mut rng = seeded_rng("any_objects_of_a_catalog_may_be_lost_or_cut");
+    for round in 0..150 {
+        let days = rng.random_range(1..7);
+        let mut old = Installation::after_days(days).await;
+        old.merge(&[old.flush().await, old.flush().await]).await;
+        let share = rng.random_range(0.1..1.0);
+        for (key, bytes) in old.lose("tenants/t/catalog/", |_| rng.random_bool(share)).await {
+            if round % 3 == 0 {
+                old.bucket.put(&key, bytes.slice(..20)).await.unwrap();
+            }
+        }
+        if round % 2 == 0 {
+            old.restart();
+        }
+        let report = old.sweep_for_days().await;
+        assert_eq!(old.rows().await, up_to(2 * days + 2), "round {round}");
+        let state = old.state().await;
+        assert_eq!((report.kept, &state.lost[..]), (0, &[][..]), "round {round}");
+        assert_eq!(old.stored().await, state.blocks.keys().copied().collect(), "round {round}");
+    }
+}
+
+#[tokio::test]
+async fn a_running_process_notices_within_a_minute_and_all_agree_afterwards() {
+    let old = Installation::after_days(3).await;
+    let other = open(&old.bucket, &old.clock);
+    other.load(&tenant()).await.unwrap();
+    old.lose("tenants/t/catalog/", |_| true).await;
+    // Into the chain that is gone.
+    old.flush().await;
+    old.clock.advance(Duration::from_secs(60));
+    assert_eq!(other.load(&tenant()).await.unwrap().covered_of(LOG), 7);
+    old.flush().await;
+    assert_eq!(other.load(&tenant()).await.unwrap(), old.state().await);
+    assert_eq!(old.rows().await, up_to(8));
+}
+
+#[tokio::test]
+async fn a_restore_may_copy_in_any_order_beside_a_running_server() {
+    let mut rng = seeded_rng("a_restore_may_copy_in_any_order_beside_a_running_server");
+    for round in 0..60 {
+        let mut old = Installation::after_days(4).await;
+        old.merge(&[old.flush().await, old.flush().await]).await;
+        let mut backup = old.lose("tenants/", |_| true).await;
+        old.restart();
+        while !backup.is_empty() {
+            old.restore(&[backup.swap_remove(rng.random_range(0..backup.len()))]).await;
+            if rng.random_bool(0.2) {
+                old.catalog.sweep(&tenant()).await.unwrap();
+                old.clock.advance(HOUR / 4);
+            }
+        }
+        old.sweep_for_days().await;
+        assert_eq!(old.rows().await, up_to(10), "round {round}");
+        assert_eq!(old.state().await.lost, [], "round {round}");
+    }
+}
+
+#[tokio::test]
+async fn the_sources_of_a_merge_stand_in_for_its_missing_result() {
+    let old = Installation::after_days(1).await;
+    let merged = old.merge(&[old.flush().await, old.flush().await]).await;
+    old.lose(&file(merged.ulid, ""), |_| true).await;
+    old.clock.advance(DAY);
+    old.sweep_for_days().await;
+    assert_eq!(old.rows().await, up_to(4));
+}
+
+#[tokio::test]
+async fn what_cannot_be_judged_is_kept_and_named() {
+    let mut old = Installation::after_days(4).await;
+    let live: Vec<Ulid> = old.state().await.blocks.keys().copied().collect();
+    old.bucket.put(&file(live[0], "block.json"), Bytes::from_static(b"{")).await.unwrap();
+    old.bucket.delete(&file(live[1], "block.json")).await.unwrap();
+    old.bucket.delete(&file(live[2], "samples.parquet")).await.unwrap();
+    old.lose("tenants/t/catalog/", |_| true).await;
+    old.restart();
+    old.state().await;
+    let overlapping = old.upload(7, 20, &[]).await.ulid;
+    assert_eq!(old.sweep_for_days().await, SweepReport { kept: 4, ..SweepReport::default() });
+    let kept = old.catalog.verify(&tenant()).await.unwrap().kept;
+    assert!(matches!(kept[&live[0]], KeepReason::Unreadable(_)), "{kept:?}");
+    let others = [live[1], live[2], overlapping].map(|block| kept[&block].clone());
+    assert_eq!(others, [KeepReason::Unexplained, KeepReason::Incomplete, KeepReason::PartlyHeld]);
+    assert_eq!(old.stored().await.len(), 5);
+}
+
+#[tokio::test]
+async fn a_duplicate_goes_when_it_has_been_seen_for_the_grace_whatever_the_wall_clock_says() {
+    let mut old = Installation::after_days(1).await;
+    let duplicate = old.upload(0, 1, &[]).await.ulid;
+    for years in 0..3 {
+        old.clock.jump_to_unix_nanos(old.clock.unix_nanos() + years * YEAR_NS);
+        assert_eq!(old.catalog.sweep(&tenant()).await.unwrap().orphans, 0);
+    }
+    // A server that is restarted every hour makes progress too.
+    for _ in 0..24 {
+        assert!(old.stored().await.contains(&duplicate));
+        old.restart();
+        old.catalog.sweep(&tenant()).await.unwrap();
+        old.clock.advance(HOUR);
+        old.catalog.sweep(&tenant()).await.unwrap();
+    }
+    assert!(!old.stored().await.contains(&duplicate));
+    assert_eq!(old.rows().await, up_to(2));
+}
+
+#[tokio::test]
+async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtime() {
+    let mut old = Installation::new();
+    let block = Ulid::from_parts(1, 1);
+    let observe = async |old: &Installation, is_expired: bool| {
+        let seen = is_expired.then_some((block, false)).into_iter().collect();
+        let waits = old.catalog.observe(&tenant(), Condition::Expired, seen, 2 * DAY).await.unwrap();
+        waits.get(&block).map(|wait| wait.elapsed())
+    };
+    assert_eq!(observe(&old, true).await, Some(Duration::ZERO));
+    old.clock.advance(DAY);
+    assert_eq!(observe(&old, true).await, Some(DAY));
+    old.clock.advance(9 * DAY);
+    old.restart();
+    assert_eq!(observe(&old, true).await, Some(DAY));
+    old.restart();
+    assert_eq!(observe(&old, false).await, None);
+    assert!(old.bucket.list("tenants/").await.unwrap().is_empty());
+    old.restart();
+    assert_eq!(observe(&old, true).await, Some(Duration::ZERO));
+}
+
+#[tokio::test]
+async fn blocks_that_were_removed_while_the_clock_was_ahead_do_not_wait_for_that_date() {
+    let old = Installation::new();
+    let now_ns = old.clock.unix_nanos();
+    old.clock.jump_to_unix_nanos(now_ns + YEAR_NS);
+    let merged = old.merge(&[old.flush().await, old.flush().await]).await;
+    old.clock.jump_to_unix_nanos(now_ns);
+    old.sweep_for_days().await;
+    assert_eq!(old.stored().await, [merged.ulid].into());
+}
+
+#[tokio::test]
+async fn a_flush_in_progress_is_left_alone_and_adopted_if_its_commit_never_comes() {
+    for days in [0, 1] {
+        let old = Installation::after_days(days).await;
+        old.upload(2 * days, 2 * days + 1, &[]).await;
+        let before = old.state().await;
+        old.catalog.sweep(&tenant()).await.unwrap();
+        assert_eq!(old.state().await, before);
+        old.clock.advance(HOUR / 4);
+        old.catalog.sweep(&tenant()).await.unwrap();
+        assert_eq!(old.rows().await, up_to(2 * days + 1));
+    }
+}
+
+#[tokio::test]
+async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
+    for creates_that_succeed in [0, 1] {
+        let mut old = Installation::after_days(2).await;
+        old.lose("tenants/t/catalog/", |_| true).await;
+        old.restart();
+        old.faults.plan(Operation::Create, "", creates_that_succeed, 1000, Fault::Fail);
+        assert_eq!(old.state().await.blocks.len(), 2);
+        assert!(old.catalog.sweep(&tenant()).await.is_err());
+        old.faults.clear();
+        old.clock.advance(HOUR / 60);
+        old.flush().await;
+        assert_eq!(old.rows().await, up_to(5));
+    }
+}
+
+/// MinIO and SeaweedFS with versioning list such folders, and so does a folder on a disk.
+#[tokio::test]
+async fn empty_folders_are_no_blocks() {
+    let folder = tempfile::tempdir().unwrap();
+    let bucket = Bucket::filesystem(folder.path(), "", BucketDeps::default()).unwrap();
+    let old = Installation::new();
+    let old = Installation { catalog: open(&bucket, &old.clock), bucket, ..old };
+    let live = old.flush().await.ulid;
+    std::fs::create_dir(folder.path().join(file(Ulid::from_parts(1, 1), ""))).unwrap();
+    assert_eq!(old.bucket.list_folders("tenants/t/blocks/").await.unwrap().len(), 2);
+    assert_eq!(old.sweep_for_days().await, SweepReport::default());
+    assert_eq!((old.state().await.version, old.stored().await), (1, [live].into()));
+}

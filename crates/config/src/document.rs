@@ -1,0 +1,210 @@
+//! A YAML document as its author wrote it: keys stay text, numbers keep their spelling, and merge keys (`<<`) are resolved.
+//!
+//! A generic YAML value would turn the tenant `1.10` into the number 1.1. The library gives a scalar's text only to a reader that asks for
+//! text, so a first pass learns the shape, and a second pass asks for the text of every number.
+
+use std::fmt;
+
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_yaml_ng::Value;
+
+use crate::ConfigError;
+
+const MERGE_KEY: &str = "<<";
+
+/// A part of a document.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Node {
+    Nothing,
+    /// `value` is what YAML makes of `written`.
+    Scalar {
+        written: String,
+        value: Value,
+    },
+    List(Vec<Node>),
+    Map(Vec<(String, Node)>),
+}
+
+/// A whole file.
+#[derive(Debug)]
+pub(crate) struct Document {
+    pub(crate) root: Node,
+    /// The blocks that merge keys refer to.
+    pub(crate) merged: Vec<Node>,
+}
+
+impl Document {
+    pub(crate) fn parse(text: &str, origin: &str) -> Result<Self, ConfigError> {
+        let parse = || {
+            let mut root: Node = serde_yaml_ng::from_str(text)?;
+            Spellings(&mut root).deserialize(serde_yaml_ng::Deserializer::from_str(text))?;
+            let mut merged = Vec::new();
+            root.merge(&mut merged).map_err(serde_yaml_ng::Error::custom)?;
+            // As in other tools, `x-…` at the top only holds anchors.
+            if let Node::Map(entries) = &mut root {
+                entries.retain(|(key, _)| !key.starts_with("x-"));
+            }
+            Ok(Self { root, merged })
+        };
+        parse().map_err(|source| ConfigError::Yaml { origin: origin.to_owned(), source })
+    }
+}
+
+impl Node {
+    /// What it is, for messages.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::Nothing => "nothing",
+            Self::Scalar { value: Value::Bool(_), .. } => "true or false",
+            Self::Scalar { value: Value::Number(_), .. } => "a number",
+            Self::Scalar { .. } => "text",
+            Self::List(_) => "a list",
+            Self::Map(_) => "a block of keys",
+        }
+    }
+
+    pub(crate) fn to_value(&self) -> Value {
+        match self {
+            Self::Nothing => Value::Null,
+            Self::Scalar { value, .. } => value.clone(),
+            Self::List(items) => items.iter().map(Self::to_value).collect(),
+            Self::Map(entries) => {
+                Value::Mapping(entries.iter().map(|(key, node)| (key.as_str().into(), node.to_value())).collect())
+            }
+        }
+    }
+
+    /// A block's own keys win over merged ones, and earlier blocks of a list over later ones.
+    fn merge(&mut self, merged: &mut Vec<Self>) -> Result<(), &'static str> {
+        let entries = match self {
+            Self::Nothing | Self::Scalar { .. } => return Ok(()),
+            Self::List(items) => return items.iter_mut().try_for_each(|item| item.merge(merged)),
+            Self::Map(entries) => entries,
+        };
+        entries.iter_mut().try_for_each(|(_, node)| node.merge(merged))?;
+        let Some(at) = entries.iter().position(|(key, _)| key == MERGE_KEY) else { return Ok(()) };
+        let sources = match entries.remove(at).1 {
+            Self::List(sources) => sources,
+            source => vec![source],
+        };
+        for source in sources {
+            let Self::Map(inherited) = &source else {
+                return Err("`<<` must refer to a block of keys, or to a list of them");
+            };
+            for (key, node) in inherited {
+                if entries.iter().all(|(own, _)| own != key) {
+                    entries.push((key.clone(), node.clone()));
+                }
+            }
+            if !merged.contains(&source) {
+                merged.push(source);
+            }
+        }
+        Ok(())
+    }
+
+    fn scalar(written: impl ToString, value: impl Into<Value>) -> Self {
+        Self::Scalar { written: written.to_string(), value: value.into() }
+    }
+}
+
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Shape)
+    }
+}
+
+/// The first pass.
+struct Shape;
+
+impl<'de> Visitor<'de> for Shape {
+    type Value = Node;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value, a list or a block of keys, without a tag")
+    }
+
+    fn visit_unit<E>(self) -> Result<Node, E> {
+        Ok(Node::Nothing)
+    }
+
+    fn visit_none<E>(self) -> Result<Node, E> {
+        Ok(Node::Nothing)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Node, E> {
+        Ok(Node::scalar(value, value))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Node, E> {
+        Ok(Node::scalar(value, value))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Node, E> {
+        Ok(Node::scalar(value, value))
+    }
+
+    fn visit_u128<E>(self, value: u128) -> Result<Node, E> {
+        Ok(Node::scalar(value, value.to_string()))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Node, E> {
+        Ok(Node::scalar(value, value))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Node, E> {
+        Ok(Node::scalar(value, value))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Node, A::Error> {
+        std::iter::from_fn(|| list.next_element().transpose()).collect::<Result<_, _>>().map(Node::List)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
+        let (mut entries, mut keys) = (Vec::new(), std::collections::HashSet::new());
+        while let Some((key, node)) = map.next_entry::<String, Node>()? {
+            if !keys.insert(key.clone()) {
+                return Err(A::Error::custom(format!("duplicate entry with key {key:?}")));
+            }
+            entries.push((key, node));
+        }
+        Ok(Node::Map(entries))
+    }
+}
+
+/// The second pass, over a node of the first.
+struct Spellings<'a>(&'a mut Node);
+
+impl<'de> DeserializeSeed<'de> for Spellings<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        match self.0 {
+            Node::Nothing => IgnoredAny::deserialize(deserializer).map(drop),
+            Node::Scalar { written, .. } => String::deserialize(deserializer).map(|text| *written = text),
+            Node::List(_) | Node::Map(_) => deserializer.deserialize_any(self),
+        }
+    }
+}
+
+impl<'de> Visitor<'de> for Spellings<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the same document as in the first pass")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        let Node::List(items) = self.0 else { return Ok(()) };
+        items.iter_mut().try_for_each(|item| list.next_element_seed(Spellings(item)).map(drop))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        let Node::Map(entries) = self.0 else { return Ok(()) };
+        for (_, node) in entries {
+            map.next_key::<IgnoredAny>()?;
+            map.next_value_seed(Spellings(node))?;
+        }
+        Ok(())
+    }
+}

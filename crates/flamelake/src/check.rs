@@ -1,0 +1,163 @@
+//! Refuses settings that cannot work, and warns of those that are probably a mistake. A start and `--config.check` run the same checks.
+//!
+//! It reads the files that the settings name. It sends no request and creates nothing.
+
+use std::path::Path;
+
+use anyhow::{bail, ensure};
+use flamelake_config::{
+    ByteSize, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, Values, format_duration, parse_duration,
+};
+use flamelake_object_storage::Bucket;
+use flamelake_rpc::auth::Tokens;
+use flamelake_rpc::tls::ListenFiles;
+use flamelake_rpc::{AllowedHosts, PathPrefix};
+
+use crate::config::ServerSettings;
+use crate::target::Roles;
+use crate::tls::Tls;
+use crate::{arbiter, membership, sign_on};
+
+/// Keys with which nothing gets done at 0: every request would fail, or a loop would never pause.
+const ABOVE_ZERO: [&str; 33] = [
+    "server.request-bodies-bytes-max",
+    "server.http-idle-timeout",
+    "server.http-body-idle-timeout",
+    "auth.oidc.session-lifetime",
+    "storage.request-timeout",
+    "distributor.inflight-bytes-max",
+    "distributor.push.timeout",
+    "ingester.tenants-max",
+    "log.queue-bytes",
+    "log.queue-entries",
+    "log.bytes-max",
+    "log.tombstone-keep",
+    "rpc.connect-timeout",
+    "rpc.message-bytes-max",
+    "rpc.append-timeout",
+    "rpc.query-timeout",
+    "ring.lease-ttl",
+    "ring.etcd.timeout",
+    "store-gateway.blocks-per-query-max",
+    "symbolizer.debuginfod-timeout",
+    "symbolizer.upload-timeout",
+    "querier.timeout",
+    "querier.promql-samples-max",
+    "vcs.github.timeout",
+    "recording-rules.remote-write-timeout",
+    "recording-rules.interval",
+    "compactor.cleanup-interval",
+    "compactor.compaction-interval",
+    "compactor.first-window",
+    "compactor.second-window",
+    "compactor.memory-bytes-max",
+    "compactor.deletes-pending-max",
+    "self-profiling.push-interval",
+];
+
+/// The smallest sizes with which a server can accept an ordinary profile. A smaller value has usually lost its unit.
+const SIZES_MIN: [(&str, ByteSize); 8] = [
+    ("memory.limit", ByteSize(32 << 20)),
+    ("server.request-bodies-bytes-max", ByteSize(16 << 10)),
+    ("distributor.inflight-bytes-max", ByteSize(16 << 10)),
+    ("ingester.head-bytes-max", ByteSize(16 << 10)),
+    ("log.queue-bytes", ByteSize(16 << 10)),
+    ("log.bytes-max", ByteSize(16 << 10)),
+    ("rpc.message-bytes-max", ByteSize(16 << 10)),
+    ("compactor.memory-bytes-max", ByteSize(16 << 10)),
+];
+
+/// Returns the warnings, or the first reason why the settings cannot work.
+pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
+    Roles::parse(&settings.target, settings.has_peers())?;
+    let mut warnings = check_numbers(settings, values)?;
+    check_folder(settings)?;
+    check_storage(settings, values)?;
+    membership::check(settings)?;
+    check_internal_port(settings)?;
+    sign_on::check(&settings.sign_on, !settings.auth_tokens_file.is_empty())?;
+    Tls::open(settings)?;
+    AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
+    PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?;
+    if !settings.auth_tokens_file.is_empty() {
+        Tokens::open(Path::new(&settings.auth_tokens_file))?;
+    }
+    let file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
+    let limits = TenantLimits::open(settings.limits.clone(), file)?;
+    warnings.extend(warn_of_retention("retention-period", limits.defaults()));
+    for (tenant, own) in limits.overrides().iter() {
+        if own.retention_period != limits.defaults().retention_period {
+            warnings.extend(warn_of_retention(&format!("retention_period of tenant {tenant}"), own));
+        }
+    }
+    Ok(warnings)
+}
+
+fn check_numbers(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    for (spec, text) in ServerSettings::keys().iter().zip(settings.texts()) {
+        let (key, origin) = (spec.key, values.origin(spec.key));
+        if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
+            bail!("{key} is 0 in {origin}, and cannot work so: set a value above 0, or leave the key out");
+        }
+        let size = ByteSize::parse(&text).filter(|size| spec.kind == "size" && size.0 > 0);
+        let Some(size) = size else { continue };
+        let found = format!("{key} is {} bytes in {origin}", size.0);
+        let advice = format!(
+            "a size without a unit is in bytes, so write for example {}",
+            if size.0 < 1 << 16 { format!("{}MiB", size.0) } else { "512MiB".to_owned() }
+        );
+        match SIZES_MIN.iter().find(|(bounded, _)| *bounded == key) {
+            Some((_, min)) if size < *min => bail!("{found}, and must be at least {min}: {advice}"),
+            _ if size.0 <= 1 << 10 => warnings.push(format!("{found}: {advice}")),
+            _ => {}
+        }
+    }
+    Ok(warnings)
+}
+
+fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
+    let retention = limits.retention_period;
+    (!retention.is_zero() && retention < RETENTION_PLAUSIBLE_MIN).then(|| {
+        format!(
+            "{name} is {}, which is less than an hour, and older profiles are deleted: `m` means minutes, so write months in days, such as 180d",
+            format_duration(retention)
+        )
+    })
+}
+
+fn check_storage(settings: &ServerSettings, values: &Values) -> anyhow::Result<()> {
+    // Reading these as written would move an existing installation to an empty folder without a sign.
+    for key in ["storage.prefix", "storage.filesystem.dir"] {
+        if let Some((written, number)) = values.spellings(key) {
+            bail!(
+                "{key} is {written} in {}, which YAML reads as {number}: put the name that you mean in quotes",
+                values.origin(key)
+            );
+        }
+    }
+    Bucket::check(&settings.storage)?;
+    flamelake_journal::log_folder(&settings.journal.url)?;
+    arbiter::check(settings)
+}
+
+/// A shell does not expand `~` after `=`, and the server would create a folder of that name. A folder that exists may hold data, and is used.
+fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
+    let folder = std::path::Path::new(&settings.storage.filesystem.dir);
+    let is_unexpanded = settings.storage.backend == "filesystem" && folder.starts_with("~") && !folder.exists();
+    ensure!(!is_unexpanded, "storage.filesystem.dir begins with ~, which only a shell expands: write the whole path");
+    Ok(())
+}
+
+/// The internal port answers for every tenant: where the public one asks for tokens, it must ask for certificates.
+fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
+    let is_mutual = ListenFiles::of_grpc(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
+    let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
+    ensure!(
+        !is_open || settings.peers.allow_insecure,
+        "auth.tokens-file is set, but the internal port (server.grpc-listen-port) would give every tenant's data to every client that reaches it: set \
+         server.grpc-tls-client-auth=require with certificates for the members (docs/security.md), or rpc.allow-insecure=true if only \
+         members can reach that port"
+    );
+    Ok(())
+}

@@ -1,0 +1,55 @@
+//! Gives the queries of this process their budget of memory, and reports it at every scrape.
+
+use std::sync::Arc;
+
+use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::query_memory::QueryBudget;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
+use prometheus::{IntCounter, IntGauge};
+
+use crate::process::Process;
+
+struct BudgetMetrics {
+    budget: Arc<QueryBudget>,
+    bytes: IntGauge,
+    restarts: IntCounter,
+    refusals: IntCounter,
+    /// Two scrapes at once must not both add the same events.
+    updating: std::sync::Mutex<()>,
+}
+
+/// Queries may hold five eighths of `memory.limit`. They stop growing a sixteenth below the point at which pushes are refused.
+pub(crate) fn install(process: &Process) -> Result<(), prometheus::Error> {
+    let limit = process.settings.memory_limit.0;
+    let budget = QueryBudget::new(limit / 8 * 5, MemoryPressure::above(limit / 16 * 13), Arc::clone(&process.clock));
+    budget.install();
+    process.registry.register(Box::new(BudgetMetrics {
+        budget,
+        bytes: IntGauge::new("flamelake_query_memory_bytes", "Memory that the results of running queries hold.")?,
+        restarts: IntCounter::new(
+            "flamelake_query_memory_restarts_total",
+            "Queries that were started again because they were the largest when memory ran out.",
+        )?,
+        refusals: IntCounter::new(
+            "flamelake_query_memory_refusals_total",
+            "Queries that failed because they need more memory than is free.",
+        )?,
+        updating: std::sync::Mutex::default(),
+    }))
+}
+
+impl Collector for BudgetMetrics {
+    fn desc(&self) -> Vec<&Desc> {
+        [self.bytes.desc(), self.restarts.desc(), self.refusals.desc()].concat()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let _updating = self.updating.lock();
+        let (restarts, refusals) = self.budget.restarts_and_refusals();
+        self.bytes.set(i64::try_from(self.budget.bytes()).unwrap_or(i64::MAX));
+        self.restarts.inc_by(restarts - self.restarts.get());
+        self.refusals.inc_by(refusals - self.refusals.get());
+        [self.bytes.collect(), self.restarts.collect(), self.refusals.collect()].concat()
+    }
+}

@@ -1,0 +1,118 @@
+//! A server without etcd is the only one on its bucket, and reads every log that earlier servers have left (docs/design/log.md#a-single-server).
+//!
+//! In a folder, a lock refuses a second server. In a remote bucket, the server that started last wins, and the earlier one stops answering.
+
+mod record;
+mod disk;
+mod tenure;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use flamelake_api::roles::IngesterApi as _;
+use flamelake_ingester::Ingester;
+use flamelake_journal::{JournalConfig, JournalError, LogPlaces, LogStore, log_folder, open_log_store};
+use flamelake_object_storage::Bucket;
+use flamelake_runtime::clock::SharedClock;
+use prometheus::Registry;
+use tracing::{info, warn};
+
+use self::disk::LogDisk;
+use self::record::ServerRecord;
+pub(crate) use self::tenure::Tenure;
+use crate::config::ServerSettings;
+
+/// What a single server holds when its ingester starts.
+pub(crate) struct Takeover {
+    /// The current place for logs, and all earlier ones.
+    pub(crate) logs: Arc<dyn LogStore>,
+    pub(crate) tenure: Arc<Tenure>,
+    /// The disk of this server's log, unless the log is in the storage.
+    own_disk: Option<LogDisk>,
+    has_earlier_disks: bool,
+}
+
+impl Takeover {
+    /// Locks the folders of logs and claims the bucket. Fails if another server runs, or if acknowledged profiles are out of reach.
+    pub(crate) async fn begin(
+        settings: &ServerSettings,
+        journal: &JournalConfig,
+        bucket: &Bucket,
+        clock: &SharedClock,
+        registry: &Registry,
+    ) -> anyhow::Result<Self> {
+        let open = |url: String| {
+            let config = JournalConfig { url, ..journal.clone() };
+            open_log_store(&config, bucket, Arc::clone(clock), registry).map_err(explain_lock)
+        };
+        let open_folder = |folder: &Path| open(format!("file://{}", folder.display()));
+        let current = open(journal.url.clone())?;
+        let own_folder = log_folder(&journal.url)?.map(Path::canonicalize).transpose()?;
+        let mut others = Vec::from_iter(own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?);
+        // Its lock is the lock of the whole storage, wherever the log is.
+        let beside_blocks = settings.log_folder_beside_blocks();
+        let is_beside_blocks = |folder: &PathBuf| beside_blocks.as_ref().is_some_and(|beside| is_same(beside, folder));
+        if let Some(folder) = beside_blocks.as_ref().filter(|_| !own_folder.as_ref().is_some_and(is_beside_blocks)) {
+            others.push(open_folder(folder)?);
+        }
+        let own_disk = own_folder.filter(|folder| !is_beside_blocks(folder)).map(|folder| LogDisk::mark(folder, clock));
+        let own_disk = own_disk.transpose()?;
+        let (number, previous) = ServerRecord::newest(bucket).await?;
+        let mut disks = Vec::from_iter(own_disk.clone());
+        for disk in previous.disks.iter().filter(|disk| own_disk.as_ref().is_none_or(|own| own.id != disk.id)) {
+            disk.require_reachable()?;
+            if !is_beside_blocks(&disk.folder) {
+                others.push(open_folder(&disk.folder)?);
+            }
+            info!(folder = %disk.folder.display(), "the log of an earlier log.url is taken over");
+            disks.push(disk.clone());
+        }
+        let has_earlier_disks = disks.len() > usize::from(own_disk.is_some());
+        let is_remote = !matches!(settings.storage.backend.as_str(), "filesystem" | "in-memory");
+        let tenure = Arc::new(Tenure::new(bucket.clone(), Arc::clone(clock), number, is_remote));
+        if is_remote || disks != previous.disks {
+            tenure.record(disks).await?;
+        }
+        Ok(Self { logs: Arc::new(LogPlaces::new(current, others)), tenure, own_disk, has_earlier_disks })
+    }
+
+    /// Reads the logs of other names. Call it when the ingester has started, and before it answers.
+    pub(crate) async fn complete(self, ingester: &Ingester, name: &str) -> anyhow::Result<()> {
+        // A server that claimed the bucket before this one's log existed has not sealed it.
+        self.tenure.confirm().await?;
+        ingester.take_over_other_logs(name).await.context("take over the logs of an earlier ring.instance-id")?;
+        if self.has_earlier_disks {
+            match ingester.flush(None).await {
+                Ok(()) => self.tenure.record(Vec::from_iter(self.own_disk)).await?,
+                Err(error) => warn!(%error, "the log of an earlier log.url is still needed: keep its folder"),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Gives up the logs on disks that the last server used, and returns their folders.
+pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow::Result<Vec<PathBuf>> {
+    let (number, previous) = ServerRecord::newest(bucket).await?;
+    if previous.disks.is_empty() {
+        bail!("no server has left a log on a disk of its own, so there is nothing to abandon");
+    }
+    Tenure::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
+    Ok(previous.disks.into_iter().map(|disk| disk.folder).collect())
+}
+
+fn is_same(folder: &Path, canonical: &Path) -> bool {
+    folder.canonicalize().is_ok_and(|folder| folder == canonical)
+}
+
+fn explain_lock(error: JournalError) -> anyhow::Error {
+    match error {
+        JournalError::Locked { path } => anyhow::anyhow!(
+            "{} is in use by another process, so another server runs on this storage or log: stop it first, give this one its own \
+             storage.filesystem.dir and log.url, or form a cluster with ring.etcd.endpoints",
+            path.display()
+        ),
+        error => error.into(),
+    }
+}

@@ -1,0 +1,53 @@
+//! A folder of logs outside of the storage. It carries an id, because the same path on another machine is another disk.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use flamelake_runtime::clock::SharedClock;
+use serde::{Deserialize, Serialize};
+
+/// Ingesters' names do not begin with a dot.
+const ID_FILE: &str = ".id";
+
+/// A folder that `log.url` names or has named.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LogDisk {
+    pub(super) folder: PathBuf,
+    pub(super) id: String,
+}
+
+impl LogDisk {
+    /// Reads the id of the folder, or gives it one.
+    pub(super) fn mark(folder: PathBuf, clock: &SharedClock) -> anyhow::Result<Self> {
+        if let Some(id) = read_id(&folder) {
+            return Ok(Self { folder, id });
+        }
+        let (id, path) = (format!("{:032x}", clock.random()), folder.join(ID_FILE));
+        let write = || {
+            let mut file = File::create(&path)?;
+            file.write_all(id.as_bytes())?;
+            file.sync_all()?;
+            File::open(&folder)?.sync_all()
+        };
+        write().with_context(|| format!("write {}", path.display()))?;
+        Ok(Self { folder, id })
+    }
+
+    /// Fails with the remedies if this machine does not have the folder.
+    pub(super) fn require_reachable(&self) -> anyhow::Result<()> {
+        ensure!(
+            read_id(&self.folder).as_ref() == Some(&self.id),
+            "the last server on this storage has its log in {}, on a disk that this one does not have, and it has not stopped cleanly. \
+             If it still runs, stop it first. Otherwise mount that disk at the same path, so that its profiles are taken over. If the disk \
+             is lost, run `flamelake admin log abandon` with the flags of the storage",
+            self.folder.display()
+        );
+        Ok(())
+    }
+}
+
+fn read_id(folder: &Path) -> Option<String> {
+    std::fs::read_to_string(folder.join(ID_FILE)).ok().filter(|id| !id.is_empty())
+}

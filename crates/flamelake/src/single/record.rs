@@ -1,0 +1,59 @@
+//! The numbered records in `server/`, by which single servers succeed each other on a bucket (docs/formats/journal.md#records-of-single-servers).
+
+use anyhow::{Context as _, ensure};
+use flamelake_object_storage::{Bucket, PutOutcome, StorageError};
+use serde::{Deserialize, Serialize};
+
+use super::disk::LogDisk;
+
+const FORMAT: u32 = 1;
+const FOLDER: &str = "server/";
+/// A server knows that it was replaced by the record after its own, so that record must outlive any suspension.
+const RECORDS_KEPT: usize = 1000;
+
+/// What a server leaves for the next one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ServerRecord {
+    format: u32,
+    /// Generated for each record, so that the writer can recognise it after a lost answer.
+    writer: String,
+    /// Folders outside of the storage whose logs can hold rows that no block holds.
+    pub(super) disks: Vec<LogDisk>,
+}
+
+impl ServerRecord {
+    pub(super) fn new(writer: u128, disks: Vec<LogDisk>) -> Self {
+        Self { format: FORMAT, writer: format!("{writer:032x}"), disks }
+    }
+
+    /// The newest record and its number; an empty one and 0 if there is none.
+    pub(super) async fn newest(bucket: &Bucket) -> anyhow::Result<(u64, Self)> {
+        let entries = bucket.list(FOLDER).await?;
+        let number_of = |key: &str| key.strip_prefix(FOLDER)?.strip_suffix(".server")?.parse::<u64>().ok();
+        let numbers: Vec<u64> = entries.iter().filter_map(|entry| number_of(&entry.key)).collect();
+        let Some(&number) = numbers.last() else { return Ok((0, Self::default())) };
+        let old: Vec<String> = numbers.iter().rev().skip(RECORDS_KEPT).map(|number| key(*number)).collect();
+        bucket.delete_all(&old).await?;
+        let damaged =
+            || format!("{} is damaged: make sure that no other server runs, and delete this object", key(number));
+        let record: Self = serde_json::from_slice(&bucket.get(&key(number)).await?).with_context(damaged)?;
+        ensure!(record.format == FORMAT, "{} has format {}: upgrade this binary", key(number), record.format);
+        Ok((number, record))
+    }
+
+    pub(super) async fn exists(bucket: &Bucket, number: u64) -> Result<bool, StorageError> {
+        Ok(bucket.head(&key(number)).await?.is_some())
+    }
+
+    /// False if another server has taken the number.
+    pub(super) async fn create(&self, bucket: &Bucket, number: u64) -> anyhow::Result<bool> {
+        let bytes = serde_json::to_vec(self)?;
+        let put = bucket.put_if_absent(&key(number), bytes.clone().into()).await?;
+        Ok(put == PutOutcome::Created || bucket.get(&key(number)).await? == bytes)
+    }
+}
+
+/// With a suffix of its own, because a folder can hold files of the user too.
+fn key(number: u64) -> String {
+    format!("{FOLDER}{number:020}.server")
+}

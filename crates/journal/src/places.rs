@@ -1,0 +1,83 @@
+//! Several places for logs as one, so that a server whose `log.url` has changed still reads what it wrote before
+//! (docs/design/log.md#a-single-server).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_runtime::clock::SharedClock;
+use ulid::Ulid;
+
+use crate::log::{Log, LogId, LogStore, OldLog};
+use crate::{JournalError, JournalMetrics};
+
+/// New epochs are created in the current place. Old ones are found wherever they are.
+#[derive(Debug)]
+pub struct LogPlaces {
+    current: Arc<dyn LogStore>,
+    /// With the current one.
+    all: Vec<Arc<dyn LogStore>>,
+}
+
+impl LogPlaces {
+    /// No two of the stores may be the same place.
+    pub fn new(current: Arc<dyn LogStore>, others: Vec<Arc<dyn LogStore>>) -> Self {
+        let all = [Arc::clone(&current)].into_iter().chain(others).collect();
+        Self { current, all }
+    }
+}
+
+#[async_trait]
+impl LogStore for LogPlaces {
+    fn clock(&self) -> &SharedClock {
+        self.current.clock()
+    }
+
+    fn metrics(&self) -> &JournalMetrics {
+        self.current.metrics()
+    }
+
+    fn flush_interval(&self) -> Duration {
+        self.current.flush_interval()
+    }
+
+    fn flush_bytes(&self) -> usize {
+        self.current.flush_bytes()
+    }
+
+    fn renews(&self) -> bool {
+        self.current.renews()
+    }
+
+    async fn ingesters(&self) -> Result<Vec<String>, JournalError> {
+        let mut names = BTreeSet::new();
+        for place in &self.all {
+            names.extend(place.ingesters().await?);
+        }
+        Ok(names.into_iter().collect())
+    }
+
+    async fn epochs(&self, ingester: &str) -> Result<Vec<Ulid>, JournalError> {
+        let mut epochs = BTreeSet::new();
+        for place in &self.all {
+            epochs.extend(place.epochs(ingester).await?);
+        }
+        Ok(epochs.into_iter().collect())
+    }
+
+    async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
+        self.current.create(log).await
+    }
+
+    /// If the bucket is a folder, both kinds of log share their folders. So the place is the one that finds bytes of its own format.
+    async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+        for place in &self.all {
+            let old = place.old(log).await?;
+            if old.bytes().await? > 0 {
+                return Ok(old);
+            }
+        }
+        self.current.old(log).await
+    }
+}

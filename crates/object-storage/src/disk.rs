@@ -1,0 +1,80 @@
+//! The room on the disk of a bucket that is a folder. A reserve stays free, so that a disk that refuses pushes can still be cleaned up.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use flamelake_runtime::clock::SharedClock;
+
+/// The reserve is at most this share of the disk, so that a small volume stays usable.
+const RESERVE_SHARE: u64 = 20;
+/// With this much beyond the reserve, the disk cannot fill before the next measurement.
+const PLENTY_BYTES: u64 = 4 << 30;
+/// How long a measurement with plenty of room is trusted. Every push asks.
+const PLENTY_FOR_MS: u64 = 1000;
+
+/// How much room a bucket has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Room {
+    /// Only the reserve is left, or less. New data is refused.
+    Reserve,
+    /// Less than twice the reserve is left. Expired data is destroyed without its grace period.
+    Little,
+    /// More than that, or the bucket is not a folder.
+    Enough,
+}
+
+/// The disk of a folder.
+#[derive(Debug)]
+pub(crate) struct Disk {
+    folder: PathBuf,
+    reserve_bytes_max: u64,
+    /// Monotonic milliseconds.
+    has_plenty_until_ms: AtomicU64,
+}
+
+impl Disk {
+    pub(crate) fn new(folder: PathBuf, reserve_bytes_max: u64) -> Self {
+        Self { folder, reserve_bytes_max, has_plenty_until_ms: AtomicU64::new(0) }
+    }
+
+    pub(crate) fn room(&self, clock: &SharedClock) -> Room {
+        let now_ms = u64::try_from(clock.monotonic().as_millis()).unwrap_or(u64::MAX);
+        if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
+            return Room::Enough;
+        }
+        // Missing information must not end a grace period.
+        let Ok(stats) = fs4::statvfs(&self.folder) else { return Room::Enough };
+        let (available, size) = (stats.available_space(), stats.total_space());
+        if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
+            self.has_plenty_until_ms.store(now_ms + PLENTY_FOR_MS, Ordering::Relaxed);
+        }
+        room(available, size, self.reserve_bytes_max)
+    }
+}
+
+/// A file system that reports no size, as some network file systems do, has no reserve.
+fn room(available: u64, size: u64, reserve_bytes_max: u64) -> Room {
+    match reserve_bytes_max.min(size / RESERVE_SHARE) {
+        reserve if available < reserve => Room::Reserve,
+        reserve if available < 2 * reserve => Room::Little,
+        _ => Room::Enough,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reserve_is_the_smaller_of_the_key_and_a_twentieth() {
+        const GIB: u64 = 1 << 30;
+        assert_eq!(room(40, 1000, GIB), Room::Reserve);
+        assert_eq!(room(90, 1000, GIB), Room::Little);
+        assert_eq!(room(100, 1000, GIB), Room::Enough);
+        // A laptop with 3 % of a large disk left has no reason to destroy anything early.
+        assert_eq!(room(30 * GIB, 1000 * GIB, GIB), Room::Enough);
+        assert_eq!(room(GIB - 1, 1000 * GIB, GIB), Room::Reserve);
+        assert_eq!(room(0, 1000, 0), Room::Enough);
+        assert_eq!(room(0, 0, GIB), Room::Enough);
+    }
+}

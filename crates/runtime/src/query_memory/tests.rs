@@ -1,0 +1,69 @@
+//! Queries that grow by a mebibyte at a time, on a clock that moves by itself.
+
+use futures::future::join_all;
+
+use super::*;
+use crate::clock::SystemClock;
+
+const MIB: usize = 1 << 20;
+
+fn budget(pressure: MemoryPressure) -> Arc<QueryBudget> {
+    QueryBudget::new(128 << 20, pressure, SystemClock::shared())
+}
+
+/// Returns whether the attempt that succeeded was a frugal one.
+async fn grow(budget: &Arc<QueryBudget>, mebibytes: usize) -> Result<bool, QueryTooLarge> {
+    let query = || async {
+        let mut charge = Charge::empty();
+        for size in 1..=mebibytes {
+            charge.set(size * MIB).await;
+            assert!(budget.bytes() <= 132 << 20, "only small queries may exceed the budget");
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        QueryMemory::current().is_frugal()
+    };
+    budget.run(query).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn queries_that_fit_alone_all_succeed() {
+    let budget = budget(MemoryPressure::never());
+    let outcomes = join_all((0..8).map(|_| grow(&budget, 100))).await;
+    assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
+    assert_eq!((budget.bytes(), budget.restarts_and_refusals()), (0, (7, 0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_largest_query_gives_way() {
+    let budget = budget(MemoryPressure::never());
+    let later = async {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        grow(&budget, 30).await
+    };
+    assert_eq!(tokio::join!(grow(&budget, 125), later), (Ok(true), Ok(false)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
+    let budget = budget(MemoryPressure::never());
+    let error = grow(&budget, 129).await.unwrap_err().to_string();
+    assert!(error.contains("128 MiB") && error.contains("select fewer services"), "{error}");
+    assert_eq!((budget.bytes(), budget.restarts_and_refusals()), (0, (1, 1)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_small_queries_run_in_a_process_that_is_full() {
+    let budget = budget(MemoryPressure::of(100, || Some(100)));
+    assert_eq!(grow(&budget, 2).await, Ok(false));
+    assert!(grow(&budget, 3).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_within_a_query_is_a_part_of_it() {
+    let budget = budget(MemoryPressure::never());
+    let outer = || async {
+        let _held = Charge::of(100 * MIB).await;
+        grow(&budget, 30).await
+    };
+    assert!(budget.run(outer).await.is_err());
+}

@@ -1,0 +1,70 @@
+//! The sum of the partial answers of one query, charged to the query's memory while it grows.
+
+use flamelake_model::StatusError;
+use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_query_engine::Merger;
+use flamelake_runtime::query_memory::Charge;
+
+use crate::error::StoreGatewayError;
+
+/// Partial answers that wait to be added, with their memory.
+#[derive(Debug, Default)]
+pub(crate) struct Parts {
+    answers: Vec<PartialAnswer>,
+    charges: Vec<Charge>,
+}
+
+impl Parts {
+    pub(crate) async fn push(&mut self, answer: PartialAnswer) {
+        self.charges.push(Charge::of(answer.result.memory_bytes()).await);
+        self.answers.push(answer);
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.answers.extend(other.answers);
+        self.charges.extend(other.charges);
+    }
+}
+
+/// The answer so far.
+#[derive(Debug)]
+pub(crate) struct Total {
+    merger: Merger,
+    charge: Charge,
+}
+
+impl Total {
+    pub(crate) fn new(query: &PartialQuery) -> Self {
+        Self { merger: Merger::new(query), charge: Charge::empty() }
+    }
+
+    /// Notes a block that is left out.
+    pub(crate) fn set_aside(&mut self, note: String) {
+        self.merger.set_aside(note);
+    }
+
+    /// Trees and profiles take milliseconds to merge: not on a thread that serves sockets.
+    pub(crate) async fn add(mut self, parts: Parts) -> Result<Self, StatusError> {
+        self.charge.set(self.merger.memory_bytes() + self.merger.bytes_to_add(&parts.answers)).await;
+        let is_quick = self.merger.is_quick(&parts.answers);
+        // The charges go with the work, which goes on if the query is dropped meanwhile.
+        let add = move || {
+            let Parts { answers, charges: _charges } = parts;
+            answers.into_iter().try_for_each(|part| self.merger.add(part)).map(|()| self)
+        };
+        let mut total = if is_quick { add()? } else { off_reactor(add).await? };
+        total.charge.set(total.merger.memory_bytes()).await;
+        Ok(total)
+    }
+
+    /// Encoding the answer, as a profile or for another process, needs half as much again.
+    pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
+        self.charge.set(self.merger.memory_bytes() / 2 * 3).await;
+        self.merger.finish()
+    }
+}
+
+async fn off_reactor(work: impl FnOnce() -> Result<Total, StatusError> + Send + 'static) -> Result<Total, StatusError> {
+    let done = flamelake_runtime::spawn_blocking(work).await;
+    done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?
+}
