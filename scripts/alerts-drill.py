@@ -502,6 +502,21 @@ def block_cannot_be_merged(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: (path.write_bytes(good), all_again(cluster, COMPACTORS))
 
 
+@Cause({"FlamelakeBlocksKept": "not live, and kept"}, where="compactor-0", may_fail=["FlamelakeBlocksKept"])
+def block_is_half_restored(cluster: Cluster, _: drills.Users) -> Undo:
+    folder = live_block(cluster).with_name("01HZZZZZZZZZZZZZZZZZZZZZZZ")
+    folder.mkdir()
+    (folder / "block.json").write_text('{"format":')
+    all_again(cluster, COMPACTORS, "--compactor.cleanup-interval=2s")
+    return lambda: (shutil.rmtree(folder), all_again(cluster, COMPACTORS))
+
+
+@Cause({"FlamelakeSuddenExpiry": "sudden_expiry_tenants"}, where="compactor-0")
+def retention_is_mistyped(cluster: Cluster, _: drills.Users) -> Undo:
+    all_again(cluster, COMPACTORS, "--retention-period=1s", "--compactor.cleanup-interval=2s")
+    return lambda: all_again(cluster, COMPACTORS)
+
+
 @Cause({"FlamelakeMergesFailing": "merge_failures_total"}, where="compactor-0")
 def merges_fail(cluster: Cluster, _: drills.Users) -> Undo:
     all_again(cluster, COMPACTORS, "--testing.storage-faults=write /blocks/ fail", "--storage.attempts-max=1", "--compactor.compaction-interval=2s",

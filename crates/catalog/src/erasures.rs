@@ -8,7 +8,7 @@ use futures::stream::{self, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use crate::commit::{FORMAT, check_format};
-use crate::select::is_part_of_a_flush;
+use crate::ranges::is_part_of_a_flush;
 use crate::{CatalogError, CatalogStore};
 
 /// Objects that are read at once.

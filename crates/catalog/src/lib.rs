@@ -6,7 +6,7 @@
 //! The catalog is an index of the blocks, so a damaged one is repaired from them, and the sweeper destroys a block only with proof
 //! (promise P9).
 //!
-//! Knows nothing of heads and rings, and reads only `block.json` of a block.
+//! Knows nothing of heads and rings, and reads no samples.
 
 mod config;
 mod error;
@@ -24,6 +24,7 @@ mod inventory;
 mod erasures;
 mod select;
 mod survey;
+mod duplicates;
 mod repair;
 mod grace;
 mod sweep;

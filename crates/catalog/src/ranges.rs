@@ -1,6 +1,12 @@
 //! Arithmetic on the rows of logs, by which blocks are compared without reading their tables.
 
-use flamelake_block::meta::LogRange;
+use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::writer::PARTITIONS_MAX;
+
+/// Is this one of several blocks of a flush, and not the last? Such a block is never merged; a delete can take some of its services.
+pub(crate) fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
+    meta.level == 0 && meta.partitions.len() > PARTITIONS_MAX / 2
+}
 
 /// The rows of `ranges` that are in none of `holes`.
 pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = &'a LogRange>) -> Vec<LogRange> {

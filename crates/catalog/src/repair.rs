@@ -69,7 +69,8 @@ impl CatalogStore {
     /// Compares the catalog with the blocks. Unlike a load, it writes nothing.
     pub async fn verify(&self, tenant: &TenantId) -> Result<Verification, CatalogError> {
         let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut MetIds::new()).await?;
-        let survey = self.survey(tenant, &state, self.take_inventory(tenant).await?, damage.is_empty()).await?;
+        let mut survey = self.survey(tenant, &state, self.take_inventory(tenant).await?, damage.is_empty()).await?;
+        self.confirm_duplicates(tenant, &mut survey, |_| true).await?;
         if let Some(proof) = self.proof_of_loss(&state, &survey).filter(|_| damage.is_empty()) {
             // Commits and merges since the chain was read would look like a loss.
             if self.list_catalog(tenant).await?.last_version() == state.version {

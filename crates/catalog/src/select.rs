@@ -8,10 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
-use flamelake_block::writer::PARTITIONS_MAX;
 
 use crate::erasures::Erasures;
-use crate::ranges::{overlapping, subtract};
+use crate::ranges::{is_part_of_a_flush, overlapping, subtract};
 
 /// A block that is compared with the others.
 #[derive(Clone, Debug)]
@@ -139,11 +138,6 @@ fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usiz
         }
     }
     rivals
-}
-
-/// Is this one of several blocks of a flush, and not the last? Such a block is never merged; a delete can take some of its services.
-pub(crate) fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
-    meta.level == 0 && meta.partitions.len() > PARTITIONS_MAX / 2
 }
 
 /// The blocks of one flush have the same ranges. They hold different services, except for the one at which they are cut.

@@ -11,8 +11,8 @@ use flamelake_model::TenantId;
 
 use crate::erasures::Erasures;
 use crate::inventory::{Description, Inventory};
-use crate::ranges::subtract;
-use crate::select::{Candidate, Selection, is_part_of_a_flush};
+use crate::ranges::{is_part_of_a_flush, subtract};
+use crate::select::{Candidate, Selection};
 use crate::{CatalogError, CatalogState, CatalogStore, Removal};
 
 /// Why a block is neither live nor destroyed. An operator has to decide.
@@ -28,6 +28,8 @@ pub enum KeepReason {
     PartlyHeld,
     /// It was merged into a live block whose files are missing.
     SuccessorMissing,
+    /// It repeats the ranges of live blocks, but it or one of them cannot be read.
+    NotComparable(String),
     /// Its flush had several blocks, and the last one is missing.
     FlushIncomplete,
 }
@@ -42,6 +44,7 @@ impl fmt::Display for KeepReason {
             }
             Self::PartlyHeld => f.write_str("only some of its rows are in live blocks or were deleted"),
             Self::SuccessorMissing => f.write_str("files of the block that it was merged into are missing"),
+            Self::NotComparable(reason) => write!(f, "it cannot be compared with the live blocks: {reason}"),
             Self::FlushIncomplete => f.write_str("other blocks of its flush are missing"),
         }
     }
@@ -68,6 +71,8 @@ pub(crate) struct Survey {
     /// Live blocks with missing files.
     pub(crate) incomplete: Vec<Ulid>,
     pub(crate) garbage: BTreeMap<Ulid, Garbage>,
+    /// The duplicates among the garbage, each with the blocks that should hold its rows.
+    pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
     pub(crate) kept: BTreeMap<Ulid, KeepReason>,
     /// Rows that deletes have removed altogether.
     pub(crate) erased: Vec<LogRange>,
@@ -177,6 +182,9 @@ impl Survey {
             self.garbage.insert(meta.ulid, Garbage::Deleted);
         } else if is_replaced {
             self.garbage.insert(meta.ulid, Garbage::Duplicate);
+            let holders = selection.rivals(at).filter(|rival| selection.is_selected(*rival));
+            self.duplicates
+                .push((Arc::clone(meta), holders.map(|rival| selection.candidates[rival].meta.ulid).collect()));
         } else if !self.inventory.is_complete(meta) {
             self.kept.insert(meta.ulid, KeepReason::Incomplete);
         } else if !is_eligible && is_part_of_a_flush(meta) {

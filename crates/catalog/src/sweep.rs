@@ -80,13 +80,14 @@ impl CatalogStore {
             self.repair_for(tenant, Some(Cause::Uncommitted)).await?;
             (state, survey) = self.survey_newest(tenant).await?;
         }
+        let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
+        self.confirm_duplicates(tenant, &mut survey, has_waited).await?;
         for (block, reason) in survey.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
             warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/operations/runbooks/FlamelakeBlocksKept.md");
         }
         // The rows of garbage can be in adoptable blocks, which must become live first.
         let is_due = |(block, garbage): &(&Ulid, &Garbage)| {
-            let has_waited = waits.contains_key(block) && seen_for(**block) >= self.inner.config.orphan_grace;
-            !survey.changes_state() && (**garbage == Garbage::Deleted || has_waited)
+            !survey.changes_state() && (**garbage == Garbage::Deleted || has_waited(**block))
         };
         let orphans: BTreeMap<Ulid, Garbage> = survey.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
         let forget = self.removed_long_ago(&state, &survey, &waits);

@@ -47,9 +47,13 @@ pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes(&plain)).min(worst_bytes);
     let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.take(usual_bytes).map_err(|error| error.message)?;
-    let format = Format::of(&plain).map_err(|error| error.to_string())?;
-    if format == Format::Pprof {
+    let format = Format::of(&plain).map_err(|error| error.to_string());
+    // Only a format that is converted is bounded by the size of its profile.
+    if matches!(format, Ok(Format::Pprof) | Err(_)) {
         take_the_rest()?;
+    }
+    let format = format?;
+    if format == Format::Pprof {
         return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain }]);
     }
     let source = Source {

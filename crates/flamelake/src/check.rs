@@ -2,16 +2,23 @@
 //!
 //! It reads the files that the settings name. It sends no request and creates nothing.
 
+use std::net::IpAddr;
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use flamelake_config::{
     ByteSize, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, Values, format_duration, parse_duration,
 };
 use flamelake_object_storage::Bucket;
+use flamelake_recording_rules::RecordingRules;
+use flamelake_ring::{EtcdNames, Role};
 use flamelake_rpc::auth::Tokens;
 use flamelake_rpc::tls::ListenFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
+use flamelake_runtime::clock::SystemClock;
+use flamelake_vcs::{Vcs, VcsDeps};
+use prometheus::Registry;
 
 use crate::config::ServerSettings;
 use crate::target::Roles;
@@ -67,14 +74,16 @@ const SIZES_MIN: [(&str, ByteSize); 8] = [
     ("compactor.memory-bytes-max", ByteSize(16 << 10)),
 ];
 
-/// Returns the warnings, or the first reason why the settings cannot work.
+/// Returns the warnings, or the first reason why the settings cannot work. Needs a runtime, as the clients do.
 pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
     Roles::parse(&settings.target, settings.has_peers())?;
-    let mut warnings = check_numbers(settings, values)?;
+    flamelake_telemetry::check(&settings.telemetry)?;
+    let mut warnings = check_values(settings, values)?;
     check_folder(settings)?;
     check_storage(settings, values)?;
     membership::check(settings)?;
     check_internal_port(settings)?;
+    check_clients(settings)?;
     sign_on::check(&settings.sign_on, !settings.auth_tokens_file.is_empty())?;
     Tls::open(settings)?;
     AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
@@ -93,20 +102,46 @@ pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Re
     Ok(warnings)
 }
 
-fn check_numbers(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
+/// Builds the clients of other services, which validates their keys and reads their certificates.
+fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
+    let clock = SystemClock::shared();
+    if settings.has_peers() {
+        EtcdNames::new(&settings.ring, Arc::clone(&clock))?;
+    }
+    // The chart gives all roles one file, and only queriers the secrets that these need.
+    if Roles::parse(&settings.target, settings.has_peers())?.has(Role::Querier) {
+        Vcs::new(&settings.vcs, VcsDeps { clock, registry: Registry::new() })?;
+        if settings.recording_rules.enabled {
+            RecordingRules::check(&settings.recording_rules)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_values(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (spec, text) in ServerSettings::keys().iter().zip(settings.texts()) {
         let (key, origin) = (spec.key, values.origin(spec.key));
         if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
             bail!("{key} is 0 in {origin}, and cannot work so: set a value above 0, or leave the key out");
         }
+        if spec.kind == "decimal" && text.starts_with('-') {
+            warnings.push(format!("{key} is {text} in {origin}, and should not be negative"));
+        }
+        let is_host = text.parse::<IpAddr>().is_ok() || url::Host::parse(&text).is_ok();
+        ensure!(
+            !key.ends_with("-listen-address") || text.is_empty() || is_host,
+            "{key} is {text:?} in {origin}: write a host name or an IP address, without a port"
+        );
+        let is_url = |text: &str| url::Url::parse(text).or_else(|_| url::Url::parse(&format!("http://{text}"))).is_ok();
+        if (key.ends_with("url") || key.ends_with("-urls")) && !text.split_terminator(',').all(is_url) {
+            warnings.push(format!("{key} in {origin} is not a URL"));
+        }
         let size = ByteSize::parse(&text).filter(|size| spec.kind == "size" && size.0 > 0);
         let Some(size) = size else { continue };
         let found = format!("{key} is {} bytes in {origin}", size.0);
-        let advice = format!(
-            "a size without a unit is in bytes, so write for example {}",
-            if size.0 < 1 << 16 { format!("{}MiB", size.0) } else { "512MiB".to_owned() }
-        );
+        let example = if size.0 < 1 << 16 { size.0 } else { 512 };
+        let advice = format!("a size without a unit is in bytes, so write for example {example}MiB");
         match SIZES_MIN.iter().find(|(bounded, _)| *bounded == key) {
             Some((_, min)) if size < *min => bail!("{found}, and must be at least {min}: {advice}"),
             _ if size.0 <= 1 << 10 => warnings.push(format!("{found}: {advice}")),

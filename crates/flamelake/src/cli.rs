@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return print(&show(&settings, &values, Show::All));
     }
     if check_only.is_some() {
-        for warning in check::settings(&settings, &values)? {
+        for warning in runtime(1)?.block_on(async { check::settings(&settings, &values) })? {
             print(&format!("warning: {warning}\n"))?;
         }
         return print("the configuration is valid\n");

@@ -139,3 +139,28 @@ fn errors_name_the_right_key() {
     let text = stderr(&["--target=ingester"]);
     assert!(text.contains("set ring.etcd.endpoints"), "{text}");
 }
+
+#[test]
+fn settings_that_cannot_work_are_refused_and_doubtful_ones_warned_of() {
+    for (flag, expected) in [
+        ("--storage.backend=s3", "storage.s3.bucket-name"),
+        ("--storage.backend=azure", "storage.azure.container-name"),
+        ("--storage.backend=disk", "use filesystem, s3"),
+        ("--storage.filesystem.dir=Cargo.toml/data", "is a file"),
+        ("--memory.limit=512", "for example 512MiB"),
+        ("--ingester.head-bytes-max=2048", "for example 2048MiB"),
+        ("--compactor.cleanup-interval=0", "above 0"),
+        ("--log.url=/var/log/flamelake", "file://<folder>"),
+        ("--log.format=xml", "logfmt or json"),
+        ("--server.http-listen-address=0.0.0.0:4040", "without a port"),
+        ("--vcs.github.client-id=a", "vcs.github.client-secret"),
+        ("--tenant-settings.recording-rules.enabled", "remote-write-url"),
+        ("--log.arbiter=etcd", "ring.etcd.endpoints"),
+        ("--ring.instance-id=a/b", "ring.instance-id"),
+    ] {
+        let text = stderr(&["--config.check", flag]);
+        assert!(text.contains(expected), "{flag}: {text}");
+    }
+    assert!(stdout(&["--config.check", "--retention-period=6m"]).contains("`m` means minutes"));
+    assert_eq!(stdout(&["--config.check", "--retention-period=1h"]), "the configuration is valid\n");
+}

@@ -7,7 +7,7 @@ use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit};
 use flamelake_journal::{JournalError, LogId, LogStore, OldEpoch, Segment, older_epochs};
-use flamelake_model::{TenantId, TimestampNs};
+use flamelake_model::{Coded as _, ErrorCode, TenantId, TimestampNs};
 use flamelake_pprof::frame::Frame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};
@@ -261,10 +261,11 @@ async fn restore_tenant(
     match adopt(shared, ingester, epochs, &tenant, &state).await {
         Ok(Some(newer)) => state = newer,
         Ok(None) => {}
-        // It is only about what a damaged catalog has lost, and the next start tries again.
-        Err(error) => {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "blocks without a commit were not looked at");
+        // A server must start on a full disk. The sweeper adopts the blocks when there is room.
+        Err(error) if error.code() == ErrorCode::ResourceExhausted => {
+            warn!(%tenant, error = &error as &dyn std::error::Error, "blocks without a commit could not be made live");
         }
+        Err(error) => return Err(error),
     }
     if whose == Whose::Own {
         restore_ids(shared, ingester, &tenant, &state).await;
@@ -281,10 +282,9 @@ async fn restore_tenant(
     Ok(())
 }
 
-/// Has the catalog repaired if a block is unlisted although its rows are gone from the log. A log goes only once its rows are covered, so
-/// there was a commit, and it is lost. The newest state if so.
+/// Has the catalog repaired if unlisted blocks hold rows of this ingester's logs, and returns the newest state then.
 ///
-/// A crash amid a flush leaves an unlisted block too, but with its log, and the replay finds these rows.
+/// A replay begins at the watermark. If a commit is lost, the log lacks some of the rows above it, and the next block would claim them.
 async fn adopt(
     shared: &Arc<Shared>,
     ingester: &str,
@@ -293,25 +293,24 @@ async fn adopt(
     state: &Arc<CatalogState>,
 ) -> Result<Option<Arc<CatalogState>>, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
-    let found = shared.catalog.uncommitted(tenant, state).await.map_err(catalog_error)?;
-    for block in found {
-        if !is_gone_from_logs(ingester, epochs, &block).await? {
-            continue;
+    let mut found = shared.catalog.uncommitted(tenant, state).await.map_err(catalog_error)?;
+    let own = format!("{ingester}/");
+    found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
+    let Some(block) = found.first() else { return Ok(None) };
+    // A log goes only once its rows are covered. A crash amid a flush leaves an unlisted block too, but with its log. A peer that
+    // recovers the same log may have committed the block since the state was read.
+    let is_lost = is_gone_from_logs(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
+    let repaired = match is_lost {
+        true => {
+            let evidence = format!("it does not list block {}, whose rows are gone from the log", block.ulid);
+            shared.catalog.repair(tenant, evidence).await
         }
-        // A peer that recovers the same log may have committed the block since the state was read.
-        let newest = load_catalog(shared, tenant).await?;
-        if block.log_ranges.iter().all(|range| range.to <= newest.covered_of(&range.log))
-            && newest.version > state.version
-        {
-            continue;
-        }
-        let evidence = format!("it does not list block {}, whose rows are gone from the log", block.ulid);
-        let (adopted, newest) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
-        shared.metrics.blocks_adopted_total.inc_by(adopted.len() as u64);
-        shared.note_covered(&newest.covered);
-        return Ok(Some(newest));
-    }
-    Ok(None)
+        false => shared.catalog.rebuild(tenant).await,
+    };
+    let (adopted, newest) = repaired.map_err(catalog_error)?;
+    shared.metrics.blocks_adopted_total.inc_by(adopted.len() as u64);
+    shared.note_covered(&newest.covered);
+    Ok(Some(newest))
 }
 
 /// Only of logs of our own: a peer may be at work on its.

@@ -133,17 +133,18 @@ impl RecordingRules {
         Self::with_receiver(config, deps, receiver)
     }
 
+    /// Refuses what [`new`](Self::new) would refuse of the configuration. Sends no request.
+    pub fn check(config: &RecordingRulesConfig) -> Result<(), RulesConfigError> {
+        RemoteWrite::new(config)?;
+        check_series(config)
+    }
+
     fn with_receiver(
         config: RecordingRulesConfig,
         deps: RecordingRulesDeps,
         receiver: Arc<dyn Receiver>,
     ) -> Result<Self, RulesConfigError> {
-        if config.interval < INTERVAL_MIN || config.interval > INTERVAL_MAX || config.interval.subsec_nanos() != 0 {
-            return Err(RulesConfigError::Interval);
-        }
-        if !config.tenant_label.is_empty() && !is_label_name(&config.tenant_label) {
-            return Err(RulesConfigError::TenantLabel { label: config.tenant_label });
-        }
+        check_series(&config)?;
         let metrics = Metrics::register(&deps.registry)?;
         let store = RuleStore::new(deps.bucket.clone(), SharedClock::clone(&deps.clock));
         let (limits, clock) = (Arc::clone(&deps.limits), SharedClock::clone(&deps.clock));
@@ -274,4 +275,14 @@ fn refuse_provisioned(id: &str) -> Result<(), StatusError> {
 fn missing(id: &str) -> StatusError {
     let id: String = id.chars().take(100).collect();
     StatusError::new(ErrorCode::NotFound, format!("there is no recording rule {id:?}"))
+}
+
+fn check_series(config: &RecordingRulesConfig) -> Result<(), RulesConfigError> {
+    if config.interval < INTERVAL_MIN || config.interval > INTERVAL_MAX || config.interval.subsec_nanos() != 0 {
+        return Err(RulesConfigError::Interval);
+    }
+    if !config.tenant_label.is_empty() && !is_label_name(&config.tenant_label) {
+        return Err(RulesConfigError::TenantLabel { label: config.tenant_label.clone() });
+    }
+    Ok(())
 }

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use ulid::Ulid;
 
 use crate::face::{Ending, Face, Front, Service};
+use crate::mistake::ORPHAN_GRACE;
 use crate::remote::SimRemote;
 use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
@@ -35,8 +36,6 @@ use crate::world::{ProcessId, World};
 pub(crate) const TOMBSTONE_KEEP: Duration = Duration::from_secs(120);
 /// As above, of the catalog.
 pub(crate) const DELETE_DELAY: Duration = Duration::from_secs(80);
-/// As above, of unlisted blocks.
-pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 const LEASE_TTL: Duration = Duration::from_secs(4);
 const COMMIT_WITHIN: Duration = Duration::from_secs(120);
 

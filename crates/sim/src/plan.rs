@@ -16,6 +16,7 @@ const SERVICES: [&str; 3] = ["api", "web", "db"];
 
 /// The other stories have no mistake that would excuse a missing row, so every answer is checked in full.
 const MISTAKES_CHANCE: f64 = 0.35;
+const DAY_MS: i64 = 86_400_000;
 
 /// Who takes part, and when what happens.
 pub(crate) struct Plan {
@@ -23,7 +24,7 @@ pub(crate) struct Plan {
     pub(crate) names: Vec<(String, Kind)>,
 }
 
-pub(crate) fn seconds(rng: &mut StdRng, from: f64, to: f64) -> Duration {
+fn seconds(rng: &mut StdRng, from: f64, to: f64) -> Duration {
     Duration::from_secs_f64(rng.random_range(from..to)).max(Duration::from_millis(1))
 }
 
@@ -69,18 +70,39 @@ pub(crate) fn draw(rng: &mut StdRng) -> Plan {
     Plan { steps, names }
 }
 
+fn draw_mistake(rng: &mut StdRng, names: &[String]) -> Mistake {
+    match rng.random_range(0..10) {
+        0..6 => {
+            let tenant = TENANTS.choose(rng).copied().unwrap_or("red");
+            // All of it, its end as after the restore of an old copy, or some objects anywhere.
+            let (from, chance) = match rng.random_range(0..3) {
+                0 => (0.0, 1.0),
+                1 => (rng.random_range(0.0..1.0), 1.0),
+                _ => (0.0, rng.random_range(0.1..0.7)),
+            };
+            Mistake::LoseCatalog { tenant, from, chance, cuts: rng.random_bool(0.2) }
+        }
+        6..8 => Mistake::ShortenRetention(seconds(rng, 3.0, 100.0)),
+        _ => {
+            let name = names.choose(rng).filter(|_| rng.random_bool(0.6)).cloned();
+            let by_ms = [365, 3650, 3, -365].choose(rng).copied().unwrap_or(365) * DAY_MS;
+            Mistake::JumpClock { name, by_ms, time: seconds(rng, 3.0, 100.0) }
+        }
+    }
+}
+
 /// Adds mistakes of operators, and mostly a pause of days: blocks are old then, as in an installation that has run for a while.
 fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(String, Kind)], length: f64) {
     let names: Vec<String> = names.iter().map(|(name, _)| name.clone()).collect();
     for _ in 0..rng.random_range(1..=3) {
-        steps.push((seconds(rng, 20.0, length), Step::Mistake(Mistake::draw(rng, &names))));
+        steps.push((seconds(rng, 20.0, length), Step::Mistake(draw_mistake(rng, &names))));
     }
     if rng.random_bool(0.7) {
         let (off_at, days) = (seconds(rng, 25.0, length), Duration::from_secs(24 * 3600) * rng.random_range(2..9));
         steps.iter_mut().filter(|(at, _)| *at > off_at).for_each(|(at, _)| *at += days);
         steps.extend([(off_at, Step::PowerOff), (off_at + days, Step::PowerOn)]);
         if rng.random_bool(0.5) {
-            steps.push((off_at + days - Duration::from_secs(1), Step::Mistake(Mistake::draw(rng, &names))));
+            steps.push((off_at + days - Duration::from_secs(1), Step::Mistake(draw_mistake(rng, &names))));
         }
     }
 }

@@ -17,8 +17,7 @@ use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt, stream};
 use ulid::Ulid;
 
-use crate::life::ORPHAN_GRACE;
-use crate::mistake::RETENTION_GRACE;
+use crate::mistake::{ORPHAN_GRACE, RETENTION_GRACE};
 
 /// What is wrong with the system on purpose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,7 @@ mod process;
 pub use build_info::BuildInfo;
 pub use config::TelemetryConfig;
 pub use exemplars::{Exemplars, OPEN_METRICS};
-pub use logs::{TelemetryError, TelemetryGuard, init};
+pub use logs::{TelemetryError, TelemetryGuard, check, init};
 pub use metrics::{encode, encode_for, new_registry};
 pub use spans::{SPAN, TraceIds, continue_trace, trace_headers, trace_of};
 pub use tenants::OTHER_TENANTS;

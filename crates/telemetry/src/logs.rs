@@ -74,14 +74,10 @@ impl Drop for TelemetryGuard {
 /// Sets up logs and traces for the whole process, once. `about` are attributes of all its traces (OpenTelemetry's names). Needs a tokio runtime when
 /// traces are on.
 pub fn init(config: &TelemetryConfig, about: &[(&'static str, &str)]) -> Result<TelemetryGuard, TelemetryError> {
-    let filter = EnvFilter::try_new(levels(&config.log_level))
-        .map_err(|source| TelemetryError::Level { level: config.log_level.clone(), source })?;
-    let lines = match config.log_format.as_str() {
-        "logfmt" | "text" => {
-            fmt::layer().event_format(Logfmt).fmt_fields(LogfmtFields).with_writer(std::io::stderr).boxed()
-        }
-        "json" => fmt::layer().with_writer(std::io::stderr).json().flatten_event(true).boxed(),
-        other => return Err(TelemetryError::Format { format: other.to_owned() }),
+    let filter = filter(config)?;
+    let lines = match is_json(config)? {
+        false => fmt::layer().event_format(Logfmt).fmt_fields(LogfmtFields).with_writer(std::io::stderr).boxed(),
+        true => fmt::layer().with_writer(std::io::stderr).json().flatten_event(true).boxed(),
     };
     let provider = tracer_provider(config, about)?;
     // Only what is made to be sent: spans of libraries are not, and lines of the log are no events of spans.
@@ -96,6 +92,26 @@ pub fn init(config: &TelemetryConfig, about: &[(&'static str, &str)]) -> Result<
         .try_init()
         .map_err(|_| TelemetryError::Twice)?;
     Ok(TelemetryGuard(provider))
+}
+
+/// Refuses what [`init`] would refuse. It needs a runtime if traces are to be sent, and sends none.
+pub fn check(config: &TelemetryConfig) -> Result<(), TelemetryError> {
+    filter(config)?;
+    is_json(config)?;
+    tracer_provider(config, &[]).map(drop)
+}
+
+fn filter(config: &TelemetryConfig) -> Result<EnvFilter, TelemetryError> {
+    EnvFilter::try_new(levels(&config.log_level))
+        .map_err(|source| TelemetryError::Level { level: config.log_level.clone(), source })
+}
+
+fn is_json(config: &TelemetryConfig) -> Result<bool, TelemetryError> {
+    match config.log_format.as_str() {
+        "logfmt" | "text" => Ok(false),
+        "json" => Ok(true),
+        other => Err(TelemetryError::Format { format: other.to_owned() }),
+    }
 }
 
 fn tracer_provider(

@@ -319,6 +319,19 @@ FlamelakeBlocksAside:
   fires: {'flamelake_compactor_blocks_aside{namespace="p", instance="a"}': '2x200'}
   labels: {namespace: p}
   silent: [{'flamelake_compactor_blocks_aside{namespace="p", instance="a"}': '0x200'}]
+FlamelakeBlocksKept:
+  at: 2h
+  fires: {'flamelake_compactor_blocks_kept{namespace="p", instance="a"}': '1x200'}
+  labels: {namespace: p}
+  silent:
+    - {'flamelake_compactor_blocks_kept{namespace="p", instance="a"}': '0x200'}
+    - # a restore that copies a block for half an hour
+      'flamelake_compactor_blocks_kept{namespace="p", instance="a"}': '0x90 1x110'
+FlamelakeSuddenExpiry:
+  at: 15m
+  fires: {'flamelake_compactor_sudden_expiry_tenants{namespace="p", instance="a"}': '0x10 1x20'}
+  labels: {namespace: p}
+  silent: [{'flamelake_compactor_sudden_expiry_tenants{namespace="p", instance="a"}': '0x30'}]
 FlamelakeDiskFilling:
   at: 8h
   fires:

@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame, flame_sum};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, server};
 
-fn admin(server: &Server, words: &str) -> anyhow::Result<(bool, String)> {
+pub(crate) fn admin(server: &Server, words: &str) -> anyhow::Result<(bool, String)> {
     let output = Command::new(server::binary()?)
         .arg("admin")
         .args(words.split(' '))

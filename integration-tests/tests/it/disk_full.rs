@@ -18,7 +18,7 @@ const WITHIN: Duration = Duration::from_secs(30);
 const RECORD_END_BYTES: u64 = 16;
 
 /// Takes all room that is left.
-fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
+pub(crate) fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
     let path = server.data().join(name);
     let mut file = File::create(&path)?;
     for size in [1 << 20, 4096, 1] {

@@ -9,7 +9,7 @@ use flamelake_testkit::Etcd;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
 use flamelake_testkit::s3_without_create::S3WithoutCreate;
 
-fn options(endpoint: &str) -> ServerOptions {
+pub(crate) fn options(endpoint: &str) -> ServerOptions {
     let flags = [
         "storage.backend=s3".to_owned(),
         format!("storage.s3.endpoint={endpoint}"),

@@ -1,5 +1,6 @@
 //! Blocks as text in, the selection out.
 
+use flamelake_block::writer::PARTITIONS_MAX;
 use proptest::prelude::*;
 
 use super::*;

@@ -197,3 +197,17 @@ async fn tenants_are_never_mixed() {
     check(&world.answers().await, &before.0, "of one");
     check(&other.answers().await, &before.1, "of the other");
 }
+
+/// A block that was written from a log with missing segments claims rows that it does not hold.
+#[tokio::test]
+async fn a_block_is_a_duplicate_by_its_profiles_and_not_only_by_its_ranges() {
+    let mut rng = seeded_rng("a_block_is_a_duplicate_by_its_profiles");
+    let (world, rows) = (World::new(1 << 30), random_block(&mut rng));
+    world.add(rows.clone(), 0).await;
+    let (same, other) = (world.upload(&rows, 0, 0).await.ulid, world.upload(&random_block(&mut rng), 0, 0).await.ulid);
+    for _ in 0..3 {
+        world.sweep_after(Duration::from_secs(25 * 3600)).await;
+    }
+    let stored = world.bucket.list_folders(&format!("tenants/{}/blocks/", world.tenant)).await.unwrap();
+    assert!(!stored.contains(&same.to_string()) && stored.contains(&other.to_string()), "{stored:?}");
+}

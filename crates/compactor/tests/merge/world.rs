@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::{Alone, AppendRequest, IngesterApi, IngesterQuery, Member};
-use flamelake_block::meta::LogRange;
+use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
@@ -214,17 +214,13 @@ impl World {
         catalog(&self.bucket, &self.clock).load(&self.tenant).await.unwrap()
     }
 
-    /// Commits a block of these rows, with the next ten rows of a log.
-    pub(crate) async fn add(&self, rows: Vec<Rows>, level: u32) {
-        let catalog = catalog(&self.bucket, &self.clock);
-        let state = catalog.load(&self.tenant).await.unwrap();
-        let from = self.logged.fetch_add(10, Ordering::Relaxed);
-        let range = LogRange { log: "one/01ARZ3NDEKTSV4RRFFQ69G5FAV".to_owned(), from, to: from + 10 };
+    /// Stores a block of these rows, which claims the ten rows of a log after `from`.
+    pub(crate) async fn upload(&self, rows: &[Rows], level: u32, from: u64) -> BlockMeta {
         let identity = BlockIdentity {
-            ulid: catalog.next_block_id(&state),
+            ulid: self.catalog.next_block_id(&*self.state().await),
             tenant: self.tenant.clone(),
             level,
-            log_ranges: vec![range.clone()],
+            log_ranges: vec![LogRange { log: "one/01ARZ3NDEKTSV4RRFFQ69G5FAV".to_owned(), from, to: from + 10 }],
             sources: Vec::new(),
         };
         let block = write_block(identity, rows.iter().map(partition)).unwrap();
@@ -232,8 +228,17 @@ impl World {
             let key = format!("{}{file}", block_folder(&self.tenant, block.meta.ulid));
             self.bucket.put(&key, bytes).await.unwrap();
         }
-        let covered = BTreeMap::from([(range.log, (range.from, range.to))]);
-        let commit = Commit { add: vec![Arc::new(block.meta)], covered, ..Commit::default() };
+        block.meta
+    }
+
+    /// Commits a block of these rows, with the next ten rows of a log.
+    pub(crate) async fn add(&self, rows: Vec<Rows>, level: u32) {
+        let catalog = catalog(&self.bucket, &self.clock);
+        catalog.load(&self.tenant).await.unwrap();
+        let meta = self.upload(&rows, level, self.logged.fetch_add(10, Ordering::Relaxed)).await;
+        let LogRange { log, from, to } = meta.log_ranges[0].clone();
+        let commit =
+            Commit { add: vec![Arc::new(meta)], covered: BTreeMap::from([(log, (from, to))]), ..Commit::default() };
         let outcome = catalog.commit(&self.tenant, commit).await.unwrap();
         assert!(matches!(outcome, CommitOutcome::Committed(_)), "{outcome:?}");
     }

@@ -263,6 +263,20 @@ mod tests {
     }
 
     #[test]
+    fn a_blank_file_keeps_the_last_tokens_and_a_comment_revokes_them() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), format!("{ABC} a push\n")).unwrap();
+        let tokens = Tokens::open(file.path()).unwrap();
+        for blank in ["", "\r\n"] {
+            std::fs::write(file.path(), blank).unwrap();
+            assert!(matches!(tokens.reload(), Err(TokensError::Empty { .. })));
+            assert_eq!(tokens.count(), 1);
+        }
+        std::fs::write(file.path(), "# none\n").unwrap();
+        assert!(tokens.reload().unwrap() && tokens.count() == 0);
+    }
+
+    #[test]
     fn people_have_the_rights_of_their_groups() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let text = "group:team%20a a query\ngroup:/b b,c query,delete the b's\ngroup:ops * admin\n";
@@ -330,7 +344,7 @@ mod tests {
             assert!(tokens.reload().is_err());
             assert!(tokens.find(b"abc").is_some());
         }
-        std::fs::write(&path, "").unwrap();
+        std::fs::write(&path, "# none").unwrap();
         assert!(tokens.reload().unwrap());
         assert!(tokens.find(b"abc").is_none());
     }

@@ -1,0 +1,83 @@
+//! The last check before a duplicate is destroyed: each of its profiles is looked up, by its id, in the blocks that should hold it.
+//!
+//! The ranges of a block say which rows it should hold. One that was written from a log with missing segments holds fewer.
+
+use std::collections::HashSet;
+
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::reader::{BlockReader, ReadError};
+use flamelake_model::rows::ProfileRow;
+use flamelake_model::{TenantId, TimestampNs};
+use flamelake_object_storage::StorageError;
+
+use crate::survey::{Garbage, KeepReason, Survey};
+use crate::{CatalogError, CatalogStore};
+
+/// The ids of profiles.
+type Profiles = HashSet<[u8; 16]>;
+
+impl CatalogStore {
+    /// Moves each duplicate that `is_due` selects from the garbage to the kept blocks, unless all of its profiles are found elsewhere.
+    pub(crate) async fn confirm_duplicates(
+        &self,
+        tenant: &TenantId,
+        survey: &mut Survey,
+        is_due: impl Fn(Ulid) -> bool,
+    ) -> Result<(), CatalogError> {
+        for (meta, holders) in std::mem::take(&mut survey.duplicates) {
+            // Of an incomplete block, such as one whose destruction was interrupted, the ranges are all that can be compared.
+            if !is_due(meta.ulid) || !survey.inventory.is_complete(&meta) {
+                continue;
+            }
+            let reason = match Box::pin(self.is_held(tenant, &meta, &holders)).await {
+                Ok(true) => continue,
+                Ok(false) => KeepReason::PartlyHeld,
+                Err(ReadError::Storage { source, .. }) if !matches!(source, StorageError::NotFound { .. }) => {
+                    return Err(source.into());
+                }
+                Err(error) => KeepReason::NotComparable(error.to_string()),
+            };
+            debug_assert_eq!(survey.garbage.get(&meta.ulid), Some(&Garbage::Duplicate));
+            survey.garbage.remove(&meta.ulid);
+            survey.kept.insert(meta.ulid, reason);
+        }
+        Ok(())
+    }
+
+    /// One service at a time, so that the memory does not grow with the blocks.
+    async fn is_held(&self, tenant: &TenantId, meta: &BlockMeta, holders: &[Ulid]) -> Result<bool, ReadError> {
+        if meta.partitions.is_empty() {
+            return Ok(true);
+        }
+        let open = |block| BlockReader::open(self.inner.bucket.clone(), tenant, block);
+        let mut own = open(meta.ulid).await?;
+        let mut holders = futures::future::try_join_all(holders.iter().copied().map(open)).await?;
+        for partition in &meta.partitions {
+            let mut missing = Profiles::new();
+            each_profile(&mut own, partition.part, |id| _ = missing.insert(id)).await?;
+            for holder in &mut holders {
+                let same_service =
+                    holder.meta().partitions.iter().filter(|other| other.service_name == partition.service_name);
+                for part in same_service.map(|other| other.part).collect::<Vec<_>>() {
+                    each_profile(holder, part, |id| _ = missing.remove(&id)).await?;
+                }
+            }
+            if !missing.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+async fn each_profile(
+    reader: &mut BlockReader,
+    part: u16,
+    mut found: impl FnMut([u8; 16]) + Send,
+) -> Result<(), ReadError> {
+    let series: Vec<u32> = (0..reader.series(part).await?.len() as u32).collect();
+    let mut sink = |_: u32, rows: &[ProfileRow]| rows.iter().for_each(|row| found(row.id.0));
+    reader.profiles(part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut sink).await?;
+    reader.forget(part);
+    Ok(())
+}
