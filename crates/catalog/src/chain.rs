@@ -67,7 +67,9 @@ impl Damage {
 
 impl CatalogStore {
     pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<Listed, CatalogError> {
-        Ok(Listed::of(tenant, self.inner.bucket.list(&keys::catalog_folder(tenant)).await?))
+        let entries = self.inner.bucket.list(&keys::catalog_folder(tenant)).await?;
+        self.inner.store_time.observe(&entries);
+        Ok(Listed::of(tenant, entries))
     }
 
     /// Takes two rounds of requests if nothing is damaged.

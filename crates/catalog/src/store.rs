@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
-use flamelake_object_storage::Bucket;
+use flamelake_object_storage::{Bucket, StoreTime};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -25,6 +25,7 @@ pub struct CatalogStore {
 pub(crate) struct Inner {
     pub(crate) bucket: Bucket,
     pub(crate) clock: SharedClock,
+    pub(crate) store_time: StoreTime,
     pub(crate) config: CatalogConfig,
     pub(crate) metrics: Metrics,
     pub(crate) cache: Mutex<Cache>,
@@ -36,7 +37,10 @@ impl CatalogStore {
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(config.cached_tenants_max, config.cached_blocks_max));
         let metrics = Metrics::register(registry);
-        Self { inner: Arc::new(Inner { bucket, clock, config, metrics, cache, countdowns: Mutex::default() }) }
+        let store_time = StoreTime::new(Arc::clone(&clock));
+        Self {
+            inner: Arc::new(Inner { bucket, clock, store_time, config, metrics, cache, countdowns: Mutex::default() }),
+        }
     }
 
     /// The last state seen, without asking the store; it may be old.

@@ -173,10 +173,10 @@ impl CatalogStore {
         let Some(oldest_kept) = checkpoints.len().checked_sub(CHECKPOINTS_KEPT).map(|at| checkpoints[at].0) else {
             return Ok(0);
         };
-        let before = self.ms_before(self.inner.config.delete_delay);
+        let delay = self.inner.config.delete_delay;
         let old_commits = commits.into_iter().filter(|(version, _)| *version <= oldest_kept);
         let old_checkpoints = checkpoints.into_iter().filter(|(version, _)| *version < oldest_kept);
-        let old = old_commits.chain(old_checkpoints).filter(|(_, entry)| entry.last_modified_ms <= before);
+        let old = old_commits.chain(old_checkpoints).filter(|(_, entry)| self.inner.store_time.is_older(entry, delay));
         let keys: Vec<String> = old.map(|(_, entry)| entry.key).collect();
         self.inner.bucket.delete_all(&keys).await?;
         Ok(keys.len())

@@ -73,11 +73,14 @@ impl Head {
         }
         let head = Arc::new(TenantHead {
             tenant: tenant.clone(),
-            first_version: catalog_version,
             flush: tokio::sync::Mutex::new(()),
             retry: Mutex::default(),
             traces: HeadTraces::default(),
-            state: Mutex::new(TenantState { cut: covered.clone(), ..TenantState::default() }),
+            state: Mutex::new(TenantState {
+                cut: covered.clone(),
+                first_version: catalog_version,
+                ..TenantState::default()
+            }),
         });
         tenants.insert(tenant.clone(), Arc::clone(&head));
         Ok(head)
@@ -88,8 +91,6 @@ impl Head {
 #[derive(Debug)]
 pub(crate) struct TenantHead {
     pub(crate) tenant: TenantId,
-    /// The catalog version read when the tenant was first met: older plans cannot be answered.
-    pub(crate) first_version: u64,
     /// Held while a flush of this tenant is under way: watermarks advance in order.
     pub(crate) flush: tokio::sync::Mutex<()>,
     /// When a flush that failed is due again.
@@ -146,6 +147,8 @@ pub(crate) struct TenantState {
     pub(crate) cut: BTreeMap<String, u64>,
     /// Highest row of each log that has left memory.
     pub(crate) dropped: BTreeMap<String, u64>,
+    /// Plans of older versions of the catalog may need rows that this head never had, or has no record of.
+    pub(crate) first_version: u64,
 }
 
 #[derive(Debug)]
@@ -216,6 +219,16 @@ impl TenantHead {
         state.retained.extend(
             generations.iter().map(|generation| Retained { generation: Arc::clone(generation), committed_at: now }),
         );
+    }
+
+    /// Forgets a log that has been deleted to its last object, because the catalog may now forget its watermark. `version` covers the log.
+    pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str, version: u64) {
+        let mut state = self.state.lock();
+        let gone: Vec<Retained> = state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
+        gone.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
+        if state.dropped.remove(log).is_some() || !gone.is_empty() {
+            state.first_version = version.max(state.first_version);
+        }
     }
 
     /// Drops retained generations committed before `cutoff` and the oldest beyond `bytes_max`, and symbols that no rows use and nobody

@@ -34,9 +34,6 @@ fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, Ingest
     let Some(tenant) = head.tenant(&request.tenant) else { return Ok(HeadSnapshot::empty()) };
     let stale =
         |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
-    if request.catalog_version < tenant.first_version {
-        return Err(stale(&request.tenant));
-    }
     let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
-    tenant.snapshot(request.query.rows(), through).ok_or_else(|| stale(&request.tenant))
+    tenant.snapshot(request.catalog_version, request.query.rows(), through).ok_or_else(|| stale(&request.tenant))
 }

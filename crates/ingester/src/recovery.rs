@@ -35,6 +35,11 @@ pub(crate) async fn delete_covered_logs(shared: &Shared, tenants: &[Arc<TenantHe
             Ok(true) => {
                 info!(log, "covered log deleted");
                 shared.forget_old_log(&log);
+                for tenant in tenants {
+                    if let Some(state) = shared.catalog.cached(&tenant.tenant) {
+                        tenant.forget_log(&shared.head.memory, &log, state.version);
+                    }
+                }
             }
             // The end mark of a log in a bucket stays for a while.
             Ok(false) => {}
@@ -272,7 +277,12 @@ async fn restore_tenant(
     }
     let own = format!("{ingester}/");
     let is_gone = |log: &String| log.starts_with(&own) && !there.contains(log);
-    let gone: Vec<String> = state.covered.keys().filter(|log| is_gone(log)).cloned().collect();
+    let mut gone: Vec<String> = state.covered.keys().filter(|log| is_gone(log)).cloned().collect();
+    if !gone.is_empty() {
+        // Only a listing after the catalog proves it: another process with this name may have begun a log since the first one.
+        let newest = logs_in_bucket(shared, ingester).await?;
+        gone.retain(|log| !newest.contains(log));
+    }
     if !gone.is_empty() {
         let commit = Commit { drop_logs: gone, ..Commit::default() };
         if let Err(error) = shared.catalog.commit(&tenant, commit).await {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_object_storage::{Bucket, ObjectEntry, PutOutcome, StorageError};
+use flamelake_object_storage::{Bucket, ObjectEntry, PutOutcome, StorageError, StoreTime};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesOrdered};
@@ -37,12 +37,14 @@ struct Shared {
     clock: SharedClock,
     metrics: JournalMetrics,
     tombstone_keep: Duration,
+    store_time: StoreTime,
 }
 
 impl ObjectLogStore {
     /// Logs in this bucket, which must have passed the probe.
     pub fn new(bucket: Bucket, tombstone_keep: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
-        Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep }) }
+        let store_time = StoreTime::new(Arc::clone(&clock));
+        Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep, store_time }) }
     }
 }
 
@@ -135,6 +137,7 @@ impl Shared {
     /// Numbers in the log, ascending, with their objects.
     async fn list(&self, log: &LogId) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
         let entries = self.bucket.list(&folder_of(log)).await?;
+        self.store_time.observe(&entries);
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
@@ -434,9 +437,7 @@ impl OldLog for OldObjectLog {
         let Some((highest, tombstone)) = listed.pop() else { return Ok(true) };
         let covered: Vec<u64> = listed.into_iter().map(|(seq, _)| seq).collect();
         self.shared.delete(&self.id, &covered).await?;
-        let age_ms = self.shared.clock.unix_nanos() / 1_000_000 - tombstone.last_modified_ms;
-        let keep_ms = i64::try_from(self.shared.tombstone_keep.as_millis()).unwrap_or(i64::MAX);
-        if age_ms < keep_ms {
+        if !self.shared.store_time.is_older(&tombstone, self.shared.tombstone_keep) {
             return Ok(false);
         }
         self.shared.bucket.delete(&key_of(&self.id, highest)).await?;

@@ -193,14 +193,16 @@ impl QueryBudget {
         let others = || accounts.by_id.values().filter(|(_, other)| other.id != attempt.id);
         let is_leaving = |other: &Attempt| other.dropped.is_cancelled() || other.is_done.load(Ordering::Relaxed);
         let leaving: u64 = others().filter(|(_, other)| is_leaving(other)).map(|(held, _)| held).sum();
-        let largest = others().filter(|(_, other)| !is_leaving(other)).max_by_key(|(held, _)| *held);
-        match largest {
+        // A query that has started again has given way once. Otherwise a stream of new queries could use up its attempts.
+        let is_large = |held: u64| held > self.bytes_max / SMALL_SHARE;
+        let large = || others().filter(|(held, other)| is_large(*held) && !is_leaving(other));
+        match large().max_by_key(|(held, other)| (!other.is_frugal, *held)) {
             _ if wanted > self.bytes_max || !can_wait => attempt.dropped.cancel(),
             _ if leaving >= bytes => {}
-            Some((held, other)) if *held > wanted => other.dropped.cancel(),
-            Some((held, _)) if *held > self.bytes_max / SMALL_SHARE => attempt.dropped.cancel(),
+            Some((held, other)) if !other.is_frugal && (attempt.is_frugal || *held > wanted) => other.dropped.cancel(),
+            Some(_) => attempt.dropped.cancel(),
             // No query is in the way: the allocator may be about to return memory.
-            _ => {}
+            None => {}
         }
         false
     }

@@ -33,11 +33,12 @@ impl TenantHead {
     /// Snapshots the rows above `through(log)` that may lie between the two instants. `None` if some of them have left memory already.
     pub(crate) fn snapshot(
         &self,
+        catalog_version: u64,
         rows: (TimestampNs, TimestampNs),
         through: impl Fn(&str) -> u64,
     ) -> Option<HeadSnapshot> {
         let state = self.state.lock();
-        if state.dropped.iter().any(|(log, dropped)| through(log) < *dropped) {
+        if catalog_version < state.first_version || state.dropped.iter().any(|(log, dropped)| through(log) < *dropped) {
             return None;
         }
         let flushing = state.flushing.iter().map(Arc::as_ref);

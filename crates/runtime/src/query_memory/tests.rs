@@ -44,6 +44,17 @@ async fn the_largest_query_gives_way() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_that_has_given_way_is_not_starved_by_later_ones() {
+    let budget = budget(MemoryPressure::never());
+    let later = (1..40).map(async |at| {
+        tokio::time::sleep(at * Duration::from_millis(60)).await;
+        grow(&budget, 40).await
+    });
+    let (first, later) = tokio::join!(grow(&budget, 125), join_all(later));
+    assert!(first == Ok(true) && later.iter().all(Result::is_ok), "{first:?} {later:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
     let budget = budget(MemoryPressure::never());
     let error = grow(&budget, 129).await.unwrap_err().to_string();

@@ -41,3 +41,17 @@ groups:
         annotations:
           summary: 'Some blocks cannot be merged and stay as they are.'
           runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/operations/runbooks/FlamelakeBlocksAside.md
+      - alert: FlamelakeBlocksKept
+        expr: max by (namespace) (flamelake_compactor_blocks_kept) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'Some blocks can neither be used nor safely destroyed.'
+          runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/operations/runbooks/FlamelakeBlocksKept.md
+      - alert: FlamelakeSuddenExpiry
+        expr: max by (namespace) (flamelake_compactor_sudden_expiry_tenants) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "More than a tenth of a tenant's data has passed its retention at once, and will be destroyed."
+          runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/operations/runbooks/FlamelakeSuddenExpiry.md

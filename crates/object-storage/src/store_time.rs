@@ -1,0 +1,70 @@
+//! The age of objects, in a way that a wrong wall clock cannot exaggerate.
+//!
+//! Logs and catalogs rely on names that stay taken for a stated time. A process whose clock is ahead would free them too early.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use flamelake_runtime::clock::SharedClock;
+
+use crate::ObjectEntry;
+
+/// A lower bound of the store's clock: the time of an object that was listed, plus the monotonic time since then.
+#[derive(Debug)]
+pub struct StoreTime {
+    clock: SharedClock,
+    /// What the store's clock showed at least, when the monotonic one showed 0.
+    origin_ms: AtomicI64,
+}
+
+impl StoreTime {
+    /// Without a listing, no object is old.
+    pub fn new(clock: SharedClock) -> Self {
+        Self { clock, origin_ms: AtomicI64::new(i64::MIN) }
+    }
+
+    /// Learns from a listing that has just been answered.
+    pub fn observe(&self, entries: &[ObjectEntry]) {
+        if let Some(newest_ms) = entries.iter().map(|entry| entry.last_modified_ms).max() {
+            self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
+        }
+    }
+
+    /// Has the object existed for this long, by the store's clock and by the wall clock?
+    pub fn is_older(&self, entry: &ObjectEntry, age: Duration) -> bool {
+        let store_ms = self.origin_ms.load(Ordering::Relaxed).saturating_add(millis(self.clock.monotonic()));
+        let now_ms = store_ms.min(self.clock.unix_nanos() / 1_000_000);
+        now_ms.saturating_sub(entry.last_modified_ms) >= millis(age)
+    }
+}
+
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_testkit::FakeClock;
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    fn written_at(hours: u32) -> ObjectEntry {
+        ObjectEntry { key: "a".to_owned(), bytes: 1, last_modified_ms: millis(hours * HOUR) }
+    }
+
+    #[test]
+    fn only_a_newer_object_or_waiting_makes_an_object_old() {
+        let clock = FakeClock::at_unix_nanos(millis(9000 * HOUR) * 1_000_000);
+        let time = StoreTime::new(clock.shared());
+        time.observe(&[written_at(1)]);
+        assert!(!time.is_older(&written_at(1), 2 * HOUR), "the wall clock alone proves nothing");
+        clock.advance(2 * HOUR);
+        assert!(time.is_older(&written_at(1), 2 * HOUR));
+        time.observe(&[written_at(5), written_at(7)]);
+        assert!(time.is_older(&written_at(5), 2 * HOUR) && !time.is_older(&written_at(6), 2 * HOUR));
+        time.observe(&[written_at(99_000)]);
+        assert!(!time.is_older(&written_at(9001), 2 * HOUR), "nor does an object from the future");
+    }
+}
