@@ -98,7 +98,7 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
     }
     // A file that is empty or cut off must not end every tenant's retention.
     if !matches!(overrides, Node::Map(_)) {
-        return Err(shape("overrides", overrides, "a block of tenants; write `overrides: {}` if there are none"));
+        return Err(shape("overrides", overrides, "a block of tenants; write `overrides: {}` for an empty one"));
     }
     let mut tenants = BTreeMap::new();
     for (name, limits) in entries {
@@ -108,7 +108,7 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
             source,
         })?;
         if *limits == Node::Nothing {
-            return Err(shape(&format!("overrides.{name}"), limits, "a block of limits; write `{}` if there are none"));
+            return Err(shape(&format!("overrides.{name}"), limits, "a block of limits; write `{}` for an empty one"));
         }
         tenants.insert(tenant, Arc::new(limits_of(limits, &format!("overrides of {name} in {origin}"), defaults)?));
     }

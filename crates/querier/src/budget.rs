@@ -21,7 +21,7 @@ const PROFILE_SENT_FACTOR: usize = 10;
 pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(
     attempt: impl Fn() -> F,
 ) -> Result<T, StatusError> {
-    within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?
+    Box::pin(within_budget(attempt)).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?
 }
 
 /// A tree, and the charges for drawing it.

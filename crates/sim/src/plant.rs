@@ -56,14 +56,16 @@ impl Plant {
 
     /// Runs beside the compactor, and never ends.
     pub(crate) async fn sweep(self, bucket: Bucket, catalog: Arc<CatalogStore>, clock: SharedClock) {
-        while self == Self::SweepByAge {
+        if self != Self::SweepByAge {
+            return std::future::pending().await;
+        }
+        loop {
             for tenant in catalog.tenants().await.unwrap_or_default() {
                 // A failure is tried again in the next round.
                 let _ = sweep_by_age(&bucket, &catalog, &clock, &tenant).await;
             }
             clock.sleep(Duration::from_secs(20)).await;
         }
-        std::future::pending().await
     }
 
     pub(crate) fn logs(self, logs: Arc<dyn LogStore>) -> Arc<dyn LogStore> {

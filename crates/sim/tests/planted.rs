@@ -18,8 +18,7 @@ fn shows(plant: Plant, failure: &str) -> bool {
 #[test]
 fn planted_bugs_are_found() {
     for plant in Plant::ALL {
-        let is_found = |seed: &u64| run(*seed, plant).failures.iter().any(|failure| shows(plant, failure));
-        let seed = (1..=SEEDS).find(is_found).unwrap_or_else(|| panic!("{plant:?} is not found in {SEEDS} seeds"));
-        println!("{plant:?} is found by seed {seed}");
+        let is_found = |seed| run(seed, plant).failures.iter().any(|failure| shows(plant, failure));
+        assert!((1..=SEEDS).any(is_found), "{plant:?} is not found in {SEEDS} seeds");
     }
 }
