@@ -31,6 +31,11 @@ impl CatalogStore {
         Ok(self.load_confirmed(tenant, &mut MetIds::new(), Listing::IfDue).await?.state)
     }
 
+    /// As [`load`](Self::load), and compared with a listing, which shows if versions in the middle of the chain were lost.
+    pub async fn load_listed(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+        Ok(self.load_confirmed(tenant, &mut MetIds::new(), Listing::Now).await?.state)
+    }
+
     /// Boxed, so that callers do not compile the work once more.
     pub(crate) fn load_confirmed<'a>(
         &'a self,

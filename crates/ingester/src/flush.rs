@@ -67,7 +67,11 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        let mut state = shared.catalog.load(tenant).await.map_err(catalog_error)?;
+        // A peer may have covered one of several logs. Written on a lost chain, the block would be half a duplicate, which no repair can use.
+        let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
+        let loaded =
+            if has_several_logs { shared.catalog.load_listed(tenant).await } else { shared.catalog.load(tenant).await };
+        let mut state = loaded.map_err(catalog_error)?;
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
         }

@@ -7,7 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_journal::{Journal, JournalConfig, JournalEntry, JournalError, Late, LogId, LogStore, OldEpoch};
+use flamelake_journal::{
+    Journal, JournalConfig, JournalEntry, JournalError, Late, LogId, LogStore, OldEpoch, older_epochs,
+};
 use flamelake_model::{Coded, ErrorCode};
 use flamelake_pprof::frame::Frame;
 use tracing::{error, info, warn};
@@ -35,7 +37,10 @@ pub(crate) async fn keep_open(
 ) -> Result<impl Future<Output = ()> + use<>, IngesterError> {
     let keeper = Keeper { shared: Arc::clone(shared), logs, ingester: ingester.to_owned(), config, registrar };
     match keeper.open().await {
-        Ok(journal) => shared.log.set(Slot::Open(journal)),
+        Ok(journal) => {
+            keeper.take_up_later_logs(&journal).await?;
+            shared.log.set(Slot::Open(journal));
+        }
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
             error!(
                 error = &error as &dyn std::error::Error,
@@ -62,6 +67,19 @@ impl Keeper {
         let journal = Journal::start(Arc::clone(&self.logs), &self.ingester, self.config.clone(), apply).await?;
         info!(log = %journal.log_name(), "log opened");
         Ok(Arc::new(journal))
+    }
+
+    /// A process with the same name that still runs begins a new log when the replay seals its old one.
+    async fn take_up_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
+        let replayed = self.shared.old_logs();
+        let mut later = older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
+        later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
+        for epoch in &later {
+            let rows = replay(&self.shared, epoch, 0).await?;
+            info!(log = epoch.log_name(), profiles = rows, "a log that was begun during the replay is taken up");
+        }
+        self.shared.add_old_logs(later);
+        Ok(())
     }
 
     /// Opens a log in the place of an ended one.
