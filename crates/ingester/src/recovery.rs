@@ -155,6 +155,13 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
             return Ok(true);
         }
     }
+    // The caller is about to report damage. A chain that the bucket has lost confirms itself, and only a listing shows that.
+    for tenant in tenants(shared).await? {
+        let listed = shared.catalog.load_listed(&tenant).await;
+        if listed.map_err(|source| IngesterError::Catalog { tenant, source })?.covered_of(log) >= seq {
+            return Ok(true);
+        }
+    }
     Ok(false)
 }
 
