@@ -114,15 +114,21 @@ impl SideHeads {
     ) -> Result<PartialAnswer, StatusError> {
         let to_status = |error: IngesterError| StatusError::from_coded(&error);
         let side = self.of(missing, own.clock.monotonic(), open).map_err(to_status)?;
-        self.read_on(&side, logs, missing).await.map_err(to_status)?;
+        if !self.read_on(&side, logs, missing).await.map_err(to_status)? {
+            // The query is planned again, and finds a new head.
+            self.0.lock().remove(missing);
+            let (tenant, version) = (request.tenant, request.catalog_version);
+            return Err(to_status(IngesterError::StaleCatalog { tenant, version }));
+        }
         // After the log: what was deleted from it until then is covered by what is read now.
         check_watermarks(own, missing, &request).await.map_err(to_status)?;
         own.metrics.answers_for_others_total.inc();
         query::answer(own, &side.shared.head, request).await
     }
 
-    /// Returns once all is in the head that the log held at the call.
-    async fn read_on(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<(), IngesterError> {
+    /// Returns once all is in the head that the log held at the call. False if the head has rows of a log that is gone: the catalog may
+    /// have forgotten its watermark, so they would count twice.
+    async fn read_on(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
         let begun = side.begun.load(Ordering::Acquire);
         let mut progress = side.progress.lock().await;
         if progress.is_too_large {
@@ -130,10 +136,13 @@ impl SideHeads {
         }
         // Somebody has begun after this call, and read to the end.
         if progress.done > begun {
-            return Ok(());
+            return Ok(true);
         }
         let turn = side.begun.fetch_add(1, Ordering::AcqRel) + 1;
         let epochs = older_epochs(logs, missing, None).await?;
+        if progress.read.keys().any(|log| epochs.iter().all(|epoch| epoch.log_name() != *log)) {
+            return Ok(false);
+        }
         for (position, epoch) in epochs.iter().enumerate() {
             let log = epoch.log_name();
             if progress.whole.contains(&log) {
@@ -145,7 +154,7 @@ impl SideHeads {
             }
         }
         progress.done = turn;
-        Ok(())
+        Ok(true)
     }
 
     /// What was read counts even if the caller goes away in the middle.
