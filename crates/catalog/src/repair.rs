@@ -22,7 +22,7 @@ use crate::survey::{KeepReason, Survey};
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 /// The blocks that a repair made live, and the state after it.
-type Repaired = (Vec<Ulid>, Arc<CatalogState>);
+type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
 
 /// A block that has waited this long for its commit is adopted. Adopting is always safe; waiting only avoids needless repairs.
 const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
@@ -99,7 +99,7 @@ impl CatalogStore {
     }
 
     /// Makes every block live that can be, without waiting for its commit. Returns these blocks and the new state.
-    pub async fn rebuild(&self, tenant: &TenantId) -> Result<Repaired, CatalogError> {
+    pub async fn rebuild(&self, tenant: &TenantId) -> Result<RepairOutcome, CatalogError> {
         let (mut adopted, state) = self.repair_for(tenant, None).await?;
         if !self.survey(tenant, &state, self.take_inventory(tenant).await?, true).await?.changes_state() {
             return Ok((adopted, state));
@@ -110,7 +110,7 @@ impl CatalogStore {
     }
 
     /// Repairs a catalog of which the caller knows that it has lost commits. Returns the blocks that became live, and the new state.
-    pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<Repaired, CatalogError> {
+    pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<RepairOutcome, CatalogError> {
         self.repair_for(tenant, Some(Cause::Loss(evidence))).await
     }
 
@@ -119,7 +119,7 @@ impl CatalogStore {
         &'a self,
         tenant: &'a TenantId,
         wanted: Option<Cause>,
-    ) -> BoxFuture<'a, Result<Repaired, CatalogError>> {
+    ) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
             let mut repairing = Repairing { wanted, ..Repairing::default() };
             let confirmed = self.load_anew(tenant, &mut MetIds::new(), &mut repairing).await?;

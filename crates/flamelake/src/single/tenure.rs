@@ -95,7 +95,7 @@ impl Tenure {
 
     /// The ingester, refusing everything once the tenure is over.
     pub(crate) fn guard(self: &Arc<Self>, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
-        if self.can_be_replaced { Arc::new(Tenured { tenure: Arc::clone(self), ingester }) } else { ingester }
+        if self.can_be_replaced { Arc::new(TenureGuard { tenure: Arc::clone(self), ingester }) } else { ingester }
     }
 }
 
@@ -109,13 +109,13 @@ impl Registrar for Tenure {
     }
 }
 
-struct Tenured {
+struct TenureGuard {
     tenure: Arc<Tenure>,
     ingester: Arc<dyn IngesterApi>,
 }
 
 #[async_trait]
-impl IngesterApi for Tenured {
+impl IngesterApi for TenureGuard {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         self.tenure.check()?;
         self.ingester.append(request).await
