@@ -31,7 +31,7 @@ LOADGEN = os.environ.get("FLAMELAKE_LOADGEN", TARGET / "flamelake-loadgen")
 TENANT = "load"
 CPU = "process_cpu:cpu:nanoseconds:cpu:nanoseconds"
 HEAP = "memory:inuse_space:bytes:space:bytes"
-# A hundred pods send twenty profiles each at 1x, one in 15 seconds (crates/loadgen/src/fleet.rs).
+# A hundred pods send twenty profiles each at 1x, one in 15 seconds (crates/tools/loadgen/src/fleet.rs).
 ROUNDS, INTERVAL_MS = 20, 15_000
 QUERIER = "/querier.v1.QuerierService/"
 # Milliseconds of Grafana Pyroscope at 1x and 4x (docs/benchmarks.md).

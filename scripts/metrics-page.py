@@ -43,7 +43,7 @@ def of_scrape(text: str) -> dict[str, tuple[str, str, set[str]]]:
 def of_source() -> dict[str, tuple[str, str, set[str]]]:
     """name -> (type, help, labels) of literals: for what no scrape shows yet. Labels stand as literals after the name."""
     found = {}
-    for path in (exercised.ROOT / "crates").glob("*/src/**/*.rs"):
+    for path in (exercised.ROOT / "crates").glob("*/*/src/**/*.rs"):
         for name, text, after in re.findall(r'"(flamelake_\w+)",\s*"([^"]+)"(?=(.{0,150}))', path.read_text(), re.S):
             labels = re.search(r'Vec::new\(\w+, &\[([^\]]*)\]|^[\s,)]*&\[([^\]]*)\]', after.split('"flamelake')[0])
             names = set(re.findall(r'"(\w+)"', labels[0])) if labels else set()

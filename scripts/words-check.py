@@ -12,10 +12,10 @@ from typing import NamedTuple
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 # What people read of each kind. Tools that only developers run are not in it.
 READ = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "docs/**/*.md", "changes/**/*.md", "web/README.md", "helm/**/*.md", "helm/**/*.yaml",
-        "helm/**/NOTES.txt", "crates/*/src/**/*.rs"]
+        "helm/**/NOTES.txt", "crates/*/*/src/**/*.rs"]
 SKIP = re.compile(r"/(?:node_modules|target|testkit|tidy|sim|loadgen|tests|benches)/|/tests\.rs$")
 # Files whose `///` comments become help texts.
-HELP = re.compile(r"/config\.rs$|flamelake/src/config/|config/src/limits\.rs$|crates/cli/")
+HELP = re.compile(r"/config\.rs$|flamelake/src/config/|config/src/limits\.rs$|crates/clients/cli/")
 RUST = re.compile(r'(?P<comment>//[^\n]*)|r(?P<fence>#*)"(?P<raw>.*?)"(?P=fence)|"(?P<text>(?:\\.|[^"\\])*)"|\'(?:\\.[^\']*|[^\'\\])\'', re.S)
 
 ITEM = re.compile(r"\s*(?:#\[[^\n]*\n\s*)*(?:pub(?:\(\w+\))? )?(?:async |unsafe )*(?:fn|const|static|type|mod|trait|impl|use)\b")

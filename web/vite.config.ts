@@ -14,7 +14,7 @@ export default defineConfig({
   base: './',
   plugins: [react()],
   server: { proxy },
-  // The policy that the server sends (crates/web), so that a breach of it is seen early.
+  // The policy that the server sends (crates/services/web), so that a breach of it is seen early.
   preview: { proxy, headers: { 'Content-Security-Policy': POLICY } },
   build: {
     target: 'es2022',

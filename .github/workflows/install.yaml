@@ -3,7 +3,7 @@
 name: install
 on:
   push: {branches: [main]}
-  pull_request: {paths: ["deploy/systemd/**", "deploy/debian/**", "scripts/package.sh", "scripts/install-test.py", "crates/web/**", ".github/workflows/install.yaml"]}
+  pull_request: {paths: ["deploy/systemd/**", "deploy/debian/**", "scripts/package.sh", "scripts/install-test.py", "crates/services/web/**", ".github/workflows/install.yaml"]}
   workflow_dispatch:
 permissions: {contents: read}
 concurrency: {group: "install-${{ github.ref }}", cancel-in-progress: true}

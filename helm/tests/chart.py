@@ -130,7 +130,7 @@ OF_DISTRIBUTORS = ["/api/v1/discarded", "/api/v1/costs", "/debuginfo.v1alpha1.De
 
 def of_distributors():
     """Paths that only a process with a distributor answers: all that the server wants the right to push for, and some."""
-    found = re.findall(r'\("([^"]+)", PUSH\)', (ROOT / "crates/flamelake/src/access.rs").read_text())
+    found = re.findall(r'\("([^"]+)", PUSH\)', (ROOT / "crates/server/flamelake/src/access.rs").read_text())
     assert len(found) > 5, "access.rs is not what it was"
     return found + OF_DISTRIBUTORS
 
@@ -160,7 +160,7 @@ def routes_know_distributors():
 
 def routes_lead_to_all_that_users_call():
     """Every path of access.rs but those of operators, and /metrics and /healthz, which tell how the server is."""
-    text = (ROOT / "crates/flamelake/src/access.rs").read_text()
+    text = (ROOT / "crates/server/flamelake/src/access.rs").read_text()
     paths = dict(re.findall(r'^    \("([^"]+)", ([\w:]+)\)', text, re.M))
     hidden = {"/metrics", "/healthz"} | {path for path, wanted in paths.items() if wanted == "ADMIN" and not path.startswith(("/api/v1/", "/status.v1."))}
     assert len(paths) > 40 and "/config" in hidden, "access.rs is not what it was"

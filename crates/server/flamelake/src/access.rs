@@ -1,0 +1,188 @@
+//! Which right each path needs. A test finds every route of the program and fails for one that is not listed here; what is not listed needs
+//! `admin`.
+
+use flamelake_rpc::auth::{Access, Right};
+
+/// Exact paths, and folders that end in `/`; the longest that fits counts.
+const PATHS: &[(&str, Access)] = &[
+    // Kubelets and Prometheus send no tokens; these tell nothing of any tenant.
+    ("/ready", Access::Open),
+    ("/healthz", Access::Open),
+    ("/metrics", Access::Open),
+    ("/grpc.health.v1.Health/", Access::Open),
+    // The page: the same for everybody. What it asks for wants rights.
+    ("/", Access::Open),
+    ("/explore", Access::Open),
+    ("/comparison", Access::Open),
+    ("/comparison-diff", Access::Open),
+    ("/ui", Access::Open),
+    ("/ui/", Access::Open),
+    ("/icon.svg", Access::Open),
+    ("/assets/", Access::Open),
+    // Who has no session comes here for one.
+    ("/auth/", Access::Open),
+    // Of the program, not of any data.
+    ("/api/v1/status/buildinfo", Access::AnyToken),
+    ("/capabilities.v1.FeatureFlagsService/", Access::AnyToken),
+    ("/grpc.reflection.v1.ServerReflection/", Access::AnyToken),
+    ("/grpc.reflection.v1alpha.ServerReflection/", Access::AnyToken),
+    ("/status.v1.StatusService/GetBuildInfo", Access::AnyToken),
+    ("/version.v1.Version/", Access::AnyToken),
+    ("/api/v1/compare", QUERY),
+    ("/api/v1/files/", QUERY),
+    ("/api/v1/functions", QUERY),
+    ("/api/v1/functions/", QUERY),
+    ("/api/v1/pgo/", QUERY),
+    ("/api/v1/tenant_limits", QUERY),
+    ("/mcp", QUERY),
+    ("/debuginfo.v1alpha1.DebuginfoService/ShouldInitiateUpload", PUSH),
+    ("/debuginfo.v1alpha1.DebuginfoService/Upload/", PUSH),
+    ("/debuginfo.v1alpha1.DebuginfoService/UploadFinished", PUSH),
+    ("/ingest", PUSH),
+    ("/opentelemetry.proto.collector.profiles.v1development.ProfilesService/", PUSH),
+    ("/otlp/v1development/profiles", PUSH),
+    ("/push.v1.PusherService/", PUSH),
+    ("/pyroscope/ingest", PUSH),
+    ("/v1development/profiles", PUSH),
+    ("/api/v1/costs", QUERY),
+    ("/api/v1/discarded", QUERY),
+    ("/adhocprofiles.v1.AdHocProfileService/", QUERY),
+    ("/adhocprofiles.v1.AdHocProfileService/Upload", WRITE_SETTINGS),
+    ("/debuginfo.v1alpha1.DebuginfoService/ListDebuginfo", QUERY),
+    ("/prometheus/", QUERY),
+    ("/pyroscope/", QUERY),
+    ("/querier.v1.QuerierService/", QUERY),
+    ("/settings.v1.RecordingRulesService/", WRITE_SETTINGS),
+    ("/settings.v1.RecordingRulesService/GetRecordingRule", QUERY),
+    ("/settings.v1.RecordingRulesService/ListRecordingRules", QUERY),
+    ("/settings.v1.SettingsService/", WRITE_SETTINGS),
+    ("/settings.v1.SettingsService/Get", QUERY),
+    ("/vcs.v1.VCSService/", QUERY),
+    ("/api/v1/delete", DELETE),
+    ("/api/v1/delete/", DELETE),
+    ("/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo", DELETE),
+    // The process, whatever tenant.
+    ("/api/v1/status/config", ADMIN),
+    ("/api/v1/status/config/", ADMIN),
+    ("/compactor/status", ADMIN),
+    ("/config", ADMIN),
+    ("/debug/pprof/", ADMIN),
+    ("/ingester/", ADMIN),
+    ("/ring", ADMIN),
+    ("/ring/forget", ADMIN),
+    ("/status.v1.StatusService/", ADMIN),
+];
+const PUSH: Access = Access::Needs(Right::Push);
+const QUERY: Access = Access::Needs(Right::Query);
+const WRITE_SETTINGS: Access = Access::Needs(Right::WriteSettings);
+const DELETE: Access = Access::Needs(Right::Delete);
+const ADMIN: Access = Access::Needs(Right::Admin);
+
+/// What the path needs.
+pub(crate) fn access(path: &str) -> Access {
+    listed(path).unwrap_or(ADMIN)
+}
+
+fn listed(path: &str) -> Option<Access> {
+    // Most differ in their first letter, which is quicker to compare than a text.
+    let similar = PATHS.iter().filter(|(known, _)| known.as_bytes().get(1) == path.as_bytes().get(1));
+    let fits = |known: &str| path == known || (known.len() > 1 && known.ends_with('/') && path.starts_with(known));
+    let known = similar.filter(|(known, _)| fits(known)).max_by_key(|(known, _)| known.len());
+    known.map(|(_, access)| *access)
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_api::METHODS;
+
+    use super::*;
+
+    #[test]
+    fn paths_want_what_they_do() {
+        for (path, expected) in [
+            ("/ready", Access::Open),
+            ("/ready/", ADMIN),
+            ("/metrics", Access::Open),
+            ("/grpc.health.v1.Health/Watch", Access::Open),
+            ("/", Access::Open),
+            ("/assets/x.js", Access::Open),
+            ("/api/v1/delete", DELETE),
+            ("/api/v1/delete/01ARZ3NDEKTSV4RRFFQ69G5FAV", DELETE),
+            ("/api/v1/deleted", ADMIN),
+            ("/settings.v1.SettingsService/Get", QUERY),
+            ("/settings.v1.SettingsService/GetAll", WRITE_SETTINGS),
+            ("/api/v1/discarded", QUERY),
+            ("/ingest", PUSH),
+            ("/debuginfo.v1alpha1.DebuginfoService/Upload/ab12", PUSH),
+            ("/pyroscope/ingest", PUSH),
+            ("/pyroscope/render", QUERY),
+            ("/push.v1.PusherService/Push", PUSH),
+            ("/querier.v1.QuerierService/Series", QUERY),
+            ("/config", ADMIN),
+            ("/api/v1/status/config", ADMIN),
+            ("/ring", ADMIN),
+            ("/ring/forget", ADMIN),
+            ("/ingester/flush", ADMIN),
+            ("/status.v1.StatusService/GetConfig", ADMIN),
+            ("/status.v1.StatusService/GetBuildInfo", Access::AnyToken),
+            ("/push.v1.PusherServiceX/Push", ADMIN),
+            ("/%69ngest", ADMIN),
+            ("", ADMIN),
+        ] {
+            assert_eq!(access(path), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn no_public_method_is_open_and_only_these_want_admin() {
+        let of = |wanted: Access| {
+            METHODS.iter().filter(|method| access(method.path) == wanted).map(|method| method.name).collect::<Vec<_>>()
+        };
+        assert_eq!(of(Access::Open), Vec::<&str>::new());
+        assert_eq!(of(ADMIN), ["GetConfig", "GetDiffConfig", "GetDefaultConfig"]);
+        assert_eq!(of(DELETE), ["DeleteDebuginfo"]);
+        assert_eq!(of(WRITE_SETTINGS), ["Upload", "Set", "Delete", "UpsertRecordingRule", "DeleteRecordingRule"]);
+        assert_eq!(of(PUSH), ["ShouldInitiateUpload", "UploadFinished", "Push"]);
+    }
+
+    /// The literal paths of a source file's routes, without its tests.
+    fn routes_of(source: &str) -> Vec<String> {
+        let source = source.split("#[cfg(test)]").next().unwrap_or_default();
+        let calls = source.split(".route(").skip(1).chain(source.split(".route_service(").skip(1));
+        let path = |call: &str| Some(call.trim_start().strip_prefix('"')?.split('"').next()?.to_owned());
+        calls.filter_map(path).collect()
+    }
+
+    fn sources(folder: &std::path::Path, found: &mut Vec<std::path::PathBuf>) {
+        for entry in std::fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                sources(&path, found);
+            } else if path.extension().is_some_and(|end| end == "rs") && !path.ends_with("tests.rs") {
+                found.push(path);
+            }
+        }
+    }
+
+    #[test]
+    fn every_route_states_its_right() {
+        let crates = flamelake_testkit::package_dir().join("../..");
+        let mut files = Vec::new();
+        let layers = std::fs::read_dir(crates).unwrap();
+        for package in layers.flat_map(|layer| std::fs::read_dir(layer.unwrap().path()).unwrap()) {
+            let folder = package.unwrap().path().join("src");
+            if folder.is_dir() {
+                sources(&folder, &mut files);
+            }
+        }
+        let mut routes: Vec<String> =
+            files.iter().flat_map(|file| routes_of(&std::fs::read_to_string(file).unwrap())).collect();
+        assert!(routes.len() > 50 && routes.iter().any(|path| path == "/ingester/flush"), "{routes:?}");
+        routes.extend(METHODS.iter().map(|method| method.path.to_owned()));
+        for route in routes {
+            // What stands in braces is the caller's.
+            let path = route.replace(['{', '}', '*'], "x");
+            assert!(listed(&path).is_some(), "{route} needs a line in PATHS: which right opens it?");
+        }
+    }
+}
