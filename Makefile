@@ -8,7 +8,7 @@ BENCH_ARGS ?= --noplot
 FLAMELAKE := $(CARGO_TARGET_DIR)/release/flamelake
 export FLAMELAKE_BIN ?= $(FLAMELAKE)
 DATA ?= ./data
-# Linters and the test runner, where scripts/install-tools.sh puts them.
+# Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
 # Tests compile our own crates with little optimisation, which takes a third of the time; `make test-release` tests them as they are released.
 TEST_PROFILE ?= --config .config/tests.toml
@@ -32,66 +32,66 @@ build: server ## Build these and the tools of benchmarks and simulation.
 	cargo build $(CARGO_FLAGS) --workspace --bins
 
 test: tools page ## Run all tests; real components are installed or their tests say that they skip.
-	@scripts/install-tools.sh runner
-	@scripts/install-tools.sh test
-	@scripts/test-web.sh
+	@scripts/lib/install-tools.sh runner
+	@scripts/lib/install-tools.sh test
+	@scripts/check/test-web.sh
 	$(RUN_TESTS)
-	PYTHONPATH=scripts python3 -m unittest cluster.tests
+	PYTHONPATH=scripts/lib python3 -m unittest cluster.tests
 
 test-release: TEST_PROFILE =
 test-release: SEED = $(shell date +%Y%m%d)
 test-release: test ## Run all tests on the optimised build; nightly.
 
 quick: tools page ## Run within two minutes of an edit: unit tests, laws, 30 simulated stories, a test of each promise.
-	@scripts/install-tools.sh runner
+	@scripts/lib/install-tools.sh runner
 	FLAMELAKE_SIM_SEEDS=30 $(RUN_TESTS) --profile quick
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
-	@scripts/install-tools.sh check
+	@scripts/lib/install-tools.sh check
 	cargo fmt --all --check
-	@scripts/lint.sh
+	@scripts/check/lint.sh
 	cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
 	cargo fetch --locked --quiet
 	cargo deny --offline --log-level error check bans licenses sources
 	RUSTDOCFLAGS="-D warnings" cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
 
 web: ## Build the web page (web/dist), which the server holds; needs Node.
-	@scripts/build-web.sh
+	@scripts/generate/build-web.sh
 
 page:
-	@scripts/build-web.sh try
+	@scripts/generate/build-web.sh try
 
 bench: tools build ## Measure: kernels by criterion, how they grow, then the load of docs/benchmarks.md against a fresh server.
 	cargo bench --locked --profile release --workspace --bench '*' -- $(BENCH_ARGS)
-	scripts/bench-growth.py
-	scripts/bench-server.sh
-	scripts/bench-drilldown.py
-	scripts/bench-memory.py
-	scripts/bench-cluster.sh
+	scripts/bench/bench-growth.py
+	scripts/bench/bench-server.sh
+	scripts/bench/bench-drilldown.py
+	scripts/bench/bench-memory.py
+	scripts/bench/bench-cluster.sh
 
 cluster-up: tools build ## Start a whole cluster as processes: etcd, an S3 server, every role more than once (data in ./data-cluster).
-	scripts/install-tools.sh test
-	scripts/cluster-up.py $(ARGS)
+	scripts/lib/install-tools.sh test
+	scripts/drill/cluster-up.py $(ARGS)
 
 chart-test: build ## Test the chart, the alerts, the dashboards and the links of the documentation.
-	CHART_PODS=1 scripts/helm-test.sh
+	CHART_PODS=1 scripts/check/helm-test.sh
 
 docs-test: build ## Run every command of the documentation on a real server, the quick start from a clean clone; check keys and links. DOCS_BUILD=1 builds there too.
-	python3 scripts/docs-check.py
-	python3 scripts/runbooks-check.py
-	python3 scripts/links-check.py
+	python3 scripts/check/docs-check.py
+	python3 scripts/check/runbooks-check.py
+	python3 scripts/check/links-check.py
 
 image-test: build ## Build the image and run it without rights or network; start the systemd units. Needs root; bases come from Debian where there is no registry.
-	scripts/install-tools.sh image
-	scripts/install-tools.sh test
-	scripts/systemd-test.sh
-	scripts/image-test.sh
+	scripts/lib/install-tools.sh image
+	scripts/lib/install-tools.sh test
+	scripts/check/systemd-test.sh
+	scripts/check/image-test.sh
 
 golden: build ## Play ../shared/golden (recorded answers) to a fresh server; skips where it is absent.
-	scripts/golden.sh
+	scripts/check/golden.sh
 
 fuzz: tools ## Run each fuzz target for FUZZ_SECONDS (default 60).
-	scripts/fuzz.sh
+	scripts/check/fuzz.sh
 
 sim: tools ## Play SEEDS (default 10000) simulated stories of faults; SEED=n plays one and prints its trace (docs/simulation.md).
 	cargo build $(CARGO_FLAGS) --workspace --bin flamelake-sim
@@ -99,16 +99,16 @@ sim: tools ## Play SEEDS (default 10000) simulated stories of faults; SEED=n pla
 
 docs: build ## Rewrite what is generated: the pages of keys and metrics, the chart's schema, dashboards.
 	UPDATE_GOLDEN=1 cargo test $(CARGO_FLAGS) --workspace --test command_line the_page_of_keys
-	scripts/metrics-page.py
-	scripts/chart-schema.py
-	scripts/dashboards.py
+	scripts/generate/metrics-page.py
+	scripts/generate/chart-schema.py
+	scripts/generate/dashboards.py
 
 book: ## Build the documentation as a site in ./book.
-	scripts/install-tools.sh docs
+	scripts/lib/install-tools.sh docs
 	$(HOME)/.cache/flamelake/helm-venv/bin/mdbook build
 
 print-bin:
 	@echo $(CARGO_TARGET_DIR)/release
 
 tools:
-	@scripts/install-tools.sh build
+	@scripts/lib/install-tools.sh build

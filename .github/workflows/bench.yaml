@@ -17,7 +17,7 @@ jobs:
         with: {fetch-depth: 0}
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
-      - run: scripts/install-tools.sh build
+      - run: scripts/lib/install-tools.sh build
       - name: Before
         run: |
           git checkout --quiet "${{ github.event.pull_request.base.sha }}"
@@ -26,6 +26,6 @@ jobs:
         run: |
           git checkout --quiet "${{ github.event.pull_request.head.sha }}"
           cargo bench --locked --profile release --workspace --bench '*' -- --noplot --measurement-time 2 --save-baseline after
-      - run: scripts/bench-compare.py "$CARGO_TARGET_DIR/criterion" before after > comment.md
+      - run: scripts/bench/bench-compare.py "$CARGO_TARGET_DIR/criterion" before after > comment.md
       - env: {GH_TOKEN: "${{ github.token }}"}
         run: gh pr comment "${{ github.event.pull_request.number }}" --edit-last --create-if-none --body-file comment.md

@@ -17,8 +17,8 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
       - run: make check
-      - run: python3 scripts/links-check.py
-      - run: python3 scripts/release-notes.py --check
+      - run: python3 scripts/check/links-check.py
+      - run: python3 scripts/release/release-notes.py --check
   audit:
     # Advisories change without a commit, so this may fail where the code has not changed. Their database (github.com/rustsec/advisory-db) could
     # not be reached where this was written: `cargo deny check advisories` has not been run there, bans, licences and sources have (make check).

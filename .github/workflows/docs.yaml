@@ -3,7 +3,7 @@
 name: docs
 on:
   push: {branches: [main]}
-  pull_request: {paths: ["**.md", "docs/**", "book.toml", "scripts/docs-check.py", "scripts/runbooks-check.py", ".github/workflows/docs.yaml"]}
+  pull_request: {paths: ["**.md", "docs/**", "book.toml", "scripts/check/docs-check.py", "scripts/check/runbooks-check.py", ".github/workflows/docs.yaml"]}
   workflow_dispatch:
 permissions: {contents: read}
 concurrency: {group: "docs-${{ github.ref }}", cancel-in-progress: true}
@@ -16,9 +16,9 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
-      - run: make build && scripts/install-tools.sh test
+      - run: make build && scripts/lib/install-tools.sh test
       # As root, for a network of its own in which port 4040 is free.
-      - run: sudo --preserve-env env "PATH=$PATH" DOCS_BUILD=1 FLAMELAKE_BIN="$(make -s print-bin)/flamelake" python3 scripts/docs-check.py
-      - run: FLAMELAKE_BIN="$(make -s print-bin)/flamelake" python3 scripts/runbooks-check.py
-      - run: python3 scripts/links-check.py
+      - run: sudo --preserve-env env "PATH=$PATH" DOCS_BUILD=1 FLAMELAKE_BIN="$(make -s print-bin)/flamelake" python3 scripts/check/docs-check.py
+      - run: FLAMELAKE_BIN="$(make -s print-bin)/flamelake" python3 scripts/check/runbooks-check.py
+      - run: python3 scripts/check/links-check.py
       - run: make book

@@ -3,7 +3,7 @@
 name: install
 on:
   push: {branches: [main]}
-  pull_request: {paths: ["deploy/systemd/**", "deploy/debian/**", "scripts/package.sh", "scripts/install-test.py", "crates/services/web/**", ".github/workflows/install.yaml"]}
+  pull_request: {paths: ["deploy/systemd/**", "deploy/debian/**", "scripts/release/package.sh", "scripts/check/install-test.py", "crates/services/web/**", ".github/workflows/install.yaml"]}
   workflow_dispatch:
 permissions: {contents: read}
 concurrency: {group: "install-${{ github.ref }}", cancel-in-progress: true}
@@ -20,8 +20,8 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
       - run: make server
-      - run: scripts/package.sh dist
-      - run: scripts/install-test.py archive deb cargo
+      - run: scripts/release/package.sh dist
+      - run: scripts/check/install-test.py archive deb cargo
       - name: The package installs, starts nothing by itself, and its service serves
         run: |
           sudo apt-get install --yes ./dist/*.deb

@@ -24,9 +24,9 @@ jobs:
         run: test "v$(cargo metadata --no-deps --format-version 1 | jq --raw-output '.packages[] | select(.name == "flamelake") | .version')" = "$GITHUB_REF_NAME"
       - run: make build
       - name: The web UI of `cargo install` is that of this release
-        run: scripts/web-snapshot.sh --check
-      - run: scripts/package.sh dist
-      - run: scripts/install-test.py archive deb
+        run: scripts/release/web-snapshot.sh --check
+      - run: scripts/release/package.sh dist
+      - run: scripts/check/install-test.py archive deb
       - name: The vector instructions of this architecture write the same frames
         run: cargo test --release --locked -p flamelake-pprof
       - uses: actions/upload-artifact@v4
@@ -45,7 +45,7 @@ jobs:
       - uses: azure/setup-helm@v4
       - uses: actions/download-artifact@v4
         with: {path: assets, merge-multiple: true}
-      - name: The notes of this version are written (scripts/release-notes.py)
+      - name: The notes of this version are written (scripts/release/release-notes.py)
         run: test -f "changes/${GITHUB_REF_NAME#v}.md" && test -z "$(ls changes/unreleased)"
       - run: helm package helm/flamelake --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME" --destination assets
       - run: cd assets && sha256sum -- * > SHA256SUMS

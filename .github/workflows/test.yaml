@@ -22,6 +22,6 @@ jobs:
         with: {go-version: "1.26"}
       - uses: Swatinem/rust-cache@v2
       - uses: actions/cache@v4
-        with: {path: ~/.cache/flamelake/bin, key: "tools-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('scripts/install-tools.sh') }}"}
+        with: {path: ~/.cache/flamelake/bin, key: "tools-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('scripts/lib/install-tools.sh') }}"}
       # At night everything runs on the build that is released.
       - run: make ${{ github.event_name == 'schedule' && 'test-release' || 'test' }}

@@ -1,4 +1,4 @@
-# Alerts on process. Each has a runbook of the same name and test cases in tests/cases.yaml (scripts/alerts-check.py).
+# Alerts on process. Each has a runbook of the same name and test cases in tests/cases.yaml (scripts/check/alerts-check.py).
 groups:
   - name: flamelake-process
     rules:

@@ -2,9 +2,9 @@
 # The page is the same for every machine.
 FROM --platform=$BUILDPLATFORM node:20-bookworm-slim AS page
 WORKDIR /src
-COPY scripts/build-web.sh scripts/
+COPY scripts/generate/build-web.sh scripts/generate/
 COPY web web
-RUN scripts/build-web.sh
+RUN scripts/generate/build-web.sh
 
 FROM rust:1.95-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev python3 && rm -rf /var/lib/apt/lists/*
@@ -13,7 +13,7 @@ COPY . .
 COPY --from=page /src/web/dist web/dist
 RUN cargo build --release --locked --workspace --bins && cp target/release/flamelake /flamelake
 # What it is made of; scanners of images find no crates in a binary.
-RUN python3 scripts/sbom.py > /flamelake.cdx.json
+RUN python3 scripts/release/sbom.py > /flamelake.cdx.json
 # A volume takes its owner from the folder below it; distroless has no shell to make one.
 RUN mkdir /empty
 

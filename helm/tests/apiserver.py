@@ -3,7 +3,7 @@
 an upgrade and a rollback go through, wrong objects are refused, and uninstalling leaves nothing but volumes.
 
 No controllers and no kubelet run: objects are stored and validated, nothing starts (helm/tests/pods.py starts it).
-Needs helm, kubectl, etcd and kube-apiserver (scripts/kube-apiserver.sh builds that one, once). Called by scripts/helm-test.sh."""
+Needs helm, kubectl, etcd and kube-apiserver (scripts/lib/kube-apiserver.sh builds that one, once). Called by scripts/check/helm-test.sh."""
 import json
 import os
 import pathlib
@@ -17,7 +17,7 @@ import time
 import yaml
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-sys.path.insert(0, str(ROOT / "scripts"))
+sys.path.insert(0, str(ROOT / "scripts/lib"))
 from ports import free_port  # noqa: E402
 
 CHART = ROOT / "helm/flamelake"
@@ -188,7 +188,7 @@ def refuses(server, folder):
 def main():
     missing = [name for name in ("etcd", "kube-apiserver", "helm", "kubectl") if not (TOOLS / name).exists()]
     if missing:
-        print(f"apiserver: {', '.join(missing)} missing (scripts/kube-apiserver.sh, scripts/install-tools.sh): not tested")
+        print(f"apiserver: {', '.join(missing)} missing (scripts/lib/kube-apiserver.sh, scripts/lib/install-tools.sh): not tested")
         return 0
     folder = pathlib.Path(tempfile.mkdtemp(prefix="flamelake-apiserver-"))
     server = None

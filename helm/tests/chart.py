@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Tests of the chart, without a cluster: rendering, validity for five versions of Kubernetes, refusal of wrong values, and what every
-workload must have. Called by scripts/helm-test.sh. FLAMELAKE_BIN: the server, to try the rendered configuration and `helm test`."""
+workload must have. Called by scripts/check/helm-test.sh. FLAMELAKE_BIN: the server, to try the rendered configuration and `helm test`."""
 import base64
 import contextlib
 import functools
@@ -22,7 +22,7 @@ import yaml
 from kubernetes_validate import utils
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-sys.path.insert(0, str(ROOT / "scripts"))
+sys.path.insert(0, str(ROOT / "scripts/lib"))
 from ports import free_port  # noqa: E402
 
 CHART = ROOT / "helm/flamelake"
@@ -543,7 +543,7 @@ def monitoring_is_whole():
             json.loads(text)
     for folder, pattern in (("alerts", "*.yaml"), ("dashboards", "*.json")):
         for path in (ROOT / "deploy" / folder).glob(pattern):
-            assert (CHART / "files" / folder / path.name).read_bytes() == path.read_bytes(), f"{path.name} of the chart is old: run scripts/dashboards.py"
+            assert (CHART / "files" / folder / path.name).read_bytes() == path.read_bytes(), f"{path.name} of the chart is old: run scripts/generate/dashboards.py"
 
 
 class Operators(dict):
@@ -714,7 +714,7 @@ def wait_for(url, process):
 
 
 def main():
-    check("schema is up to date", lambda: subprocess.run([sys.executable, ROOT / "scripts/chart-schema.py", "--check"], check=True))
+    check("schema is up to date", lambda: subprocess.run([sys.executable, ROOT / "scripts/generate/chart-schema.py", "--check"], check=True))
     check("lint", lambda: [helm("lint", "--strict", str(CHART), f"--values={CHART / each}") for each in SHIPPED])
     for shipped in SHIPPED + ENVIRONMENTS:
         check(f"{shipped}: rendered twice", lambda: rendered_twice_is_the_same(shipped))

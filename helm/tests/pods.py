@@ -7,7 +7,7 @@ role), `helm test` passes, and a rolling upgrade under load loses nothing and re
 With --ipv6 the same on a host that has no IPv4 at all: a network namespace of its own, which needs root.
 Each pod has an address of its own in 127.1.0.0/16 or fd00:10::/64, its containers' commands, arguments and variables, its ConfigMaps and Secrets as files,
 its probes and its time to stop. What is not Kubernetes': mounted paths and names of services are put in as text.
-Needs helm, etcd and versitygw; FLAMELAKE_BIN is the image. Called by scripts/helm-test.sh with CHART_PODS=1."""
+Needs helm, etcd and versitygw; FLAMELAKE_BIN is the image. Called by scripts/check/helm-test.sh with CHART_PODS=1."""
 import base64
 import json
 import os
@@ -21,11 +21,12 @@ import tempfile
 import time
 import urllib.request
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent.parent / "scripts"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent.parent / "scripts/lib"))
 import chart  # noqa: E402
+import yaml  # noqa: E402
+
 import drills  # noqa: E402
 import exercised  # noqa: E402
-import yaml  # noqa: E402
 from cluster import TOOLS  # noqa: E402
 
 CHART = exercised.ROOT / "helm/flamelake"

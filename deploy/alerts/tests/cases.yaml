@@ -1,5 +1,5 @@
 # For each alert: series that must fire it at the time given, and series that must not. One sample a minute, written as promtool has them.
-# scripts/alerts-check.py makes promtool tests of them and fails if an alert has no case.
+# scripts/check/alerts-check.py makes promtool tests of them and fails if an alert has no case.
 FlamelakeDown:
   at: 10m
   fires: {'up{job="flamelake", instance="a"}': '0x30'}

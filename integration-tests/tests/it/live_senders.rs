@@ -103,7 +103,7 @@ fn client(path: &str) -> PathBuf {
     flamelake_testkit::package_dir().join("clients").join(path)
 }
 
-/// Where `scripts/install-tools.sh test` puts what clients need: `<target>/clients`, for a test in `<target>/release/deps`.
+/// Where `scripts/lib/install-tools.sh test` puts what clients need: `<target>/clients`, for a test in `<target>/release/deps`.
 fn tools() -> anyhow::Result<PathBuf> {
     Ok(std::env::current_exe()?.ancestors().nth(3).context("a test lies in deps/")?.join("clients"))
 }
@@ -117,7 +117,7 @@ fn runs(program: &str, argument: &str) -> bool {
 fn has(who: &str, program: &str, argument: &str, installed: &Path) -> bool {
     let (runs, installed) = (runs(program, argument), installed.exists());
     if !(runs && installed) {
-        skip(who, format!("{program} runs: {runs}, its SDK is there: {installed}: run scripts/install-tools.sh test"));
+        skip(who, format!("{program} runs: {runs}, its SDK is there: {installed}: run scripts/lib/install-tools.sh test"));
     }
     runs && installed
 }

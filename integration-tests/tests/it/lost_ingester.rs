@@ -1,6 +1,6 @@
 //! No query fails when one of two processes dies, hangs or is stopped, and each answer is whole: the other reads its log in the bucket.
 //!
-//! `FLAMELAKE_PUSH_SECONDS=60` pushes for longer before that, which makes the log longer. `scripts/lost-ingester.py` measures how long queries take.
+//! `FLAMELAKE_PUSH_SECONDS=60` pushes for longer before that, which makes the log longer. `scripts/drill/lost-ingester.py` measures how long queries take.
 #![expect(clippy::print_stdout, reason = "how long queries took is what a reader of the test wants to see")]
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 

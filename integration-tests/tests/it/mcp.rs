@@ -145,12 +145,12 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
-    // <target>/release/deps/<this test>, beside which scripts/install-tools.sh puts clients.
+    // <target>/release/deps/<this test>, beside which scripts/lib/install-tools.sh puts clients.
     let test = std::env::current_exe()?;
     let target = test.ancestors().nth(3).context("a test lies in deps/")?;
     let program = target.join("clients/inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
     if !program.is_file() {
-        skip("the_inspector_calls_a_tool", "no MCP Inspector: run scripts/install-tools.sh test");
+        skip("the_inspector_calls_a_tool", "no MCP Inspector: run scripts/lib/install-tools.sh test");
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

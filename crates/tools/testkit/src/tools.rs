@@ -1,4 +1,4 @@
-//! Programs that some tests need: those that `scripts/install-tools.sh test` installs, else the machine's own. Where one cannot be
+//! Programs that some tests need: those that `scripts/lib/install-tools.sh test` installs, else the machine's own. Where one cannot be
 //! had, a line says who skips.
 
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ pub fn python_with(who: &str, module: &str) -> Option<PathBuf> {
     let found =
         [named, venv, Some("python3".into())].into_iter().flatten().find(|python| answers(python, &["-c", &import]));
     if found.is_none() {
-        eprintln!("SKIPPED {who}: no Python with the module {module}: run scripts/install-tools.sh test");
+        eprintln!("SKIPPED {who}: no Python with the module {module}: run scripts/lib/install-tools.sh test");
     }
     found
 }
@@ -37,7 +37,7 @@ pub fn faketime(who: &str) -> Option<String> {
     let system = PathBuf::from("/usr/lib/x86_64-linux-gnu/faketime").join(NAME);
     let found = [tool, Some(system)].into_iter().flatten().find(|library| library.is_file());
     if found.is_none() {
-        eprintln!("SKIPPED {who}: no {NAME}: run scripts/install-tools.sh test");
+        eprintln!("SKIPPED {who}: no {NAME}: run scripts/lib/install-tools.sh test");
     }
     found?.to_str().map(str::to_owned)
 }
@@ -46,7 +46,7 @@ fn answers(program: &PathBuf, arguments: &[&str]) -> bool {
     Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
 }
 
-/// Where `scripts/install-tools.sh` puts things.
+/// Where `scripts/lib/install-tools.sh` puts things.
 fn cache(variable: &str, folder: &str) -> Option<PathBuf> {
     let named = std::env::var_os(variable).map(PathBuf::from);
     named.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/flamelake").join(folder)))

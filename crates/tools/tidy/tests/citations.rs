@@ -21,7 +21,7 @@ struct Citation<'a> {
 fn citations_lead_to_headings() {
     let mut headings = HashMap::new();
     let mut wrong = Vec::new();
-    // Links between pages are checked by `scripts/links-check.py`.
+    // Links between pages are checked by `scripts/check/links-check.py`.
     for path in
         tracked_files().unwrap().into_iter().filter(|path| path.extension().is_none_or(|extension| extension != "md"))
     {

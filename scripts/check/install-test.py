@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+"""Installs Flamelake as its users do, each way into an empty folder, and does the main job there, outside of the checkout: a server starts, a profile is
+pushed and read back, the web UI is there. Usage: install-test.py [archive] [deb] [cargo]; without names the first two.
+
+Archive and package come from scripts/release/package.sh (PACKAGES: their folder, default dist). `cargo` builds the last commit by `cargo install --git`, which takes
+minutes. The image is tested by scripts/check/image-test.sh, the chart by helm/tests."""
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.error
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import exercised
+
+ROOT = exercised.ROOT
+PACKAGES = pathlib.Path(os.environ.get("PACKAGES", ROOT / "dist"))
+ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
+
+
+def run(*command: str | pathlib.Path, folder: pathlib.Path, **more: str) -> str:
+    done = subprocess.run([str(word) for word in command], cwd=folder, capture_output=True, text=True, env={"PATH": "/usr/bin:/bin", "HOME": str(folder)} | more)
+    if done.returncode:
+        sys.exit(f"install-test: {' '.join(map(str, command))}: {done.stderr[-2000:]}")
+    return done.stdout
+
+
+def the_one(pattern: str) -> pathlib.Path:
+    found = sorted(PACKAGES.glob(pattern))
+    if len(found) != 1:
+        sys.exit(f"install-test: {len(found)} files {PACKAGES}/{pattern}: run scripts/release/package.sh {PACKAGES}")
+    return found[0].resolve()
+
+
+def archive(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
+    run("tar", "--extract", "--file", the_one(f"flamelake-v*-linux-{ARCHITECTURE}.tar.gz"), folder=folder)
+    unpacked = folder / f"flamelake-{ARCHITECTURE}"
+    for name in ("LICENSE", "README.md", "flamelake.cdx.json", "systemd/flamelake.service", "systemd/flamelake@.service"):
+        assert (unpacked / name).stat().st_size, name
+    return unpacked / "flamelake", []
+
+
+def deb(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
+    """Unpacked, not installed: that needs root (docs/install.md). With the settings that it brings."""
+    package = the_one(f"flamelake_*_{ARCHITECTURE}.deb")
+    run("dpkg-deb", "--extract", package, folder, folder=folder)
+    control = run("dpkg-deb", "--field", package, folder=folder)
+    assert re.search(r"^Depends: libc6 \(>= 2\.\d+\)", control, re.M), control
+    unit = (folder / "usr/lib/systemd/system/flamelake.service").read_text()
+    for path in re.findall(r"(?<==)/(?:usr/bin|etc/flamelake)/[\w.]+", unit):
+        assert (folder / path[1:]).exists() or path.endswith("secrets.env"), f"the unit names {path}, which is not in the package"
+    return folder / "usr/bin/flamelake", [f"--config.file={folder}/etc/flamelake/flamelake.yaml"]
+
+
+def cargo(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
+    # With this machine's Rust, and what it has compiled of other crates.
+    subprocess.run(["cargo", "install", "--quiet", "--locked", "--git", f"file://{ROOT}", "--root", folder, "flamelake"], cwd=folder, check=True)
+    return folder / "bin/flamelake", []
+
+
+def ready(url: str, server: subprocess.Popen[bytes]) -> None:
+    end = time.monotonic() + 60
+    while time.monotonic() < end and server.poll() is None:
+        try:
+            urllib.request.urlopen(f"{url}/ready", timeout=5).close()
+            return
+        except (urllib.error.URLError, OSError):
+            time.sleep(0.1)
+    raise AssertionError("the server does not get ready")
+
+
+def main_job(binary: pathlib.Path, flags: list[str], folder: pathlib.Path) -> None:
+    url = f"http://127.0.0.1:{exercised.free_port()}"
+    profile = folder / "cpu.pprof"
+    profile.write_bytes(exercised.PROFILE.read_bytes())
+    log = folder / "log"
+    with log.open("wb") as file:
+        server = subprocess.Popen([binary, *flags, "--server.http-listen-address=127.0.0.1", f"--server.http-listen-port={url.rsplit(':', 1)[1]}",
+                                   f"--storage.filesystem.dir={folder}/data"], cwd=folder, env={"HOME": str(folder)}, stdout=file, stderr=file)
+    try:
+        ready(url, server)
+        run(binary, "push", "--url", url, "--now", profile, "--label", "service_name=installed", folder=folder)
+        top = run(binary, "query", "--url", url, "--type", exercised.TYPE, "--query", '{service_name="installed"}', "--output", "csv", "top", folder=folder)
+        assert "main.work" in top or "work" in top, f"what was pushed is not there: {top!r}"
+        run(binary, "canary", "--once", "--url", url, folder=folder)
+        with urllib.request.urlopen(url, timeout=10) as answer:
+            page = answer.read().decode()
+        scripts = re.findall(r'<script[^>]* src="([^"]+)"', page)
+        assert scripts, f"the web UI is missing: {page[:200]}"
+        with urllib.request.urlopen(urllib.request.Request(f"{url}/{scripts[0].lstrip('./')}"), timeout=10) as answer:
+            assert len(answer.read()) > 10_000, "the web UI is empty"
+    except AssertionError as error:
+        sys.exit(f"install-test: {error}\n{log.read_text()[-2000:]}")
+    finally:
+        server.terminate()
+        code = server.wait(60)
+    assert code == 0, f"the server ends with {code}"
+
+
+def main() -> None:
+    ways = {"archive": archive, "deb": deb, "cargo": cargo}
+    for name in sys.argv[1:] or ["archive", "deb"]:
+        with tempfile.TemporaryDirectory(prefix="flamelake-install-") as scratch:
+            folder = pathlib.Path(scratch)
+            binary, flags = ways[name](folder)
+            main_job(binary, flags, folder)
+        print(f"install-test: {name}: a profile was pushed and read back, and the web UI is there", flush=True)
+
+
+if __name__ == "__main__":
+    main()

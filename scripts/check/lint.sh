@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Linters and type checkers of everything that is not Rust. Linters see the tests too, type checkers only the source.
+set -euo pipefail
+
+cd "$(dirname "$0")/../.."
+mapfile -t python < <(git ls-files '*.py')
+mapfile -t shell < <(git ls-files '*.sh' .ci/run)
+ruff check --quiet "${python[@]}"
+mypy --no-error-summary
+shellcheck "${shell[@]}"
+python3 scripts/check/words-check.py
+
+cd web
+if ! command -v npm >/dev/null; then
+  echo 'skipped: lints of the web UI (they need Node)'
+  exit 0
+fi
+[ -d node_modules ] || npm ci --silent --no-progress
+npm run --silent check
+if [ ! -d lint/node_modules ] || [ lint/package-lock.json -nt lint/node_modules/.package-lock.json ]; then
+  (cd lint && npm ci --silent --no-progress)
+fi
+lint/node_modules/.bin/eslint --config lint/eslint.config.js --max-warnings 0 .

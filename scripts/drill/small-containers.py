@@ -1,0 +1,151 @@
+#!/usr/bin/env python3
+"""Is a server in a small container ever killed for memory? Default settings, but for the rate limit of a tenant, which would refuse the load; each limit in turn, and in each the same day: the load of docs/benchmarks.md by 64
+connections, 40 uploads of 30 MB at once, a flame graph of all services while blocks are merged. Prints a table for docs/operations/memory.md.
+Usage: scripts/drill/small-containers.py [MIB…], default 256 512 1024. Linux with cgroups, as root; needs `make build` (FLAMELAKE_BIN, and flamelake-loadgen beside it)."""
+import collections
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import urllib.parse
+from collections.abc import Iterator
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import exercised
+
+UPLOADS, UPLOAD_BYTES = 40, 30_000_000
+# A server takes 16,000 stacks in a profile, by default.
+STACKS = 15_000
+LOADGEN = pathlib.Path(os.environ.get("FLAMELAKE_LOADGEN", pathlib.Path(exercised.binary()).with_name("flamelake-loadgen")))
+
+
+class Container:
+    """A control group with a limit on memory, version 1 or 2."""
+
+    def __init__(self, limit: int) -> None:
+        root = pathlib.Path("/sys/fs/cgroup")
+        self.first = (root / "memory").is_dir()
+        self.folder = (root / "memory" if self.first else root) / f"flamelake-small-{os.getpid()}"
+        self.folder.mkdir()
+        (self.folder / ("memory.limit_in_bytes" if self.first else "memory.max")).write_text(str(limit))
+        if not self.first:
+            with contextlib.suppress(OSError):
+                (self.folder / "memory.swap.max").write_text("0")
+
+    def enter(self) -> None:
+        (self.folder / "cgroup.procs").write_text(str(os.getpid()))
+
+    def kills(self) -> int:
+        """How often the kernel ended a process of it for want of memory."""
+        text = (self.folder / ("memory.oom_control" if self.first else "memory.events")).read_text()
+        return int(dict(line.split() for line in text.splitlines()).get("oom_kill", 0))
+
+    def remove(self) -> None:
+        for _ in range(50):
+            with contextlib.suppress(OSError):
+                self.folder.rmdir()
+                return
+            time.sleep(0.1)
+
+
+def stacks() -> bytes:
+    """30 MB of folded stacks, as a long recording of a large program has them."""
+    lines, size, count = [], 0, 0
+    while size < UPLOAD_BYTES:
+        at = count % STACKS
+        lines.append(";".join(f"com.example.shop.module{at * 7 % (11 + depth * 13)}.Service.handle{depth}" for depth in range(24)) + f";leaf{at} 1\n")
+        size, count = size + len(lines[-1]), count + 1
+    return "".join(lines).encode()
+
+
+def statuses(answers: collections.Counter[int]) -> str:
+    return ", ".join(f"{count} × {status or 'no answer'}" for status, count in sorted(answers.items())) or "none"
+
+
+class Day:
+    def __init__(self, url: str, process: subprocess.Popen[bytes]) -> None:
+        self.url, self.process = url, process
+
+    def status(self, path: str, method: str = "GET", body: bytes | None = None) -> int:
+        """0 if there is no answer, as from a server that was killed."""
+        try:
+            return exercised.ask(self.url + path, method, body)[0]
+        except OSError:
+            return 0
+
+    def load(self) -> str:
+        """The standard load, from 64 connections."""
+        done = subprocess.run([LOADGEN, "--url", self.url, "--runs", "1", "--flush"], capture_output=True, text=True, timeout=600)
+        pushed, refused = re.search(r"^(\d+) profiles", done.stderr, re.M), re.search(r"^(\d+) of \d+ pushes were refused", done.stderr, re.M)
+        return f"{pushed[1]} profiles, {refused[1] if refused else 'none'} refused" if pushed else done.stderr.strip()[-80:]
+
+    def uploads(self, body: bytes) -> str:
+        answers: collections.Counter[int] = collections.Counter()
+
+        def upload(number: int) -> None:
+            status = self.status(f"/ingest?name=upload{number}&format=folded&from={int(time.time()) - 10}&until={int(time.time())}", "POST", body)
+            answers[status] += 1
+        threads = [threading.Thread(target=upload, args=(number,)) for number in range(UPLOADS)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        return statuses(answers)
+
+    def questions(self) -> str:
+        """Blocks are cut and merged while a day of everything is asked for."""
+        answers: collections.Counter[int] = collections.Counter()
+        for _ in range(10):
+            self.status("/ingester/flush", "POST")
+            query = urllib.parse.urlencode({"query": exercised.TYPE + "{}", "from": "now-24h", "until": "now"})
+            answers[self.status(f"/pyroscope/render?{query}")] += 1
+            time.sleep(1)
+        return statuses(answers)
+
+    def peak(self) -> int:
+        found = re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{self.process.pid}/status").read_text())
+        return int(found[1]) // 1024 if found else 0
+
+
+@contextlib.contextmanager
+def contained(container: Container) -> Iterator[Day]:
+    with tempfile.TemporaryDirectory() as scratch:
+        port = exercised.free_port()
+        process = subprocess.Popen(
+            [exercised.binary(), "--target=all", f"--storage.filesystem.dir={scratch}/data", "--server.http-listen-address=127.0.0.1",
+             f"--server.http-listen-port={port}", "--distributor.ingestion-rate-limit-mb=0", "--log.level=error"], preexec_fn=container.enter, stdout=subprocess.DEVNULL)
+        try:
+            url = f"http://127.0.0.1:{port}"
+            if not exercised.is_ready(url, process):
+                sys.exit("the server does not start")
+            yield Day(url, process)
+        finally:
+            process.send_signal(signal.SIGTERM)
+            process.wait(150)
+
+
+def main() -> int:
+    body, killed = stacks(), 0
+    print("| container | load | 40 uploads of 30 MB | flame graphs of all services, with merges | peak of the process | killed | serves afterwards |\n|---|---|---|---|---|---|---|")
+    for mebibytes in map(int, sys.argv[1:] or ["256", "512", "1024"]):
+        container = Container(mebibytes << 20)
+        try:
+            with contained(container) as day:
+                load, uploads, questions = day.load(), day.uploads(body), day.questions()
+                lives = day.process.poll() is None
+                serves = lives and exercised.ask(day.url + "/ready")[0] == 200 and exercised.ask(f"{day.url}/ingest?name=after&from={int(time.time())}", "POST", b"a;b 1")[0] == 200
+                print(f"| {mebibytes} MiB | {load} | {uploads} | {questions} | {day.peak() if lives else '?'} MiB | {container.kills()} | {'yes' if serves else 'no'} |", flush=True)
+                killed += container.kills() + (not serves)
+        finally:
+            container.remove()
+    return killed
+
+
+if __name__ == "__main__":
+    sys.exit(1 if main() else 0)

@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""Writes helm/flamelake/values.schema.json: the shape of the chart's values, with the server's keys and limits as
+docs/configuration.md has them, so that a wrong one is refused before anything is installed. --check compares only."""
+import json
+import pathlib
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TARGET = ROOT / "helm/flamelake/values.schema.json"
+
+SCALAR = {"type": ["string", "number", "boolean"]}
+TYPES = {
+    "bool": {"anyOf": [{"type": "boolean"}, {"type": "string", "pattern": r"^(true|false|\$\{.*)$"}]},
+    "number": {"type": ["integer", "string"]},
+    "decimal": {"type": ["number", "string"]},
+    "list": {"type": ["array", "string"]},
+    "rules": {"type": ["array", "string"]},
+    "recording rules": {"type": ["array", "string"]},
+    "groups": {"type": ["object", "string"]},
+    "sampling": {"type": ["object", "string"]},
+}
+
+
+def keys() -> Iterator[tuple[str, str, str | None]]:
+    """(key, type, short name of the limit or None) of every row of the page."""
+    for line in (ROOT / "docs/configuration.md").read_text().splitlines():
+        row = re.match(r"\| `([a-z0-9.-]+)` \| ([\w ]+) \|", line)
+        if row:
+            limit = re.search(r"Also `limits\.(\w+)`", line)
+            yield row[1], row[2], limit and limit[1]
+            secret = re.search(r"Or `([a-z0-9.-]+-file)`", line)
+            if secret:
+                yield secret[1], "text", None
+
+
+def limits() -> dict[str, Any]:
+    return spellings({short.replace("_", "-"): TYPES.get(kind, SCALAR) for _, kind, short in keys() if short})
+
+
+def spellings(properties: dict[str, Any]) -> dict[str, Any]:
+    """Keys with dashes, which may as well be written with underscores."""
+    patterns = {"^" + name.replace("-", "[-_]") + "$": shape for name, shape in properties.items()}
+    return {"type": "object", "additionalProperties": False, "patternProperties": patterns}
+
+
+def server_keys() -> dict[str, Any]:
+    """The nested YAML of the server; `-` and `_` are the same there."""
+    tree: dict[str, Any] = {}
+    for key, kind, _ in keys():
+        at = tree
+        *levels, leaf = key.split(".")
+        for level in levels:
+            at = at.setdefault(level, {})
+        at[leaf] = TYPES.get(kind, SCALAR)
+    tree["limits"] = None
+    # As files of Pyroscope have it.
+    tree["multitenancy-enabled"] = TYPES["bool"]
+
+    def shape(node: dict[str, Any] | None) -> dict[str, Any]:
+        if node is None:
+            return {"$ref": "#/definitions/limits"}
+        if "type" in node and not isinstance(node["type"], dict) or "anyOf" in node:
+            return node
+        return spellings({name: shape(child) for name, child in node.items()})
+
+    return shape(tree)
+
+
+def obj(properties: dict[str, Any], required: Sequence[str] = ()) -> dict[str, Any]:
+    shape = {"type": "object", "additionalProperties": False, "properties": properties}
+    return shape | ({"required": list(required)} if required else {})
+
+
+def enum(*values: str) -> dict[str, Any]:
+    return {"type": "string", "enum": list(values)}
+
+
+TEXT, BOOL, ANY, LIST = {"type": "string"}, {"type": "boolean"}, {"type": "object"}, {"type": "array"}
+TEXTS = {"type": "array", "items": TEXT}
+OBJECTS = {"type": "array", "items": ANY}
+TEXT_MAP = {"type": "object", "additionalProperties": TEXT}
+COUNT = {"type": "integer", "minimum": 0}
+PORTS = {"type": "array", "items": {"type": "integer", "minimum": 1, "maximum": 65535}}
+DURATION = {"type": "string", "pattern": r"^[0-9]+(ms|s|m|h)$"}
+SIZE = {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti)?$"}
+RESOURCES = obj({"requests": ANY, "limits": ANY, "claims": LIST})
+PROBE = {"type": "object", "properties": {name: COUNT for name in ("periodSeconds", "failureThreshold", "timeoutSeconds")}}
+DISK = {"enabled": BOOL, "size": SIZE, "storageClassName": TEXT}
+TENANT = r"^[A-Za-z0-9!_.*'()-]{1,150}$"
+IMAGE = obj({"registry": TEXT, "repository": TEXT, "tag": TEXT, "digest": {"type": "string", "pattern": "^(sha256:[0-9a-f]{64})?$"},
+             "pullPolicy": enum("Always", "IfNotPresent", "Never")})
+SERVICE_ACCOUNT = obj({"create": BOOL, "name": TEXT, "annotations": TEXT_MAP, "labels": TEXT_MAP})
+ZONE = obj({"name": {"type": "string", "pattern": "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", "maxLength": 10}, "topologyZone": TEXT,
+            "replicaCount": COUNT}, ["name", "topologyZone"])
+
+
+def workload() -> dict[str, Any]:
+    return {
+        "replicaCount": COUNT,
+        "extraArgs": {"type": "object", "additionalProperties": SCALAR},
+        "image": IMAGE,
+        "extraEnvVars": {"anyOf": [OBJECTS, {"type": "object", "additionalProperties": {"type": ["string", "number", "boolean", "object"]}}, {"type": "null"}]},
+        "initContainers": OBJECTS, "annotations": TEXT_MAP, "dnsPolicy": TEXT, "extraEnvFrom": OBJECTS, "extraVolumes": OBJECTS, "extraVolumeMounts": OBJECTS,
+        "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP, "nodeSelector": TEXT_MAP, "tolerations": OBJECTS, "affinity": ANY,
+        "priorityClassName": TEXT, "topologySpreadConstraints": OBJECTS, "resources": RESOURCES,
+        "podSecurityContext": ANY, "securityContext": ANY,
+        "persistence": obj(DISK | {
+            "accessModes": TEXTS, "annotations": TEXT_MAP,
+            "retentionPolicy": obj({"whenDeleted": enum("Retain", "Delete"), "whenScaled": enum("Retain", "Delete")})}),
+        "updateStrategy": enum("RollingUpdate", "OnDelete"),
+        "terminationGracePeriodSeconds": {"type": "integer", "minimum": 30},
+        "preStopSleepSeconds": COUNT,
+        "probes": obj({"startup": PROBE, "liveness": PROBE, "readiness": PROBE}),
+        "podDisruptionBudget": obj({"enabled": BOOL, "maxUnavailable": {"type": ["integer", "string"]}}),
+        "autoscaling": obj({"enabled": BOOL, "minReplicas": COUNT, "maxReplicas": COUNT,
+                            "targetCPUUtilizationPercentage": {"type": ["integer", "null"]}, "metrics": OBJECTS, "behavior": ANY}),
+        "service": obj({"type": enum("ClusterIP", "NodePort", "LoadBalancer"), "port": PORTS["items"], "annotations": TEXT_MAP}),
+    }
+
+
+def schema() -> dict[str, Any]:
+    component = obj(workload() | {"enabled": BOOL, "kind": enum("Deployment", "StatefulSet"), "target": TEXT})
+    secret = lambda *names: obj({"name": TEXT} | {name: TEXT for name in names})
+    monitor = obj({"enabled": BOOL, "labels": TEXT_MAP, "interval": DURATION, "scrapeTimeout": DURATION, "tlsConfig": ANY})
+    port = lambda keys, **more: obj({"existingSecret": TEXT, "keys": obj({name: TEXT for name in ("cert", "key", *keys)})} | more)
+    client = {"tenant": TEXT, "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP, "token": obj({"existingSecret": secret("key")}),
+              "clientCertificate": obj({"existingSecret": secret("key")})}
+    # Parts of the Pyroscope chart that are none of ours may be there if they are off.
+    off = {"type": "object", "properties": {"enabled": {"const": False}}, "required": ["enabled"]}
+    names = ["distributor", "ingester", "store-gateway", "querier", "compactor", "write", "read", "backend"]
+    return {"$schema": "http://json-schema.org/draft-07/schema#", "title": "Values of the chart flamelake",
+            "definitions": {"workload": component, "limits": limits(), "flamelake": obj(workload() | {
+                "structuredConfig": server_keys(),
+                "tenantOverrides": {"type": "object", "propertyNames": {"pattern": TENANT}, "additionalProperties": {"$ref": "#/definitions/limits"}},
+                "multitenancyEnabled": BOOL,
+                "log": obj({"level": TEXT, "format": enum("logfmt", "json")}),
+                "components": obj({name: {"$ref": "#/definitions/workload"} for name in names}),
+                "serviceAccount": SERVICE_ACCOUNT, "imagePullSecrets": OBJECTS, "nameOverride": TEXT, "fullnameOverride": TEXT,
+            })}} | obj({
+        "nameOverride": TEXT, "fullnameOverride": TEXT,
+        "global": {"type": "object", "properties": {"imageRegistry": TEXT, "imagePullSecrets": OBJECTS}},
+        "architecture": obj({"microservices": obj({"enabled": BOOL}), "zones": {"type": "array", "items": ZONE},
+                             "zoneRollout": obj({"enabled": BOOL, "image": TEXT, "resources": RESOURCES})}),
+        "flamelake": {"$ref": "#/definitions/flamelake"}, "pyroscope": {"$ref": "#/definitions/flamelake"},
+        "alloy": off, "agent": off, "minio": off,
+        "storage": obj({
+            "backend": enum("filesystem", "s3", "gcs", "azure", "in-memory"),
+            "prefix": {"type": "string", "pattern": "^[A-Za-z0-9_./-]*$"},
+            "s3": obj({"bucketName": TEXT, "region": TEXT, "endpoint": TEXT, "insecure": BOOL, "forcePathStyle": BOOL,
+                       "existingSecret": secret("accessKeyIdKey", "secretAccessKeyKey"), "ca": obj({"existingSecret": TEXT, "key": TEXT})}),
+            "gcs": obj({"bucketName": TEXT, "existingSecret": secret("key")}),
+            "azure": obj({"accountName": TEXT, "containerName": TEXT, "endpoint": TEXT, "existingSecret": secret("key")}),
+        }),
+        "etcd": obj({
+            "enabled": BOOL, "image": TEXT, "replicaCount": {"type": "integer", "enum": [3, 5]}, "persistence": obj(DISK), "resources": RESOURCES,
+            "nodeSelector": TEXT_MAP, "tolerations": OBJECTS, "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP,
+            "tls": obj({"existingSecret": TEXT, "certManager": obj({"enabled": BOOL, "issuerRef": ANY})})}),
+        "externalEtcd": obj({
+            "endpoints": TEXTS, "prefix": TEXT, "existingSecret": secret("usernameKey", "passwordKey"),
+            "tls": obj({"enabled": BOOL, "existingSecret": TEXT, "keys": obj({"ca": TEXT, "cert": TEXT, "key": TEXT}), "serverName": TEXT})}),
+        "trial": obj({
+            "etcd": obj({"enabled": BOOL, "image": TEXT, "replicaCount": {"type": "integer", "enum": [1, 3, 5]}, "persistence": obj(DISK),
+                         "resources": RESOURCES}),
+            "s3": obj({"enabled": BOOL, "image": TEXT, "bucketName": TEXT, "persistence": obj(DISK), "resources": RESOURCES})}),
+        "tls": obj({"public": port(["ca", "clientCa"], clientAuth=enum("none", "request", "require")), "admin": port([]),
+                    "internal": port(["ca"], serverName=TEXT)}),
+        "tokens": obj({"existingSecret": secret("key")}),
+        "serviceAccount": SERVICE_ACCOUNT,
+        "ingress": obj({"enabled": BOOL, "className": TEXT, "annotations": TEXT_MAP, "labels": TEXT_MAP,
+                        "pathType": enum("Prefix", "Exact", "ImplementationSpecific"), "hosts": TEXTS, "tls": OBJECTS,
+                        "bodySizeMax": TEXT, "timeoutSeconds": COUNT, "grpc": BOOL, "exposeAll": BOOL}),
+        "route": obj({"enabled": BOOL, "annotations": TEXT_MAP, "labels": TEXT_MAP, "parentRefs": OBJECTS, "hostnames": TEXTS, "grpc": BOOL,
+                      "exposeAll": BOOL}),
+        "authProxy": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "existingSecret": secret("key"),
+                          "bodySizeMax": TEXT, "resources": RESOURCES}),
+        "networkPolicy": obj({
+            "enabled": BOOL, "clients": OBJECTS, "metrics": OBJECTS, "storage": obj({"ports": PORTS, "to": OBJECTS}),
+            "etcd": obj({"ports": PORTS, "to": OBJECTS}), "dns": obj({"to": OBJECTS}), "extraEgress": OBJECTS}),
+        "serviceMonitor": monitor, "podMonitor": monitor,
+        "prometheusRule": obj({"enabled": BOOL, "labels": TEXT_MAP, "runbookUrl": TEXT}),
+        "dashboards": obj({"enabled": BOOL, "labels": TEXT_MAP, "annotations": TEXT_MAP}),
+        "tests": obj(client | {"enabled": BOOL, "thenPost": TEXT}),
+        "canary": obj(client | {"enabled": BOOL, "interval": DURATION, "resources": RESOURCES}),
+        "extraObjects": LIST,
+    })
+
+
+def main() -> None:
+    text = json.dumps(schema(), indent=1) + "\n"
+    if "--check" in sys.argv:
+        if TARGET.read_text() != text:
+            sys.exit("values.schema.json is behind docs/configuration.md: run scripts/generate/chart-schema.py")
+        return
+    TARGET.write_text(text)
+
+
+if __name__ == "__main__":
+    main()

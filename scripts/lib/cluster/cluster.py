@@ -1,0 +1,84 @@
+"""Etcd, an S3 server and processes of ours that meet there."""
+import pathlib
+from collections.abc import Callable, Mapping, Sequence
+from typing import Self
+
+import exercised
+from cluster.processes import TOOLS, Processes
+
+# Every role more than once: what each process runs, by its name.
+ROLES = {"front-0": "distributor,querier", "front-1": "distributor,querier", "ingester-0": "ingester", "ingester-1": "ingester", "ingester-2": "ingester",
+         "store-gateway-0": "store-gateway", "store-gateway-1": "store-gateway", "compactor-0": "compactor", "compactor-1": "compactor"}
+LOOPBACK = "127.0.0.1"
+
+
+class Cluster(Processes):
+    """`with Cluster(folder) as cluster:` everything is ready inside, and gone after it. Processes may be stopped there and started again, with other flags
+    (`role`), another build, or not at all."""
+
+    def __init__(self, folder: str | pathlib.Path, roles: Mapping[str, str] = ROLES, flags: Sequence[str] = (), *, binary: str | None = None,
+                 flags_of: Callable[["Cluster", str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None) -> None:
+        """`flags` are for all processes of ours, `flags_of` gives those that one starts with. `ports` that are not given are free ones."""
+        super().__init__(folder, ports)
+        self.roles, self.flags, self.flags_of = dict(roles), list(flags), flags_of
+        self.binary = binary or exercised.binary()
+        self.etcds = ["etcd"] if etcds == 1 else [f"etcd-{n}" for n in range(etcds)]
+
+    def __enter__(self) -> Self:
+        try:
+            self.start_all()
+            for name in self.roles:
+                self.ready(name)
+        except BaseException:
+            self.end()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.end()
+
+    def start_all(self) -> None:
+        """Waits for nobody."""
+        for name in self.etcds:
+            self.etcd(name)
+        self.s3()
+        for name in self.roles:
+            self.role(name, *self.flags_of(self, name))
+
+    def etcd(self, name: str = "etcd") -> None:
+        members = ",".join(f"n{n}={self.url(each + '/peer')}" for n, each in enumerate(self.etcds))
+        client, peer = self.url(name), self.url(f"{name}/peer")
+        self.start(name, TOOLS / "etcd", f"--name=n{self.etcds.index(name)}", "--log-level=warn", f"--data-dir={self.folder / name}",
+                   f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
+                   f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={members}")
+
+    def s3(self) -> None:
+        objects = self.folder / "objects"
+        (objects / "profiles").mkdir(parents=True, exist_ok=True)
+        self.start("s3", TOOLS / "versitygw", "--access", "flamelake", "--secret", "flamelake-secret", "--quiet", "--port", f"{LOOPBACK}:{self.port('s3')}",
+                   "posix", objects)
+
+    def role(self, name: str, *flags: str, before: Sequence[str] = (), binary: str | None = None) -> None:
+        """Starts a process of ours; `before` is what starts the command, `binary` another build."""
+        endpoints = ",".join(f"{LOOPBACK}:{self.port(etcd)}" for etcd in self.etcds)
+        self.start(name, *before, binary or self.binary, f"--target={self.roles[name]}", *self.listen(name), f"--ring.instance-id={name}",
+                   f"--ring.instance-addr={LOOPBACK}", f"--ring.etcd.endpoints={endpoints}", *self.store(), *self.flags, *flags)
+
+    def alone(self, name: str, *flags: str) -> None:
+        """Starts a process of all roles that is no member: its data lies in a folder of its own."""
+        self.start(name, self.binary, "--target=all", *self.listen(name), f"--storage.filesystem.dir={self.folder / name}", *self.flags, *flags)
+
+    def listen(self, name: str) -> list[str]:
+        return [f"--server.http-listen-address={LOOPBACK}", f"--server.http-listen-port={self.port(name)}",
+                f"--server.grpc-listen-address={LOOPBACK}", f"--server.grpc-listen-port={self.port(name + '/grpc')}"]
+
+    def store(self) -> list[str]:
+        """Where the bucket is; also flags of `flamelake admin`."""
+        return ["--storage.backend=s3", f"--storage.s3.endpoint={LOOPBACK}:{self.port('s3')}", "--storage.s3.bucket-name=profiles",
+                "--storage.s3.access-key-id=flamelake", "--storage.s3.secret-access-key=flamelake-secret", "--storage.s3.insecure=true",
+                "--storage.s3.force-path-style=true"]
+
+    def stop_in_order(self) -> None:
+        """Roles first, so that they can commit and leave."""
+        self.stop_together(list(self.roles))
+        self.stop_together(list(self.processes))
