@@ -10,6 +10,7 @@ use reqwest::header;
 use serde::Deserialize;
 
 use flamelake_config::Secret;
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
 
 use super::Target;
@@ -81,13 +82,12 @@ impl CallError {
 
 /// Repeats a call while the server says that it cannot take it just now.
 pub(super) async fn patiently<T>(call: impl AsyncFn() -> Result<T, CallError>) -> Result<T, CallError> {
-    let (clock, mut wait) = (SystemClock::shared(), FIRST_WAIT);
+    let (clock, mut backoff) = (SystemClock::shared(), Backoff::new(FIRST_WAIT, Duration::MAX));
     for _ in 1..ATTEMPTS_MAX {
         match call().await {
-            Err(error) if error.is_passing() => clock.sleep(wait).await,
+            Err(error) if error.is_passing() => clock.sleep(backoff.next_pause()).await,
             other => return other,
         }
-        wait *= 2;
     }
     call().await
 }

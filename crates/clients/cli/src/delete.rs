@@ -11,6 +11,7 @@ use flamelake_api::types::v1::Labels;
 use flamelake_config::format_duration;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
 use serde::Deserialize;
 use serde_json::json;
@@ -160,14 +161,13 @@ impl Create {
 async fn done(client: &Client, created: &str) -> anyhow::Result<String> {
     let read = |text: &str| serde_json::from_str::<Row>(text).context("cannot read the server's response");
     let (clock, mut row) = (SystemClock::shared(), read(created)?);
-    let ([mut wait, longest], mut failures, mut told) = (WAITS, 0, String::new());
+    let (mut backoff, mut failures, mut told) = (Backoff::new(WAITS[0], WAITS[1]), 0, String::new());
     loop {
         if row.state != told {
             remark(&format!("{}: {}", row.state, meaning(&row.state)));
             told.clone_from(&row.state);
         }
-        clock.sleep(wait).await;
-        wait = longest.min(wait * 2);
+        clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
             Ok(answer) => answer,
             // A server that starts again goes on with its deletes.

@@ -6,6 +6,7 @@ pub mod query_memory;
 mod cores;
 mod blocking;
 mod pause;
+mod backoff;
 mod causes;
 mod failure;
 mod supervisor;
@@ -14,6 +15,7 @@ pub mod fair;
 mod readiness;
 mod signals;
 
+pub use backoff::Backoff;
 pub use blocking::spawn_blocking;
 pub use causes::with_causes;
 pub use cores::cores;

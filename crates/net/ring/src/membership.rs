@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -170,7 +171,7 @@ impl Keeper {
 
     /// Sleeps between rounds; longer from round to round, and never the same for two members.
     async fn back_off(&self, round: u32) {
-        let most = Duration::from_millis(20).saturating_mul(1 << round.min(6)).min(LONGEST_BACKOFF);
+        let most = Backoff::new(Duration::from_millis(20), LONGEST_BACKOFF).pause_after(round);
         self.shared.clock.sleep(jittered(&self.shared.clock, most)).await;
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use flamelake_runtime::Backoff;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -36,7 +37,7 @@ impl Reader {
 
     /// The first list, however long it takes; an error only if waiting cannot help.
     pub(crate) async fn begin_patiently(&self) -> Result<(View, Changes), StoreError> {
-        let mut wait = FIRST_WAIT;
+        let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         loop {
             match self.begin().await {
                 Err(error @ StoreError::Unavailable { .. }) => {
@@ -45,8 +46,7 @@ impl Reader {
                 Ok(begun) => return Ok(begun),
                 Err(error) => return Err(error),
             }
-            self.shared.clock.sleep(wait).await;
-            wait = (wait * 2).min(LONGEST_WAIT);
+            self.shared.clock.sleep(backoff.next_pause()).await;
         }
     }
 
@@ -104,7 +104,7 @@ impl Reader {
     }
 
     async fn again(&self) -> (View, Changes) {
-        let mut wait = FIRST_WAIT;
+        let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         let mut failures = 0_u32;
         loop {
             self.shared.metrics.relists_total.inc();
@@ -121,8 +121,7 @@ impl Reader {
                     }
                 }
             }
-            self.shared.clock.sleep(wait).await;
-            wait = (wait * 2).min(LONGEST_WAIT);
+            self.shared.clock.sleep(backoff.next_pause()).await;
         }
     }
 }

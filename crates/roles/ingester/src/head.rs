@@ -15,6 +15,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_runtime::Backoff;
 use flamelake_model::TenantId;
 use flamelake_pprof::frame::Frame;
 use hashbrown::HashMap;
@@ -129,7 +130,7 @@ pub(crate) struct FlushRetry {
 impl FlushRetry {
     /// Each failure costs a whole block of work, so they come ever more seldom.
     pub(crate) fn failed(&mut self, now: Duration) {
-        let pause = RETRY_PAUSE.saturating_mul(1 << self.failures.min(16)).min(RETRY_PAUSE_MAX);
+        let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).pause_after(self.failures);
         self.failures += 1;
         self.not_before = now + pause;
     }

@@ -12,6 +12,7 @@ use flamelake_journal::{
 };
 use flamelake_model::{Coded, ErrorCode};
 use flamelake_pprof::frame::Frame;
+use flamelake_runtime::Backoff;
 use tracing::{error, info, warn};
 
 use crate::append::NEXT_LOG_WAIT;
@@ -152,16 +153,15 @@ impl Keeper {
     }
 
     async fn until_done<F: Future<Output = Result<(), IngesterError>>>(&self, what: &str, work: impl Fn() -> F) {
-        let mut pause = PAUSE;
+        let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         while let Err(error) = work().await {
-            if pause == PAUSE {
+            if backoff.retries() == 0 {
                 warn!(error = &error as &dyn std::error::Error, "{what}");
             }
             if let IngesterError::Journal(error) = error {
                 self.shared.log.set(Slot::Opening(error));
             }
-            self.shared.clock.sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            self.shared.clock.sleep(backoff.next_pause()).await;
         }
     }
 }

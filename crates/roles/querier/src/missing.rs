@@ -10,6 +10,7 @@ use std::time::Duration;
 use flamelake_api::roles::{IngesterApi, IngesterQuery, Ingesters, Member};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use tracing::debug;
 
@@ -66,7 +67,7 @@ impl Patience {
         member: &Member<dyn IngesterApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
-        let mut pause = PAUSE;
+        let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         loop {
             let is_recoverable = self.ring.is_recoverable(&member.name);
             let answer =
@@ -75,11 +76,11 @@ impl Patience {
                 Err(error) if error.code == ErrorCode::Unavailable => error,
                 answer => return answer,
             };
+            let pause = backoff.next_pause();
             if !is_recoverable || self.clock.monotonic() + pause >= self.until {
                 return Err(error);
             }
             self.clock.sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 

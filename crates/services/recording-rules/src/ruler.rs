@@ -7,6 +7,7 @@ use std::time::Duration;
 use flamelake_config::LimitsSource;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Place;
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -308,7 +309,7 @@ impl Ruler {
 }
 
 fn pause_after(error: &StepError, failures: u32) -> Duration {
-    let doubled = PAUSE_MIN.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(PAUSE_MAX);
+    let doubled = Backoff::new(PAUSE_MIN, PAUSE_MAX).pause_after(failures.saturating_sub(1));
     match error {
         StepError::Refused { after: Some(after), .. } => doubled.max(*after),
         _ => doubled,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_object_storage::{Bucket, ObjectEntry, PutOutcome, StorageError, StoreTime};
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesOrdered};
@@ -215,14 +216,13 @@ impl ObjectLog {
 
     /// Attempts until it is clear what became of the segment: a number is never skipped.
     async fn put_until_clear(&self, seq: u64, bytes: &Bytes) -> Result<(), PutError> {
-        let mut pause = Duration::from_millis(50);
-        let mut first = true;
+        let mut backoff = Backoff::new(Duration::from_millis(50), PUT_PAUSE_MAX);
         loop {
-            match self.attempt(seq, bytes, first).await {
+            match self.attempt(seq, bytes, backoff.retries() == 0).await {
                 Ok(Attempt::Durable) => return Ok(()),
                 Ok(Attempt::Sealed) => return Err(PutError::Ended(self.sealed())),
                 Ok(Attempt::NotWritten(error)) => return Err(PutError::NotWritten(error)),
-                Ok(Attempt::Again) if pause < PUT_PAUSE_MAX => {}
+                Ok(Attempt::Again) if !backoff.is_at_max() => {}
                 Ok(Attempt::Again) => {
                     let error = JournalError::Contradiction { key: key_of(&self.id, seq) };
                     tracing::warn!(error = &error as &dyn std::error::Error, "pushes wait for the store");
@@ -231,9 +231,7 @@ impl ObjectLog {
                     tracing::warn!(log = %self.id.name(), seq, error = &error as &dyn std::error::Error, "put of a segment is unclear");
                 }
             }
-            first = false;
-            self.shared.clock.sleep(pause).await;
-            pause = (pause * 2).min(PUT_PAUSE_MAX);
+            self.shared.clock.sleep(backoff.next_pause()).await;
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 
@@ -42,7 +43,7 @@ impl RetryPolicy {
 
     /// The pause after attempt number `attempt` (1, 2 …).
     pub(crate) fn pause(&self, attempt: u32, clock: &SharedClock) -> Duration {
-        let full = self.backoff.saturating_mul(1 << attempt.saturating_sub(1).min(16)).min(self.backoff_max);
+        let full = Backoff::new(self.backoff, self.backoff_max).pause_after(attempt.saturating_sub(1));
         let drawn = (clock.random() & 0xffff) as f64 / f64::from(0xffff);
         full.mul_f64(0.5 + drawn / 2.0)
     }

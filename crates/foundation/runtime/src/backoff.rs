@@ -1,0 +1,61 @@
+//! Pauses between attempts that double up to a maximum.
+
+use std::time::Duration;
+
+/// A schedule of pauses between attempts. It only calculates; the caller sleeps on its own clock and adds jitter if it needs any.
+#[derive(Clone, Debug)]
+pub struct Backoff {
+    first: Duration,
+    max: Duration,
+    retries: u32,
+}
+
+impl Backoff {
+    /// Starts with a pause of `first`. No pause is longer than `max`.
+    pub const fn new(first: Duration, max: Duration) -> Self {
+        Self { first, max, retries: 0 }
+    }
+
+    /// Returns the pause before the next attempt, and counts that attempt.
+    pub fn next_pause(&mut self) -> Duration {
+        let pause = self.pause_after(self.retries);
+        self.retries = self.retries.saturating_add(1);
+        pause
+    }
+
+    /// The pause that follows `retries` earlier pauses, for callers that count attempts themselves.
+    pub fn pause_after(&self, retries: u32) -> Duration {
+        self.first.saturating_mul(2_u32.saturating_pow(retries)).min(self.max)
+    }
+
+    /// How many pauses [`Self::next_pause`] has returned.
+    pub fn retries(&self) -> u32 {
+        self.retries
+    }
+
+    /// Whether the next pause has reached the maximum.
+    pub fn is_at_max(&self) -> bool {
+        self.pause_after(self.retries) == self.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_double_until_they_reach_the_maximum() {
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(300));
+        let steps: Vec<_> = (0..5).map(|_| (backoff.is_at_max(), backoff.next_pause().as_millis())).collect();
+        assert_eq!(steps, [(false, 50), (false, 100), (false, 200), (true, 300), (true, 300)]);
+        assert_eq!(backoff.retries(), 5);
+    }
+
+    #[test]
+    fn a_long_outage_does_not_overflow() {
+        let backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(3_600));
+        for retries in [31, 32, 64, u32::MAX] {
+            assert_eq!(backoff.pause_after(retries), Duration::from_secs(3_600));
+        }
+    }
+}
