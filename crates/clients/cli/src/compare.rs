@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_model::compare::{Change, Comparison};
+use flamelake_analysis::compare::{Change, Comparison};
 use serde_json::{Value, json};
 
 use super::Target;
@@ -253,7 +253,7 @@ fn table(found: &Comparison, screen: &Screen) -> String {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_model::compare::{Side, Unjudged};
+    use flamelake_analysis::compare::{Side, Unjudged};
 
     use super::*;
 

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
+use flamelake_analysis::amount::cores;
+pub(super) use flamelake_analysis::amount::value;
 use flamelake_api::types::v1::Series;
-use flamelake_model::amount::cores;
-pub(super) use flamelake_model::amount::value;
 use serde_json::json;
 
 use super::output::Rows;

@@ -1,7 +1,7 @@
 //! The profiles that a question is about, and how their values are told.
 
-use flamelake_model::amount;
-use flamelake_model::type_name::{is_cpu_time, is_state, short};
+use flamelake_analysis::amount;
+use flamelake_analysis::type_name::{is_cpu_time, is_state, short};
 
 use crate::quote::visible;
 use crate::times::show_range;

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use flamelake_analysis::compare::Comparison;
+use flamelake_analysis::type_name::is_state;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SelectSeriesRequest,
     SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{Series, TimeSeriesAggregationType};
-use flamelake_model::compare::Comparison;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::tree::Tree;
-use flamelake_model::type_name::is_state;
 use prost::Message;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

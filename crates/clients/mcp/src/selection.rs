@@ -1,9 +1,9 @@
 //! Which profiles a question is about: what the assistant wrote, as a selector, a range and a profile type that exist.
 
+use flamelake_analysis::type_name::{is_whole, named, short, usual};
 use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::type_name::{is_whole, named, short, usual};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

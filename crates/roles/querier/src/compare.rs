@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_analysis::compare::{CompareOptions, Comparison, compare};
 use flamelake_model::StatusError;
-use flamelake_model::compare::{CompareOptions, Comparison, compare};
 use flamelake_model::function_series::{
     FUNCTION_POINTS_MAX, FunctionMatch, FunctionSeries, FunctionSeriesQuery, FunctionValue,
 };

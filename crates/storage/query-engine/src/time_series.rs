@@ -11,8 +11,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesEntry};
-use flamelake_model::type_name::is_state;
-use flamelake_model::{Label, ProfileId, label_name};
+use flamelake_model::{Label, ProfileId, is_state, label_name};
 use foldhash::fast::RandomState;
 
 use self::points::Points;

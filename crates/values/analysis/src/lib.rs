@@ -1,1 +1,7 @@
 //! What a profile means to a person: amounts, comparisons, times, top functions, callers and callees.
+//!
+//! The crate does no I/O. Only crates that read or write text for people depend on it, so a change of wording does not recompile the storage.
+
+pub mod amount;
+pub mod compare;
+pub mod type_name;

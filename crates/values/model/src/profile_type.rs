@@ -45,6 +45,12 @@ impl fmt::Display for ProfileType {
     }
 }
 
+/// Whether profiles of this type are snapshots of a state, such as memory in use, instead of amounts that add up over time.
+pub fn is_state(profile_type: &str) -> bool {
+    let kind = profile_type.split(':').nth(1).unwrap_or_default();
+    ["inuse_", "goroutine", "live"].iter().any(|start| kind.starts_with(start))
+}
+
 /// An id with too few or too many parts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(

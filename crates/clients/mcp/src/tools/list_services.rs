@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_analysis::type_name::{is_state, short};
 use flamelake_model::label_name;
-use flamelake_model::type_name::{is_state, short};
 use futures::future::try_join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;

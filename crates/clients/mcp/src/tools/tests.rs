@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_analysis::compare::{Change, Comparison};
 use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample};
 use flamelake_api::querier::v1::{
     PprofProfile, ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SelectSeriesRequest,
     SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{LabelPair, Labels, Point, Series};
-use flamelake_model::compare::{Change, Comparison};
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::tree::Tree;
 use prost::Message;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
-use flamelake_model::compare::{CompareOptions, Comparison};
+use flamelake_analysis::compare::{CompareOptions, Comparison};
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;

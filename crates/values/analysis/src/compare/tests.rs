@@ -1,11 +1,11 @@
 //! Comparisons of synthetic services: what changed is found, what did not is left alone.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
+use flamelake_model::function_series::{FunctionPoint, FunctionTotals, PartialFunctionSeries, TotalPoint};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::function_series::{FunctionPoint, FunctionTotals, PartialFunctionSeries, TotalPoint};
 
 const FUNCTIONS: usize = 50;
 const PROFILES: usize = 200;

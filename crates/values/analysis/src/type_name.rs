@@ -1,5 +1,7 @@
 //! Profile types as people name them: `cpu`, `memory`, `goroutines`, or any part that only one type has; and what their values are.
 
+pub use flamelake_model::is_state;
+
 /// What people call the usual types, and what of a type says that it is one.
 const WORDS: [(&str, &str); 12] = [
     ("cpu", ":cpu:nanoseconds:"),
@@ -47,12 +49,6 @@ pub fn usual(types: &[String]) -> Option<String> {
 /// What stands for a type in a line: `memory:inuse_space`. It can be given instead of the type.
 pub fn short(profile_type: &str) -> String {
     profile_type.split(':').take(2).collect::<Vec<_>>().join(":")
-}
-
-/// Is it something that is there, and not something that adds up?
-pub fn is_state(profile_type: &str) -> bool {
-    let kind = profile_type.split(':').nth(1).unwrap_or_default();
-    ["inuse_", "goroutine", "live"].iter().any(|start| kind.starts_with(start))
 }
 
 /// Does Go's compiler take it?

@@ -13,12 +13,12 @@ mod picture;
 
 use std::collections::BTreeMap;
 
+use flamelake_model::TimestampMs;
+use flamelake_model::function_series::{FunctionSeries, FunctionValue};
 use serde::{Deserialize, Serialize};
 
 use self::shuffle::{Shuffles, is_doubtful};
 use self::welch::{Sample, Verdict, holm};
-use crate::TimestampMs;
-use crate::function_series::{FunctionSeries, FunctionValue};
 
 /// Fewest profiles of a side, and of a function, that say anything.
 pub const PROFILES_MIN: usize = 5;
