@@ -1,7 +1,7 @@
 //! What is compared with: another time, or other series.
 
 use clap::Args;
-use flamelake_config::span_ms;
+use flamelake_analysis::moment::span_ms;
 use flamelake_runtime::clock::SystemClock;
 
 use super::exit::Exit;

@@ -4,7 +4,7 @@
 
 use anyhow::bail;
 use chrono::{DateTime, TimeZone as _};
-use flamelake_config::{AheadOfUtc, moment_ms};
+use flamelake_analysis::moment::{AheadOfUtc, moment_ms};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::Exit;

@@ -1,7 +1,7 @@
 //! Times as assistants write and read them, always in UTC.
 
 use chrono::DateTime;
-use flamelake_config::moment_ms;
+use flamelake_analysis::moment::moment_ms;
 
 use crate::api::ApiError;
 use crate::quote::quote;

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use flamelake_model::decimal_times;
+
 /// Bytes. `KiB`, `MiB`, … (or `Ki`, `Mi`) are powers of 1024; `KB`, `MB`, … (or `K`, `M`) powers of 1000.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(pub u64);
@@ -38,20 +40,6 @@ fn unit_bytes(unit: &str) -> Option<u64> {
         "" | "b" => Some(1000_u64.pow(power)),
         _ => None,
     }
-}
-
-/// `number` (digits with at most one point) times `unit`, exact, rounded down; `None` if it is no number or too large.
-pub(crate) fn decimal_times(number: &str, unit: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    if (whole.is_empty() && fraction.is_empty()) || !digits(whole) || !digits(fraction) || fraction.len() > 18 {
-        return None;
-    }
-    let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
-    let fraction_digits = u32::try_from(fraction.len()).ok()?;
-    let fraction: u64 = if fraction.is_empty() { 0 } else { fraction.parse().ok()? };
-    let part = u128::from(fraction) * u128::from(unit) / 10_u128.pow(fraction_digits);
-    whole.checked_mul(unit)?.checked_add(u64::try_from(part).ok()?)
 }
 
 impl fmt::Display for ByteSize {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::byte_size::decimal_times;
+use flamelake_model::decimal_times;
 
 /// Largest first, as they are written. `w` and `y` are only read.
 const UNITS: [(&str, u64); 7] = [

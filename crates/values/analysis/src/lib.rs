@@ -4,4 +4,5 @@
 
 pub mod amount;
 pub mod compare;
+pub mod moment;
 pub mod type_name;

@@ -3,6 +3,7 @@
 //! Pure values. No I/O, no async, no wire types, no storage layout: those live in `api`, `block` and `journal`.
 
 mod excerpt;
+mod decimal;
 mod error_code;
 mod tenant;
 mod time;
@@ -28,6 +29,7 @@ pub mod heatmap;
 pub mod merge;
 
 pub use answer::Answer;
+pub use decimal::decimal_times;
 pub use error_code::{Coded, ErrorCode, StatusError};
 pub use labels::{Label, Labels, LabelsBuilder, label_name};
 pub use profile_id::ProfileId;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::compare::{Change, Comparison, Unjudged};
-use flamelake_config::{moment_ms, parse_duration};
+use flamelake_analysis::moment::moment_ms;
+use flamelake_config::parse_duration;
 use flamelake_model::function_series::FunctionValue;
 use schemars::JsonSchema;
 use serde::Deserialize;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_config::moment_ns;
+use flamelake_analysis::moment::moment_ns;
 use flamelake_formats::{AppName, Format, Source, stated_format};
 use url::form_urlencoded;
 

@@ -1,6 +1,6 @@
 //! Times in queries and bodies of plain routes.
 
-use flamelake_config::{MOMENTS, moment_ms};
+use flamelake_analysis::moment::{MOMENTS, moment_ms};
 use flamelake_model::{StatusError, TimestampMs};
 
 /// The moment that a text names, in UTC; `name` is the parameter that has it.

@@ -3,8 +3,7 @@
 //! One grammar for requests, the command line and assistants.
 
 use chrono::{DateTime, Datelike as _, NaiveDate, NaiveTime, Timelike as _};
-
-use crate::byte_size::decimal_times;
+use flamelake_model::decimal_times;
 
 const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND;
