@@ -1,1 +1,22 @@
-//! Who a caller is and what the caller may do: tokens, rights, sessions and sign-on.
+//! Who a caller is and what the caller may do: tenants, tokens, rights, sessions and sign-on (`docs/security.md`).
+//!
+//! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`Guard`] to every
+//! request.
+
+mod tenant;
+mod rights;
+mod view;
+mod proof;
+mod seal;
+mod credentials;
+mod tokens;
+mod guard;
+
+pub use credentials::SESSION_COOKIE;
+pub use guard::{Access, Admission, Guard, Operators, PortChecks};
+pub use proof::{challenge_of, random_text};
+pub use rights::{Right, Rights, TenantScope, TokenGrant};
+pub use seal::{Person, Seal};
+pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
+pub use tokens::{Drawn, Tokens, TokensError, draw};
+pub use view::TenantsShown;

@@ -9,11 +9,11 @@ use axum::extract::Request;
 use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
+use flamelake_auth::Guard;
 use flamelake_model::StatusError;
 use http::StatusCode;
 use tonic::server::NamedService;
 
-use crate::auth::Guard;
 use crate::connect::{self, Engine};
 use crate::content_type::{ContentType, Protocol};
 use crate::health::WATCH;

@@ -8,7 +8,7 @@ use axum::body::Body;
 use flamelake_model::{ErrorCode, StatusError};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, header};
 
-use crate::auth;
+use crate::guard;
 use crate::host::{self, AllowedHosts};
 
 /// Browsers set it on requests to `https` and to this machine.
@@ -33,7 +33,7 @@ pub(crate) fn refusal(hosts: &AllowedHosts, request: &Request<Body>) -> Option<R
     } else {
         return None;
     };
-    Some(auth::answer(StatusError::new(ErrorCode::PermissionDenied, refused), request.method(), headers))
+    Some(guard::answer(StatusError::new(ErrorCode::PermissionDenied, refused), request.method(), headers))
 }
 
 /// What only reads has one of these methods; some of the others only read, too, and no page of another site could see the answer.

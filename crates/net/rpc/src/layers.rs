@@ -8,16 +8,16 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use flamelake_auth::Guard;
 use futures::FutureExt as _;
 use http::StatusCode;
 use tracing::error;
 
 use crate::accept::Capabilities;
-use crate::auth::{self, Guard};
 use crate::measure::measure;
 use crate::metrics::ServerMetrics;
 use crate::service::refuse;
-use crate::{AllowedHosts, HttpError, Tenancy, browser, connect};
+use crate::{AllowedHosts, HttpError, Tenancy, browser, connect, guard};
 
 /// The settings of one port.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl Layers {
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
         let guarded = match &self.guard {
-            Some(guard) => auth::check(guard, self.tenancy, request, next).left_future(),
+            Some(guard) => guard::check(guard, self.tenancy, request, next).left_future(),
             None => next.run(request).right_future(),
         };
         AssertUnwindSafe(guarded).catch_unwind().await.unwrap_or_else(|panic| {

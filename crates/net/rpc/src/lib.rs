@@ -3,7 +3,6 @@
 //! Knows no message and no role: handlers and paths are handed in. What goes out as an error is decided in [`code`] alone.
 
 pub mod code;
-mod tenant;
 mod accept;
 mod host;
 mod caller;
@@ -25,7 +24,7 @@ mod config;
 mod metrics;
 mod layers;
 mod measure;
-pub mod auth;
+mod guard;
 mod browser;
 mod app;
 mod bounded_body;
@@ -36,10 +35,16 @@ pub mod tls;
 mod server;
 pub mod peer;
 
+/// The former path of these items.
+pub mod auth {
+    pub use flamelake_auth::{Rights, TenantScope, TokenGrant, challenge_of, draw, random_text};
+}
+
 pub use app::App;
 pub use caller::Caller;
 pub use config::ServerConfig;
 pub use context::{Reply, RequestContext};
+pub use flamelake_auth::{TENANT_HEADER, Tenancy, Tenants};
 pub use health::Health;
 pub use host::AllowedHosts;
 pub use http_error::HttpError;
@@ -48,5 +53,4 @@ pub use request_memory::{RequestMemory, RequestPool};
 pub use request_path::PathPrefix;
 pub use router::{Idempotent, RpcRouter};
 pub use server::{Server, ServerError};
-pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
 pub use unpack::gunzip;

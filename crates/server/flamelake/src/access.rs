@@ -1,7 +1,7 @@
 //! Which right each path needs. A test finds every route of the program and fails for one that is not listed here; what is not listed needs
 //! `admin`.
 
-use flamelake_rpc::auth::{Access, Right};
+use flamelake_auth::{Access, Right};
 
 /// Exact paths, and folders that end in `/`; the longest that fits counts.
 const PATHS: &[(&str, Access)] = &[

@@ -7,13 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
+use flamelake_auth::Tokens;
 use flamelake_config::{
     ByteSize, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, Values, format_duration, parse_duration,
 };
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
 use flamelake_ring::{EtcdNames, Role};
-use flamelake_rpc::auth::Tokens;
 use flamelake_rpc::tls::ListenFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use flamelake_auth::{Guard, Operators, Tokens};
 use flamelake_rpc::App;
-use flamelake_rpc::auth::{Guard, Operators, Tokens};
 
 use crate::access::access;
 use crate::contribution::Contribution;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use axum::Router;
 use flamelake_api::{FILE_DESCRIPTOR_SET, METHODS};
+use flamelake_auth::Guard;
 use flamelake_cluster::Life;
 use flamelake_config::Values;
 use flamelake_ring::Role;
-use flamelake_rpc::auth::Guard;
 use flamelake_rpc::{AllowedHosts, App, Health, PathPrefix, RpcRouter, Server, ServerConfig, ServerMetrics};
 use flamelake_runtime::clock::SharedClock;
 

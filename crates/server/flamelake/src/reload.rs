@@ -5,8 +5,8 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_auth::Tokens;
 use flamelake_config::TenantLimits;
-use flamelake_rpc::auth::Tokens;
 use flamelake_rpc::tls::{ListenTls, PeerTls};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::with_causes;

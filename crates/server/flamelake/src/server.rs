@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use flamelake_auth::Guard;
 use flamelake_cluster::{Cluster, Life};
 use flamelake_config::{Show, Values, show};
 use flamelake_rpc::Health;
-use flamelake_rpc::auth::Guard;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::{Readiness, doom_task, stop_signal};
 use flamelake_telemetry::{Exemplars, TelemetryGuard};

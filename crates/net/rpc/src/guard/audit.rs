@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
+use flamelake_auth::{Access, Right};
 use http::{HeaderValue, Method, Request, Response};
 use tracing::info;
 
-use super::{Access, Known, Right};
 use crate::Caller;
 use crate::measure::outcome;
 
@@ -30,7 +30,7 @@ impl Change {
     pub(super) fn of(
         wants: Access,
         request: &Request<Body>,
-        token: Option<&Known>,
+        token: Option<&str>,
         tenants: Option<&HeaderValue>,
     ) -> Option<Self> {
         let changes = matches!(wants, Access::Needs(Right::WriteSettings | Right::Delete | Right::Admin))
@@ -38,7 +38,7 @@ impl Change {
             && !is_reading(request.uri().path())
             && request.extensions().get::<MatchedPath>().is_some();
         changes.then(|| Self {
-            token: token.map(|token| token.name.to_string()).unwrap_or_default(),
+            token: token.unwrap_or_default().to_owned(),
             caller: request.extensions().get::<Caller>().map(|caller| caller.address),
             tenants: tenants.and_then(|tenants| tenants.to_str().ok()).unwrap_or_default().to_owned(),
             method: request.method().clone(),

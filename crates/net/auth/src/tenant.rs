@@ -87,7 +87,7 @@ impl<'a> IntoIterator for &'a Tenants {
     }
 }
 
-fn unauthenticated(message: &str) -> StatusError {
+pub(crate) fn unauthenticated(message: &str) -> StatusError {
     StatusError::new(ErrorCode::Unauthenticated, message)
 }
 

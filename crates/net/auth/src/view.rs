@@ -2,7 +2,7 @@
 
 use flamelake_model::TenantId;
 
-use super::TenantScope;
+use crate::TenantScope;
 
 /// Noted in the extensions of every request that was let in. Without it, nobody's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,40 +1,18 @@
-//! Who may do what on a port: by a request token, or where none are asked for, by where the caller is (`docs/security.md`).
+//! Decides whether a request may proceed: by its token or session, or, if the server requires no tokens, by where it comes from
+//! (`docs/security.md`).
 //!
-//! One layer in front of every route of a port, so that no protocol and no handler can forget it. What it lets through has a tenant header
-//! that the token allows and no `Authorization` header and no session any more: nothing behind it can print a token. Which path wants which right is
-//! handed in; this module knows no path.
-
-mod audit;
-mod credentials;
-mod proof;
-mod rights;
-mod seal;
-mod tokens;
-mod view;
+//! This module knows no paths. The server supplies a function that returns the required access for each path.
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::MatchedPath;
-use axum::middleware::Next;
-use axum::response::IntoResponse as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Opts, Registry};
 
-use crate::content_type::{ContentType, Protocol};
-use crate::service::refuse;
-use crate::{Caller, HttpError, TENANT_HEADER, Tenancy, connect};
-
-pub use credentials::SESSION_COOKIE;
-pub use proof::{challenge_of, random_text};
-pub use rights::{Right, Rights, TenantScope, TokenGrant};
-pub use seal::{Person, Seal};
-pub use tokens::{Drawn, Tokens, TokensError, draw};
-pub use view::TenantsShown;
-
-use seal::SESSION_PREFIX;
-use tokens::Known;
+use crate::seal::SESSION_PREFIX;
+use crate::tenant::unauthenticated;
+use crate::tokens::Known;
+use crate::{Right, Seal, TENANT_HEADER, Tenancy, TenantsShown, TokenGrant, Tokens, credentials};
 
 /// What a path wants of its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +46,28 @@ pub struct Guard {
     refused: IntCounterVec,
     /// Opens the sessions of people who signed in; `None`: nobody can.
     sign_on: Option<Arc<Seal>>,
+}
+
+/// What the port knows about a request in addition to its path and headers.
+pub trait PortChecks {
+    /// Whether a route matches the path.
+    fn is_routed(&self) -> bool;
+
+    /// Succeeds if the request comes directly from a program on this machine. Otherwise returns the reason, worded for the client.
+    fn check_local(&self) -> Result<(), &'static str>;
+}
+
+/// The guard's decision for a request that may proceed.
+#[derive(Debug)]
+pub struct Admission {
+    /// The access that the path requires.
+    pub access: Access,
+    /// The value that replaces the request's tenant header. `None`: remove the header.
+    pub tenants: Option<HeaderValue>,
+    /// The name of the token or of the signed-in user. `None` if the request has no valid credentials.
+    pub caller_name: Option<Arc<str>>,
+    /// The tenants whose metrics this caller may see.
+    pub visible_tenants: TenantsShown,
 }
 
 /// As whom a request goes on.
@@ -127,8 +127,40 @@ impl Guard {
         Self { operators: Operators::Everybody, is_admin_port: true, ..self }
     }
 
+    /// Whether users can sign in through single sign-on.
+    pub fn has_sign_on(&self) -> bool {
+        self.sign_on.is_some()
+    }
+
+    /// Decides whether the request may proceed, and counts it if it is refused.
+    pub fn admit<B>(
+        &self,
+        tenancy: Tenancy,
+        request: &Request<B>,
+        port: &impl PortChecks,
+    ) -> Result<Admission, StatusError> {
+        let wants = (self.access)(request.uri().path());
+        let admitted = match self.tokens {
+            Some(_) => self.admit_by_token(tenancy, wants, request.headers()),
+            None => self.admit_without_token(wants, request.headers(), port),
+        };
+        let Admitted { tenants, token } =
+            admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
+        let visible_tenants = self.shown(port, token.as_ref());
+        Ok(Admission { access: wants, tenants, caller_name: token.map(|token| token.name), visible_tenants })
+    }
+
+    /// Removes the token and the session from an admitted request, so that no handler can log them. A server without tokens leaves the
+    /// headers unchanged.
+    pub fn strip_credentials(&self, headers: &mut HeaderMap) {
+        if self.tokens.is_some() {
+            headers.remove(header::AUTHORIZATION);
+            credentials::hide_session(headers);
+        }
+    }
+
     /// By its token.
-    fn admit(&self, tenancy: Tenancy, wants: Access, headers: &HeaderMap) -> Result<Admitted, StatusError> {
+    fn admit_by_token(&self, tenancy: Tenancy, wants: Access, headers: &HeaderMap) -> Result<Admitted, StatusError> {
         let known = self.identify(headers, wants);
         if wants == Access::Open {
             // It may still tell more to those whom it knows.
@@ -173,50 +205,43 @@ impl Guard {
     }
 
     /// By where it comes from.
-    fn admit_without_token(&self, wants: Access, request: &Request<Body>) -> Result<Admitted, StatusError> {
+    fn admit_without_token(
+        &self,
+        wants: Access,
+        headers: &HeaderMap,
+        port: &impl PortChecks,
+    ) -> Result<Admitted, StatusError> {
         let is_for_operators = match wants {
             Access::Needs(right) => right.is_of_operators(),
             Access::Open | Access::AnyToken => false,
         };
         // Behind an unknown path is nothing to guard: it gets its 404.
-        if is_for_operators && request.extensions().get::<MatchedPath>().is_some() {
-            self.check_operator(request).map_err(|reason| {
+        if is_for_operators && port.is_routed() {
+            self.check_operator(port).map_err(|reason| {
                 denied(format!(
                     "{reason}, and without tokens only this machine may operate the server: call http://127.0.0.1 there, or the admin port \
                      (server.admin-listen-port), or set auth.tokens-file or auth.open-admin"
                 ))
             })?;
         }
-        Ok(Admitted { tenants: request.headers().get(TENANT_HEADER).cloned(), token: None })
+        Ok(Admitted { tenants: headers.get(TENANT_HEADER).cloned(), token: None })
     }
 
     /// The error says why it is none, where no tokens are asked for.
-    fn check_operator(&self, request: &Request<Body>) -> Result<(), &'static str> {
+    fn check_operator(&self, port: &impl PortChecks) -> Result<(), &'static str> {
         match self.operators {
             Operators::Everybody => Ok(()),
-            Operators::Local => {
-                let caller = request.extensions().get::<Caller>();
-                Caller::check_local(caller, request.uri(), request.headers()).map_err(|not| not.reason())
-            }
-        }
-    }
-
-    /// The page asks people to sign in where they can.
-    fn offer_sign_on(&self, response: &mut Response<Body>) {
-        if let Some(challenge) = response.headers_mut().get_mut(header::WWW_AUTHENTICATE)
-            && self.sign_on.is_some()
-        {
-            *challenge = HeaderValue::from_static("Bearer realm=\"flamelake\", sign_on=\"/auth/login\"");
+            Operators::Local => port.check_local(),
         }
     }
 
     /// Whose figures the metrics show to this caller.
-    fn shown(&self, request: &Request<Body>, token: Option<&Known>) -> TenantsShown {
+    fn shown(&self, port: &impl PortChecks, token: Option<&Known>) -> TenantsShown {
         match (&self.tokens, token) {
             _ if self.is_admin_port => TenantsShown::All,
             (Some(_), Some(known)) if known.has(Right::Admin) => TenantsShown::All,
             (Some(_), Some(known)) if known.has(Right::Query) => TenantsShown::Of(known.grant.tenants.clone()),
-            (None, _) if self.check_operator(request).is_ok() => TenantsShown::All,
+            (None, _) if self.check_operator(port).is_ok() => TenantsShown::All,
             _ => TenantsShown::None,
         }
     }
@@ -255,84 +280,8 @@ fn tenant_header(grant: &TokenGrant, headers: &HeaderMap) -> Result<Option<Heade
     value.map_err(|_| StatusError::internal("a tenant id does not fit into a header"))
 }
 
-fn unauthenticated(message: &str) -> StatusError {
-    StatusError::new(ErrorCode::Unauthenticated, message)
-}
-
 fn denied(message: String) -> StatusError {
     StatusError::new(ErrorCode::PermissionDenied, message)
-}
-
-/// The layer.
-pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
-    let wants = (guard.access)(request.uri().path());
-    let admitted = match guard.tokens {
-        Some(_) => guard.admit(tenancy, wants, request.headers()),
-        None => guard.admit_without_token(wants, &request),
-    };
-    let Admitted { tenants, token } = match admitted {
-        Ok(admitted) => admitted,
-        Err(error) => {
-            guard.refused.with_label_values(&[error.code.name()]).inc();
-            let mut response = answer(error, request.method(), request.headers());
-            guard.offer_sign_on(&mut response);
-            return refuse(request, response).await;
-        }
-    };
-    let shown = guard.shown(&request, token.as_ref());
-    request.extensions_mut().insert(shown);
-    let change = audit::Change::of(wants, &request, token.as_ref(), tenants.as_ref());
-    // Whoever named no tenant is told how, if it comes to that.
-    let names_none = tenancy == Tenancy::Multi && token.is_some() && tenants.is_none();
-    let asked = names_none.then(|| (request.method().clone(), request.headers().clone()));
-    let headers = request.headers_mut();
-    headers.remove(TENANT_HEADER);
-    headers.extend(tenants.map(|tenants| (TENANT_HEADER, tenants)));
-    if guard.tokens.is_some() {
-        headers.remove(header::AUTHORIZATION);
-        credentials::hide_session(headers);
-    }
-    let mut response = next.run(request).await;
-    if let Some((method, headers)) = asked
-        && is_unauthenticated(&response)
-    {
-        let text = "no org id: this token is for several tenants, so name one in the header X-Scope-OrgID";
-        response = answer(unauthenticated(text), &method, &headers);
-        // The token is good: nobody needs to be asked for one.
-        response.headers_mut().remove(header::WWW_AUTHENTICATE);
-    }
-    if let Some(change) = change {
-        change.log(&response);
-    }
-    response
-}
-
-fn is_unauthenticated(response: &Response<Body>) -> bool {
-    response.status() == StatusCode::UNAUTHORIZED
-        || response.extensions().get::<ErrorCode>() == Some(&ErrorCode::Unauthenticated)
-}
-
-/// In the shape of the request's protocol: Connect and plain routes word errors alike.
-pub(crate) fn answer(error: StatusError, method: &Method, headers: &HeaderMap) -> Response<Body> {
-    let code = error.code;
-    let mut response = match ContentType::parse(headers).map(|content_type| content_type.protocol) {
-        Some(Protocol::Grpc | Protocol::GrpcWeb) => connect::error_response(&error, headers),
-        Some(Protocol::Connect) | None => HttpError::from(error).into_response(),
-    };
-    if code == ErrorCode::Unauthenticated {
-        response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge(method, headers));
-    }
-    response.extensions_mut().insert(code);
-    response
-}
-
-/// By `Basic` a browser asks its user in a window of its own, remembers the answer, and sends it with later requests by itself: that is for
-/// people who open a page such as `/ring`. Scripts, such as our page, ask for the token themselves and say who they are.
-fn challenge(method: &Method, headers: &HeaderMap) -> HeaderValue {
-    match method == Method::GET && !headers.contains_key("x-requested-with") {
-        true => HeaderValue::from_static("Basic realm=\"flamelake\""),
-        false => HeaderValue::from_static("Bearer realm=\"flamelake\""),
-    }
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 const VERSION: u8 = 1;
 const CONTEXT: &[u8] = b"flamelake sign-on 1";
 /// Begins a session, so that it is known from a request token.
-pub(super) const SESSION_PREFIX: &str = "fls_";
+pub(crate) const SESSION_PREFIX: &str = "fls_";
 const SESSION: &str = "session";
 /// Characters of a secret that nobody guesses.
 const SECRET_CHARS_MIN: usize = 32;
@@ -101,7 +101,7 @@ impl Seal {
         Some(format!("{SESSION_PREFIX}{}", self.seal(SESSION, person, lifetime)?))
     }
 
-    pub(super) fn person(&self, session: &str) -> Option<Person> {
+    pub(crate) fn person(&self, session: &str) -> Option<Person> {
         self.open(SESSION, session.strip_prefix(SESSION_PREFIX)?)
     }
 }

@@ -5,15 +5,15 @@ use base64::engine::general_purpose::STANDARD;
 use flamelake_model::StatusError;
 use http::{HeaderMap, HeaderValue, header};
 
-use super::unauthenticated;
+use crate::tenant::unauthenticated;
 
 /// Longer ones are none of ours. A session of a person is the longest.
-pub(super) const TOKEN_BYTES_MAX: usize = 4096;
+pub(crate) const TOKEN_BYTES_MAX: usize = 4096;
 /// Holds the session of a person, in a browser.
 pub const SESSION_COOKIE: &str = "flamelake_session";
 
 /// The only token; the error tells what is missing and never what was sent.
-pub(super) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
+pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
     let value = values.next().ok_or_else(|| {
         unauthenticated("a token is needed: send Authorization: Bearer TOKEN, or Basic with the token as password")
@@ -29,14 +29,14 @@ pub(super) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
 }
 
 /// The session that a browser sends by itself.
-pub(super) fn session(headers: &HeaderMap) -> Option<&str> {
+pub(crate) fn session(headers: &HeaderMap) -> Option<&str> {
     let values = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let mut pairs = values.flat_map(|value| value.split(';')).filter_map(|pair| pair.trim().split_once('='));
     pairs.find(|(name, _)| *name == SESSION_COOKIE).map(|(_, value)| value)
 }
 
 /// Leaves the browser's other cookies.
-pub(super) fn hide_session(headers: &mut HeaderMap) {
+pub(crate) fn hide_session(headers: &mut HeaderMap) {
     if session(headers).is_none() {
         return;
     }
@@ -49,7 +49,7 @@ pub(super) fn hide_session(headers: &mut HeaderMap) {
 }
 
 /// `None` for anything that is no token of either kind.
-pub(super) fn parse(value: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn parse(value: &[u8]) -> Option<Vec<u8>> {
     let space = value.iter().position(|byte| *byte == b' ')?;
     let (scheme, rest) = (&value[..space], value[space..].trim_ascii());
     let token = if scheme.eq_ignore_ascii_case(b"bearer") {

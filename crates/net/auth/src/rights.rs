@@ -34,7 +34,7 @@ impl Right {
     }
 
     /// Where no tokens are asked for, only operators have it.
-    pub(super) fn is_of_operators(self) -> bool {
+    pub(crate) fn is_of_operators(self) -> bool {
         matches!(self, Self::Admin | Self::Delete)
     }
 }
@@ -123,7 +123,7 @@ pub struct TokenGrant {
 
 impl TokenGrant {
     /// The tenants and the rights of both.
-    pub(super) fn and(self, other: Self) -> Self {
+    pub(crate) fn and(self, other: Self) -> Self {
         let tenants = match (self.tenants, other.tenants) {
             (TenantScope::Some(mut tenants), TenantScope::Some(more)) => {
                 tenants.extend(more);

@@ -12,7 +12,7 @@ use flamelake_config::{Secret, read_text};
 use flamelake_model::{Coded, ErrorCode};
 use parking_lot::RwLock;
 
-use super::{Person, Right, Rights, TenantScope, TokenGrant};
+use crate::{Person, Right, Rights, TenantScope, TokenGrant};
 
 /// Larger files are refused unread: a hundred thousand tokens fit.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -76,16 +76,16 @@ impl Coded for TokensError {
 
 /// What the file says of a token.
 #[derive(Clone, Debug)]
-pub(super) struct Known {
-    pub(super) grant: TokenGrant,
+pub(crate) struct Known {
+    pub(crate) grant: TokenGrant,
     /// For people.
-    pub(super) name: Arc<str>,
+    pub(crate) name: Arc<str>,
     is_exact: bool,
 }
 
 impl Known {
     /// May it do this?
-    pub(super) fn has(&self, right: Right) -> bool {
+    pub(crate) fn has(&self, right: Right) -> bool {
         let older = match right {
             Right::WriteSettings => Right::Query,
             Right::Delete => Right::Admin,
@@ -140,7 +140,7 @@ impl Tokens {
         self.state.read().grants.len()
     }
 
-    pub(super) fn find(&self, token: &[u8]) -> Option<Known> {
+    pub(crate) fn find(&self, token: &[u8]) -> Option<Known> {
         let grants = Arc::clone(&self.state.read().grants);
         grants.get(&Holder::Token(hash(token))).cloned()
     }
@@ -152,7 +152,7 @@ impl Tokens {
     }
 
     /// What a person may do by all their groups together. `needed`: only the tenants of groups with this right count.
-    pub(super) fn of_person(&self, person: &Person, needed: Option<Right>) -> Option<Known> {
+    pub(crate) fn of_person(&self, person: &Person, needed: Option<Right>) -> Option<Known> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
         let mut groups: Vec<&Known> = person.groups.iter().filter_map(of_group).collect();

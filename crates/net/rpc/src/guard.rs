@@ -1,0 +1,107 @@
+//! The layer that applies a [`Guard`] to every request of a port (`docs/security.md`).
+//!
+//! It is in front of all routes, so that no protocol or handler can skip it. An admitted request carries a tenant header that its token allows.
+//! Its `Authorization` header and session cookie are removed, so that later code cannot log them.
+
+mod audit;
+
+use axum::body::Body;
+use axum::extract::MatchedPath;
+use axum::middleware::Next;
+use axum::response::IntoResponse as _;
+use flamelake_auth::{Admission, Guard, PortChecks, TENANT_HEADER, Tenancy};
+use flamelake_model::{ErrorCode, StatusError};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+
+use crate::content_type::{ContentType, Protocol};
+use crate::service::refuse;
+use crate::{Caller, HttpError, connect};
+
+/// Answers the guard's checks from what the router and the socket stored in the request's extensions.
+struct RoutedRequest<'a>(&'a Request<Body>);
+
+impl PortChecks for RoutedRequest<'_> {
+    fn is_routed(&self) -> bool {
+        self.0.extensions().get::<MatchedPath>().is_some()
+    }
+
+    fn check_local(&self) -> Result<(), &'static str> {
+        let caller = self.0.extensions().get::<Caller>();
+        Caller::check_local(caller, self.0.uri(), self.0.headers()).map_err(|not| not.reason())
+    }
+}
+
+/// Refuses the request, or passes it to `next` with the tenant header that the guard chose.
+pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
+    let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
+    let Admission { access, tenants, caller_name, visible_tenants } = match admission {
+        Ok(admission) => admission,
+        Err(error) => {
+            let mut response = answer(error, request.method(), request.headers());
+            if guard.has_sign_on() {
+                offer_sign_on(&mut response);
+            }
+            return refuse(request, response).await;
+        }
+    };
+    request.extensions_mut().insert(visible_tenants);
+    let change = audit::Change::of(access, &request, caller_name.as_deref(), tenants.as_ref());
+    // A token for several tenants has no default tenant. If the handler needs one, its 401 is replaced below by one that explains this.
+    let lacks_tenant = tenancy == Tenancy::Multi && caller_name.is_some() && tenants.is_none();
+    let original = lacks_tenant.then(|| (request.method().clone(), request.headers().clone()));
+    let headers = request.headers_mut();
+    headers.remove(TENANT_HEADER);
+    headers.extend(tenants.map(|tenants| (TENANT_HEADER, tenants)));
+    guard.strip_credentials(headers);
+    let mut response = next.run(request).await;
+    if let Some((method, headers)) = original
+        && is_unauthenticated(&response)
+    {
+        let text = "no org id: this token is for several tenants, so name one in the header X-Scope-OrgID";
+        response = answer(StatusError::new(ErrorCode::Unauthenticated, text), &method, &headers);
+        // The token is valid, so the client must not prompt for another one.
+        response.headers_mut().remove(header::WWW_AUTHENTICATE);
+    }
+    if let Some(change) = change {
+        change.log(&response);
+    }
+    response
+}
+
+/// Changes the challenge of a 401 so that the web UI offers to sign in.
+fn offer_sign_on(response: &mut Response<Body>) {
+    if let Some(challenge) = response.headers_mut().get_mut(header::WWW_AUTHENTICATE) {
+        *challenge = HeaderValue::from_static("Bearer realm=\"flamelake\", sign_on=\"/auth/login\"");
+    }
+}
+
+fn is_unauthenticated(response: &Response<Body>) -> bool {
+    response.status() == StatusCode::UNAUTHORIZED
+        || response.extensions().get::<ErrorCode>() == Some(&ErrorCode::Unauthenticated)
+}
+
+/// In the shape of the request's protocol: Connect and plain routes word errors alike.
+pub(crate) fn answer(error: StatusError, method: &Method, headers: &HeaderMap) -> Response<Body> {
+    let code = error.code;
+    let mut response = match ContentType::parse(headers).map(|content_type| content_type.protocol) {
+        Some(Protocol::Grpc | Protocol::GrpcWeb) => connect::error_response(&error, headers),
+        Some(Protocol::Connect) | None => HttpError::from(error).into_response(),
+    };
+    if code == ErrorCode::Unauthenticated {
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge(method, headers));
+    }
+    response.extensions_mut().insert(code);
+    response
+}
+
+/// By `Basic` a browser asks its user in a window of its own, remembers the answer, and sends it with later requests by itself: that is for
+/// people who open a page such as `/ring`. Scripts, such as our page, ask for the token themselves and say who they are.
+fn challenge(method: &Method, headers: &HeaderMap) -> HeaderValue {
+    match method == Method::GET && !headers.contains_key("x-requested-with") {
+        true => HeaderValue::from_static("Basic realm=\"flamelake\""),
+        false => HeaderValue::from_static("Bearer realm=\"flamelake\""),
+    }
+}
+
+#[cfg(test)]
+mod tests;
