@@ -10,7 +10,7 @@ use crate::tenant::unauthenticated;
 /// Longer ones are none of ours. A session of a person is the longest.
 pub(crate) const TOKEN_BYTES_MAX: usize = 4096;
 /// Holds the session of a person, in a browser.
-pub const SESSION_COOKIE: &str = "flamelake_session";
+pub(crate) const SESSION_COOKIE: &str = "flamelake_session";
 
 /// The only token; the error tells what is missing and never what was sent.
 pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
@@ -30,9 +30,14 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
 
 /// The session that a browser sends by itself.
 pub(crate) fn session(headers: &HeaderMap) -> Option<&str> {
+    find_cookie(headers, SESSION_COOKIE)
+}
+
+/// Returns the value of the first cookie with this name.
+pub fn find_cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let values = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let mut pairs = values.flat_map(|value| value.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(name, _)| *name == SESSION_COOKIE).map(|(_, value)| value)
+    pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
 /// Leaves the browser's other cookies.

@@ -1,7 +1,7 @@
 //! Who a caller is and what the caller may do: tenants, tokens, rights, sessions and sign-on (`docs/security.md`).
 //!
 //! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`Guard`] to every
-//! request.
+//! request, and the server binds the steps of [`SignOn`] to paths.
 
 mod tenant;
 mod rights;
@@ -11,12 +11,16 @@ mod seal;
 mod credentials;
 mod tokens;
 mod guard;
+mod config;
+mod sign_on;
 
-pub use credentials::SESSION_COOKIE;
+pub use config::SignOnConfig;
+pub use credentials::find_cookie;
 pub use guard::{Access, Admission, Guard, Operators, PortChecks};
 pub use proof::{challenge_of, random_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};
 pub use seal::{Person, Seal};
+pub use sign_on::{CallbackParams, LoginParams, SignOn, TokenRequest};
 pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
 pub use tokens::{Drawn, Tokens, TokensError, draw};
 pub use view::TenantsShown;

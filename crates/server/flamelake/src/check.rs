@@ -23,7 +23,7 @@ use prometheus::Registry;
 use crate::config::ServerSettings;
 use crate::target::Roles;
 use crate::tls::Tls;
-use crate::{arbiter, membership, sign_on};
+use crate::{arbiter, membership};
 
 /// Keys with which nothing gets done at 0: every request would fail, or a loop would never pause.
 const ABOVE_ZERO: [&str; 33] = [
@@ -84,7 +84,7 @@ pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Re
     membership::check(settings)?;
     check_internal_port(settings)?;
     check_clients(settings)?;
-    sign_on::check(&settings.sign_on, !settings.auth_tokens_file.is_empty())?;
+    settings.sign_on.check(!settings.auth_tokens_file.is_empty())?;
     Tls::open(settings)?;
     AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
     PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?;

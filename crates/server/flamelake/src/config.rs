@@ -1,16 +1,15 @@
 //! All sections in one: the only place that knows every key.
 
 mod self_profiling;
-mod sign_on;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use flamelake_auth::SignOnConfig;
 use flamelake_config::{ByteSize, Word};
 use flamelake_rpc::Tenancy;
 
 pub(crate) use self::self_profiling::SelfProfilingConfig;
-pub(crate) use self::sign_on::SignOnConfig;
 
 flamelake_config::section! {
     /// Server: roles, ports, tenants and tokens.

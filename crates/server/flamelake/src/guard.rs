@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flamelake_auth::{Guard, Operators, Tokens};
+use flamelake_auth::{Guard, Operators, SignOn, Tokens};
 use flamelake_rpc::App;
 
 use crate::access::access;
 use crate::contribution::Contribution;
 use crate::process::Process;
 use crate::reload::Reloader;
-use crate::sign_on::SignOn;
+use crate::sign_on;
 
 /// The guard, and the routes by which people sign on.
 pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result<(Guard, Contribution)> {
@@ -29,6 +29,6 @@ pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result
         None => Guard::without_tokens(operators, access, registry)?,
     };
     let guard = guard.with_sign_on(sign_on.as_ref().map(SignOn::seal));
-    let public = sign_on.map_or_else(App::new, |sign_on| App::new().plain(sign_on.routes()));
+    let public = sign_on.map_or_else(App::new, |sign_on| App::new().plain(sign_on::routes(sign_on)));
     Ok((guard, Contribution { public, ..Contribution::default() }))
 }

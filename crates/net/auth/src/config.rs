@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::ensure;
 use flamelake_config::Secret;
 
 flamelake_config::section! {
@@ -26,5 +27,22 @@ flamelake_config::section! {
         "auth.oidc.session-secret" => pub session_secret: Secret = Secret::default(),
         /// How long a user stays signed in.
         "auth.oidc.session-lifetime" => pub session_lifetime: Duration = Duration::from_secs(12 * 3600),
+    }
+}
+
+impl SignOnConfig {
+    /// Whether the keys fit together; nothing is asked.
+    pub fn check(&self, has_tokens: bool) -> anyhow::Result<()> {
+        if self.issuer_url.is_empty() {
+            return Ok(());
+        }
+        ensure!(has_tokens, "auth.oidc.issuer-url needs auth.tokens-file, which says what each group may do");
+        ensure!(!self.client_id.is_empty(), "auth.oidc.issuer-url needs auth.oidc.client-id");
+        for (key, text) in [("issuer-url", &self.issuer_url), ("external-url", &self.external_url)] {
+            let is_url =
+                url::Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
+            ensure!(is_url, "auth.oidc.{key} is not an http or https address");
+        }
+        Ok(())
     }
 }

@@ -1,0 +1,264 @@
+//! Single sign-on: people sign in at an OpenID Connect provider, by an authorization code with PKCE, and get a session for the web UI (a cookie)
+//! or for the command line (in place of a request token). Nothing is kept here: what must be remembered on the way, the browser carries sealed.
+
+mod jwt;
+mod provider;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_model::{ErrorCode, StatusError};
+use flamelake_runtime::clock::SharedClock;
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use tracing::{info, warn};
+
+use crate::credentials::{SESSION_COOKIE, find_cookie};
+use crate::{Person, Seal, SignOnConfig, Tokens, challenge_of, random_text};
+use provider::{Provider, Request};
+
+/// How long somebody may take to sign in.
+const SIGN_IN: Duration = Duration::from_secs(15 * 60);
+/// How long the command line may take to fetch its session.
+const FETCH: Duration = Duration::from_secs(60);
+/// What a sign-in is about, until the person is back.
+const SIGN_IN_COOKIE: &str = "flamelake_sign_in";
+/// The name of who signed in, which the page may read.
+const PERSON_COOKIE: &str = "flamelake_person";
+/// Browsers keep 4096 bytes of a cookie.
+const SESSION_BYTES_MAX: usize = 3800;
+
+/// The routes' state.
+#[derive(Clone, Debug)]
+pub struct SignOn {
+    provider: Arc<Provider>,
+    seal: Arc<Seal>,
+    tokens: Arc<Tokens>,
+    session_lifetime: Duration,
+    /// The page is on HTTPS.
+    is_secure: bool,
+    /// Path below which browsers see the server, without a slash at its end.
+    path: String,
+}
+
+/// What the browser carries to the provider and back.
+#[derive(Serialize, Deserialize)]
+struct SignIn {
+    state: String,
+    nonce: String,
+    verifier: String,
+    /// Page to go on with.
+    to: String,
+    command: Option<Command>,
+}
+
+/// A command line that waits on this machine's port for who proves to have begun.
+#[derive(Clone, Serialize, Deserialize)]
+struct Command {
+    port: u16,
+    challenge: String,
+}
+
+/// What the command line gets by way of the browser: of no use without its verifier.
+#[derive(Serialize, Deserialize)]
+struct Fetched {
+    session: String,
+    challenge: String,
+}
+
+/// The query parameters of `GET /auth/login`.
+#[derive(Debug, Deserialize)]
+pub struct LoginParams {
+    /// The path of the page to open after signing in.
+    #[serde(default)]
+    to: String,
+    /// The loopback port on which `flamelake login` waits.
+    port: Option<u16>,
+    /// The PKCE challenge of `flamelake login`.
+    challenge: Option<String>,
+}
+
+/// The query parameters with which the provider redirects to `GET /auth/callback`.
+#[derive(Deserialize)]
+pub struct CallbackParams {
+    code: Option<String>,
+    #[serde(default)]
+    state: String,
+    #[serde(default)]
+    error: String,
+    #[serde(default)]
+    error_description: String,
+}
+
+/// The body of `POST /auth/token`.
+#[derive(Deserialize)]
+pub struct TokenRequest {
+    code: String,
+    verifier: String,
+}
+
+/// Omits the code, which is a credential.
+impl fmt::Debug for CallbackParams {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CallbackParams").field("error", &self.error).finish_non_exhaustive()
+    }
+}
+
+/// Omits both fields, which together are a credential.
+impl fmt::Debug for TokenRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TokenRequest").finish_non_exhaustive()
+    }
+}
+
+impl SignOn {
+    /// `None`: it is not configured.
+    pub fn new(
+        config: &SignOnConfig,
+        tokens: Option<&Arc<Tokens>>,
+        clock: &SharedClock,
+    ) -> anyhow::Result<Option<Self>> {
+        config.check(tokens.is_some())?;
+        let Some(tokens) = tokens.filter(|_| !config.issuer_url.is_empty()) else { return Ok(None) };
+        let seal = Seal::new(&config.session_secret, Arc::clone(clock));
+        Ok(Some(Self {
+            provider: Arc::new(Provider::new(config.clone(), Arc::clone(clock))?),
+            seal: Arc::new(seal.map_err(|problem| anyhow::anyhow!("auth.oidc.session-secret {problem}"))?),
+            tokens: Arc::clone(tokens),
+            session_lifetime: config.session_lifetime,
+            is_secure: config.external_url.starts_with("https://"),
+            path: url::Url::parse(&config.external_url)?.path().trim_end_matches('/').to_owned(),
+        }))
+    }
+
+    /// Opens sessions.
+    pub fn seal(&self) -> Arc<Seal> {
+        Arc::clone(&self.seal)
+    }
+
+    /// Sends the browser to the provider.
+    pub async fn login(&self, params: LoginParams) -> Result<Response<()>, StatusError> {
+        // A page of ours, whatever a link says.
+        let is_own =
+            params.to.starts_with('/') && !params.to.starts_with("//") && !params.to.contains(['\\', '\r', '\n', '\t']);
+        let command = params.port.zip(params.challenge).map(|(port, challenge)| Command { port, challenge });
+        let new = || random_text().map_err(|error| StatusError::internal(error.to_string()));
+        let (state, nonce, verifier) = (new()?, new()?, new()?);
+        let to = if is_own { params.to } else { format!("{}/", self.path) };
+        let sign_in = SignIn { state, nonce, verifier, to, command };
+        let request =
+            Request { state: &sign_in.state, nonce: &sign_in.nonce, challenge: &challenge_of(&sign_in.verifier) };
+        let address = self.provider.address(&request).await.map_err(|error| {
+            warn!(error = format!("{error:#}"), "single sign-on does not work");
+            StatusError::new(ErrorCode::Unavailable, format!("single sign-on does not work: {error:#}"))
+        })?;
+        let sealed =
+            self.seal.seal("sign-in", &sign_in, SIGN_IN).ok_or_else(|| StatusError::internal("seal a sign-in"))?;
+        let mut response = redirect(&address)?;
+        response.headers_mut().append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, &sealed, "/auth", SIGN_IN));
+        Ok(response)
+    }
+
+    /// The person is back.
+    pub async fn callback(&self, params: CallbackParams, headers: &HeaderMap) -> Result<Response<()>, StatusError> {
+        let again = || {
+            StatusError::new(
+                ErrorCode::FailedPrecondition,
+                "this sign-in is over or was begun in another browser: open /auth/login",
+            )
+        };
+        let sign_in =
+            find_cookie(headers, SIGN_IN_COOKIE).and_then(|sealed| self.seal.open::<SignIn>("sign-in", sealed));
+        let sign_in = sign_in.filter(|sign_in| sign_in.state == params.state).ok_or_else(again)?;
+        let Some(code) = params.code else {
+            let why = format!("the provider did not sign you in: {} {}", params.error, params.error_description);
+            return Err(StatusError::new(ErrorCode::PermissionDenied, why.trim_end()));
+        };
+        let claims = self.provider.claims(&code, &sign_in.verifier, &sign_in.nonce).await.map_err(|error| {
+            warn!(error = format!("{error:#}"), "a sign-in failed");
+            StatusError::new(ErrorCode::PermissionDenied, format!("the sign-in failed: {error:#}"))
+        })?;
+        let person = self.person(self.provider.groups_claim(), &claims);
+        info!(audit = "sign-in", person = person.name, groups = person.groups.join(","), "a person signed in");
+        if person.groups.is_empty() {
+            let why = format!("{} is signed in, but none of their groups has a line in auth.tokens-file", person.name);
+            return Err(StatusError::new(ErrorCode::PermissionDenied, why));
+        }
+        let session = self.seal.session(&person, self.session_lifetime).filter(|text| text.len() <= SESSION_BYTES_MAX);
+        let session = session.ok_or_else(|| StatusError::internal("this person has too many groups for a cookie"))?;
+        let mut response = match sign_in.command {
+            Some(Command { port, challenge }) => {
+                let sealed = self.seal.seal("fetch", &Fetched { session, challenge }, FETCH);
+                let sealed = sealed.ok_or_else(|| StatusError::internal("seal a session"))?;
+                redirect(&format!("http://127.0.0.1:{port}/?code={sealed}"))?
+            }
+            None => {
+                let mut response = redirect(&sign_in.to)?;
+                let name: String = url::form_urlencoded::byte_serialize(person.name.as_bytes()).collect();
+                for (cookie, value) in [(SESSION_COOKIE, &session), (PERSON_COOKIE, &name)] {
+                    let cookie = self.cookie(cookie, value, "/", self.session_lifetime);
+                    response.headers_mut().append(header::SET_COOKIE, cookie);
+                }
+                response
+            }
+        };
+        response.headers_mut().append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, "", "/auth", SIGN_IN));
+        Ok(response)
+    }
+
+    /// The command line fetches its session.
+    pub fn token(&self, request: &TokenRequest) -> Result<Value, StatusError> {
+        let fetched = self.seal.open::<Fetched>("fetch", &request.code);
+        let fetched = fetched.filter(|fetched| fetched.challenge == challenge_of(&request.verifier));
+        let fetched = fetched
+            .ok_or_else(|| StatusError::new(ErrorCode::PermissionDenied, "this code is over, or of another command"))?;
+        Ok(json!({ "token": fetched.session, "expires_in": self.session_lifetime.as_secs() }))
+    }
+
+    /// Forgets the session in this browser.
+    pub fn logout(&self) -> Response<()> {
+        let mut response = empty_response(StatusCode::NO_CONTENT);
+        for name in [SESSION_COOKIE, PERSON_COOKIE] {
+            response.headers_mut().append(header::SET_COOKIE, self.cookie(name, "", "/", Duration::ZERO));
+        }
+        response
+    }
+
+    /// A cookie for our own pages; an empty value deletes it.
+    fn cookie(&self, name: &str, value: &str, path: &str, lifetime: Duration) -> HeaderValue {
+        let seconds = if value.is_empty() { 0 } else { lifetime.as_secs() };
+        // `Lax`: the provider sends people back by a link.
+        let hidden = if name == PERSON_COOKIE { "" } else { "; HttpOnly" };
+        let secure = if self.is_secure { "; Secure" } else { "" };
+        let text = format!("{name}={value}; Path={}{path}; Max-Age={seconds}; SameSite=Lax{hidden}{secure}", self.path);
+        HeaderValue::from_str(&text).unwrap_or_else(|_| HeaderValue::from_static(""))
+    }
+
+    fn person(&self, config_claim: &str, claims: &Map<String, Value>) -> Person {
+        let text = |name: &str| claims.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
+        let name = ["preferred_username", "email", "name", "sub"].into_iter().find_map(text).unwrap_or("somebody");
+        let groups = match claims.get(config_claim) {
+            Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+            Some(Value::String(group)) => vec![group.clone()],
+            _ => Vec::new(),
+        };
+        let name = name.chars().filter(|char| !char.is_control()).take(100).collect();
+        Person { name, groups: self.tokens.known_groups(groups) }
+    }
+}
+
+fn redirect(to: &str) -> Result<Response<()>, StatusError> {
+    let to = HeaderValue::from_str(to).map_err(|_| StatusError::internal("an address does not fit into a header"))?;
+    let mut response = empty_response(StatusCode::FOUND);
+    response.headers_mut().insert(header::LOCATION, to);
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+fn empty_response(status: StatusCode) -> Response<()> {
+    let mut response = Response::new(());
+    *response.status_mut() = status;
+    response
+}
