@@ -1,4 +1,5 @@
-//! The ring from 1 to 1,000 ingesters: shares, churn, bytes in etcd, and what a lookup costs. The real token and lookup code, no etcd.
+//! Measures rings of 1 to 1,000 ingesters: shares, services moved by a join, bytes in etcd and lookup time. It uses the real token and
+//! lookup code, but no etcd.
 #![expect(clippy::print_stdout, reason = "a table is what it is for")]
 #![expect(clippy::disallowed_methods, reason = "it measures")]
 

@@ -1,4 +1,4 @@
-//! The keys `ring.*`.
+//! The configuration keys `ring.*`.
 
 use std::time::Duration;
 

@@ -1,61 +1,61 @@
-//! What can go wrong with the ring.
+//! Errors of the ring and of its member store.
 
 use flamelake_model::{Coded, ErrorCode};
 
 use crate::member::MemberId;
 
-/// An error of the place where members are kept.
+/// An error from the store that holds the members.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// It cannot be reached, is too slow, or cut the stream. Try again.
+    /// The store is unreachable, timed out or closed the stream. The call can be retried.
     #[error("{action}: {message}")]
     Unavailable {
-        /// What was asked.
+        /// The operation that failed.
         action: &'static str,
-        /// The cause in words.
+        /// The cause.
         message: String,
     },
-    /// What came after this revision has been thrown away: list again.
+    /// The store has compacted the changes after this revision. List the keys again.
     #[error("watch from revision {after}: compacted")]
     Compacted {
-        /// The revision asked for.
+        /// The revision after which the watch was to start.
         after: i64,
     },
-    /// User, password or certificate are not accepted, or the user lacks rights on the prefix.
+    /// The store rejected the user, password or certificate, or the user lacks permissions on the prefix.
     #[error("{action}: not allowed: {message}")]
     Denied {
-        /// What was asked.
+        /// The operation that failed.
         action: &'static str,
-        /// The cause in words.
+        /// The cause.
         message: String,
     },
-    /// The configuration cannot be right.
+    /// The configuration is invalid.
     #[error("{0}")]
     Config(String),
 }
 
-/// Why something about the ring failed.
+/// An error of a ring operation.
 #[derive(Debug, thiserror::Error)]
 pub enum RingError {
-    /// The store of members failed.
+    /// The member store failed.
     #[error("ring: {0}")]
     Store(#[from] StoreError),
     /// Another process registered under the same id; this one must stop writing.
     #[error("ring: another process registered as {id}: give each its own ring.instance-id")]
     Superseded {
-        /// The id.
+        /// The id that both processes use.
         id: MemberId,
     },
-    /// Nobody has that id, or it is not in the state that the action needs.
+    /// There is no member with that id.
     #[error("ring: {0}")]
     NotFound(String),
-    /// The action does not fit the state of the member.
+    /// The action is not allowed in the member's current state.
     #[error("ring: {0}")]
     Refused(String),
-    /// Other members kept changing the ring.
+    /// The transaction kept conflicting with concurrent changes by other members.
     #[error("ring: too many others changed the ring at the same time; try again")]
     Contended,
-    /// Keys that cannot be.
+    /// The configuration is invalid.
     #[error("ring: {0}")]
     Config(String),
     /// A metric is registered twice.

@@ -1,4 +1,4 @@
-//! Members in etcd, by `etcd-client`. Keys and values stand in `docs/formats/ring.md`.
+//! The member store in etcd, built on `etcd-client`. Keys and values are described in `docs/formats/ring.md`.
 
 mod connect;
 mod endpoints;
@@ -23,49 +23,50 @@ use endpoints::Endpoints;
 use keys::Keys;
 pub use names::EtcdNames;
 
-/// A list of all members may be so large; thousands of members with a thousand tokens are.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// Maximum size of a response. It must fit a listing of thousands of members with a thousand tokens each.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// See the module. Connects at the first call, and anew when it is refused.
+/// A [`MemberStore`] in etcd. Connects on the first call, and reconnects after a failed call.
 pub struct EtcdStore {
     endpoints: Endpoints,
     keys: Keys,
-    /// Of the lease granted last; 0 = none yet.
+    /// The TTL of the most recently granted lease; 0 before the first one.
     granted_seconds: AtomicU64,
 }
 
 impl EtcdStore {
-    /// Reads the files of TLS; contacts nobody yet. The error names the key that is wrong.
+    /// Loads the TLS files, but does not connect yet. An error names the invalid configuration key.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, StoreError> {
         let endpoints = Endpoints::new(connect::Settings::new(&config.etcd)?, clock);
         Ok(Self { endpoints, keys: Keys::new(&config.etcd.prefix), granted_seconds: AtomicU64::new(0) })
     }
 
-    /// One request, at whichever endpoint answers it.
-    async fn call<T, Answer: Future<Output = Result<T, Error>>>(
+    /// Sends one request, with failover between endpoints.
+    async fn call<T, Reply: Future<Output = Result<T, Error>>>(
         &self,
         action: &'static str,
-        call: impl Fn(Client) -> Answer,
+        call: impl Fn(Client) -> Reply,
     ) -> Result<T, StoreError> {
         self.endpoints.call(action, call).await
     }
 }
 
-/// What etcd says of a passing state with the codes of a refusal: a member that is still catching up, and a login that is older than the last
-/// change of users or than a restart. Another endpoint, or a new login, is answered.
-const PASSING: [&str; 3] = ["rpc not supported for learner", "revision of auth store is old", "invalid auth token"];
+/// Transient errors that etcd reports with the status codes of a permanent refusal. They come from a learner that is still catching up, or
+/// from a login that predates a change of users or a restart. Another endpoint or a new login succeeds.
+const TRANSIENT_ERRORS: [&str; 3] =
+    ["rpc not supported for learner", "revision of auth store is old", "invalid auth token"];
 
-fn says(error: &Error, text: &str) -> bool {
+fn has_message(error: &Error, text: &str) -> bool {
     matches!(error, Error::GRpcStatus(status) if status.message().contains(text))
 }
 
 fn store_error(action: &'static str, error: &Error) -> StoreError {
     let message = error.to_string();
     match error {
-        Error::GRpcStatus(status) if PASSING.iter().any(|text| says(error, text)) => {
+        Error::GRpcStatus(status) if TRANSIENT_ERRORS.iter().any(|text| has_message(error, text)) => {
             StoreError::Unavailable { action, message: status.message().to_owned() }
         }
-        // InvalidArgument (wrong password), PermissionDenied, FailedPrecondition (no users there), Unauthenticated.
+        // InvalidArgument (wrong password), PermissionDenied, FailedPrecondition (authentication is disabled), Unauthenticated.
         Error::GRpcStatus(status) if matches!(i32::from(status.code()), 3 | 7 | 9 | 16) => {
             StoreError::Denied { action, message: status.message().to_owned() }
         }
@@ -84,7 +85,7 @@ impl MemberStore for EtcdStore {
         let answer = self.call("list members", |client| {
             let root = self.keys.root();
             async move {
-                let mut kv = client.kv_client().max_decoding_message_size(ANSWER_BYTES_MAX);
+                let mut kv = client.kv_client().max_decoding_message_size(RESPONSE_BYTES_MAX);
                 kv.get(root, Some(GetOptions::new().with_prefix())).await
             }
         });
@@ -98,7 +99,7 @@ impl MemberStore for EtcdStore {
         let stream = self.call("watch members", |client| {
             let root = self.keys.root();
             async move {
-                let mut watches = client.watch_client().max_decoding_message_size(ANSWER_BYTES_MAX);
+                let mut watches = client.watch_client().max_decoding_message_size(RESPONSE_BYTES_MAX);
                 let options = WatchOptions::new().with_prefix().with_start_revision(after + 1).with_progress_notify();
                 watches.watch(root, Some(options)).await
             }
@@ -122,14 +123,14 @@ impl MemberStore for EtcdStore {
         Ok(lease.id())
     }
 
-    fn granted_ttl(&self, asked: Duration) -> Duration {
-        asked.max(Duration::from_secs(self.granted_seconds.load(Ordering::Relaxed)))
+    fn granted_ttl(&self, requested: Duration) -> Duration {
+        requested.max(Duration::from_secs(self.granted_seconds.load(Ordering::Relaxed)))
     }
 
     async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
         let renew = |mut client: Client| async move {
             match client.lease_keep_alive(lease).await {
-                // The first answer is read before it returns.
+                // `lease_keep_alive` reads the first response before it returns, so the lease has been renewed.
                 Ok(_) => Ok(true),
                 Err(Error::LeaseKeepAliveError(_)) => Ok(false),
                 Err(error) if is_not_found(&error) => Ok(false),
@@ -158,7 +159,7 @@ impl MemberStore for EtcdStore {
             async move {
                 match client.txn(transaction).await {
                     Ok(answer) => Ok(answer.succeeded()),
-                    // The lease that was named has ended.
+                    // The transaction refers to a lease that has expired.
                     Err(error) if is_not_found(&error) => Ok(false),
                     Err(error) => Err(error),
                 }
@@ -225,10 +226,10 @@ impl std::fmt::Debug for EtcdStore {
     }
 }
 
-/// The store that the configuration names: etcd, or else the memory of this process.
+/// Opens the configured member store: etcd if there are endpoints, and otherwise an in-memory store.
 ///
 /// # Errors
-/// Keys of TLS that cannot be.
+/// Fails if the etcd settings are invalid or a TLS file cannot be read.
 pub fn open_member_store(config: &RingConfig, clock: &SharedClock) -> Result<Arc<dyn MemberStore>, StoreError> {
     if config.etcd.endpoints.is_empty() {
         return Ok(Arc::new(crate::memory::MemoryStore::new()));

@@ -1,4 +1,4 @@
-//! What the unit tests of this crate share.
+//! Fixtures shared by the unit tests of this crate.
 
 use ulid::Ulid;
 
@@ -23,7 +23,7 @@ pub(crate) fn member(name: &str, roles: &[Role]) -> Member {
     }
 }
 
-/// So many ingesters and gateways with chosen tokens, in zones if any.
+/// `size` members that are ingester, store-gateway and compactor, with 64 tokens each, spread over `zones` if any are given.
 pub(crate) fn cluster(size: usize, zones: &[&str]) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for index in 0..size {

@@ -1,35 +1,35 @@
-//! Places on the token circle.
+//! Hashes services, blocks, tenants and members to positions on the token ring.
 
 use flamelake_model::TenantId;
 use ulid::Ulid;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A place on the circle of 2³². How each is made is part of the format: all members must agree.
+/// One of the 2³² positions on the token ring. The hash functions are part of the format, because all members must agree on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingKey(pub u32);
 
 impl RingKey {
-    /// Where a service of a tenant belongs: one ingester holds all its symbols.
+    /// The key that assigns a tenant's service to an ingester, so that one ingester holds all its symbols.
     pub fn of_service(tenant: &TenantId, service: &str) -> Self {
         Self::of(&[b"service", tenant.as_str().as_bytes(), service.as_bytes()])
     }
 
-    /// Which store-gateway answers for a block.
+    /// The key that assigns a block to a store-gateway.
     pub fn of_block(block: Ulid) -> Self {
         Self::of(&[b"block", &block.to_bytes()])
     }
 
-    /// Which compactor works for a tenant.
+    /// The key that assigns a tenant to a compactor.
     pub fn of_tenant(tenant: &TenantId) -> Self {
         Self::of(&[b"tenant", tenant.as_str().as_bytes()])
     }
 
-    /// How much a member is wanted for a tenant, where members have no tokens.
+    /// A member's score for a tenant in rendezvous hashing, which is used for roles without tokens.
     pub fn of_tenant_and_member(tenant: &TenantId, id: &str) -> Self {
         Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), id.as_bytes()])
     }
 
-    /// Which ingester recovers the log of a lost one.
+    /// The key that selects the ingester that recovers a lost member's log.
     pub fn of_member(id: &str) -> Self {
         Self::of(&[b"member", id.as_bytes()])
     }
@@ -44,7 +44,7 @@ impl RingKey {
 mod tests {
     use super::*;
 
-    /// These numbers may never change: members of two versions would disagree.
+    /// These numbers must never change, or members of different versions would disagree.
     #[test]
     fn keys_stay_where_they_are() {
         let tenant = TenantId::anonymous();

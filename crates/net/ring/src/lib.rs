@@ -1,9 +1,11 @@
-//! Who is a member of the cluster, who lives, and who owns what.
+//! Cluster membership: which members exist, which are alive, and what each one owns.
 //!
-//! Promises: a reader's view is always one that was true at some moment, changes never come out of order, and an absent etcd changes nothing but
-//! that nobody can join or leave (architecture P6). Safety of data never rests on the ring: it decides who *tries*, put-if-absent decides who wins.
+//! A reader's view was always true at some moment, and changes arrive in order. While etcd is down, members cannot join or leave, but
+//! nothing else changes (promise P6 in `ARCHITECTURE.md`). Data safety never depends on the ring: the ring decides which member *tries* to
+//! write, and put-if-absent decides which one wins.
 //!
-//! Knows no role's work, no log and no catalog. The model ([`Snapshot`], [`TokenRing`], [`choose_tokens`]) does no I/O.
+//! This crate knows nothing about the roles' work, the write-ahead log or the catalog. The model ([`Snapshot`], [`TokenRing`],
+//! [`choose_tokens`]) does no I/O.
 
 mod member;
 mod key;

@@ -1,23 +1,23 @@
-//! A member of the cluster as it is kept (`docs/formats/ring.md`).
+//! The stored record of a cluster member (`docs/formats/ring.md`).
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use ulid::Ulid;
 
-/// Version of the stored form.
+/// The version of the stored format.
 pub const FORMAT: u32 = 1;
-/// More tokens are refused.
+/// Maximum number of tokens per member.
 pub const TOKENS_MAX: usize = 4096;
 const ID_BYTES_MAX: usize = 128;
 
-/// Name of a member: 1 to 128 letters, digits, `-`, `_`, `.`; not `.` or `..`, for it is also a folder.
+/// The name of a member: 1 to 128 letters, digits, `-`, `_` or `.`. It is also used as a folder name, so `.` and `..` are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct MemberId(String);
 
 impl MemberId {
-    /// Checks it; the error says what is wrong.
+    /// Validates a name. The error explains the rule.
     pub fn parse(text: &str) -> Result<Self, String> {
         let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > ID_BYTES_MAX || matches!(text, "." | "..") || !text.chars().all(good) {
@@ -26,7 +26,7 @@ impl MemberId {
         Ok(Self(text.to_owned()))
     }
 
-    /// As text.
+    /// The name as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -52,24 +52,24 @@ impl fmt::Display for MemberId {
 pub enum Role {
     /// Accepts profiles.
     Distributor,
-    /// Makes them durable and keeps the recent ones.
+    /// Makes profiles durable and holds the recent ones.
     Ingester,
-    /// Answers for blocks.
+    /// Runs queries on blocks.
     StoreGateway,
-    /// The query API.
+    /// Serves the query API.
     Querier,
     /// Merges blocks.
     Compactor,
-    /// Of a newer version than ours.
+    /// A role from a newer version.
     #[serde(other)]
     Unknown,
 }
 
 impl Role {
-    /// All that we know.
+    /// All roles that this version knows.
     pub const ALL: [Self; 5] = [Self::Distributor, Self::Ingester, Self::StoreGateway, Self::Querier, Self::Compactor];
 
-    /// As it is written everywhere.
+    /// The name used in stored records, reports and messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Distributor => "distributor",
@@ -81,29 +81,29 @@ impl Role {
         }
     }
 
-    /// Does anything belong to a member of this role by its tokens?
+    /// Whether work is assigned to members of this role by their tokens.
     pub fn owns(self) -> bool {
         matches!(self, Self::Ingester | Self::StoreGateway | Self::Compactor)
     }
 }
 
-/// Where a member is in its life.
+/// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum State {
-    /// Registered, takes no work yet.
+    /// Registered, but not accepting work yet.
     Joining,
-    /// At work.
+    /// Accepts work.
     Active,
-    /// Takes no new work, still answers.
+    /// Accepts no new work, but still answers queries.
     Leaving,
-    /// Of a newer version than ours.
+    /// A state from a newer version.
     #[serde(other)]
     Unknown,
 }
 
 impl State {
-    /// As it is written everywhere.
+    /// The name used in stored records, reports and messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Joining => "JOINING",
@@ -114,53 +114,53 @@ impl State {
     }
 }
 
-/// One member. Liveness is kept apart ([`Alive`]).
+/// A member's registration. Its liveness is stored under a separate key ([`Alive`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// [`FORMAT`].
+    /// The [`FORMAT`] in which the record was written.
     pub format: u32,
-    /// Its name.
+    /// The member's name.
     pub id: MemberId,
-    /// Drawn at each start.
+    /// Identifies one run of the process; generated at each start.
     pub incarnation: Ulid,
-    /// What it does.
+    /// The roles that the process runs.
     pub roles: Vec<Role>,
-    /// Host and port of its gRPC.
+    /// Host and port of its internal gRPC server.
     pub address: String,
-    /// Members of one zone fail together. Empty = none.
+    /// The failure domain: members of one zone can fail together. Empty if there is no zone.
     #[serde(default)]
     pub zone: String,
-    /// Where it is in its life.
+    /// The lifecycle state.
     pub state: State,
-    /// Where its log lies; `None` = nothing must be recovered when it is gone.
+    /// The location of its write-ahead log. `None` if there is nothing to recover when the member is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_url: Option<String>,
-    /// Unix milliseconds of the first registration.
+    /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
-    /// Since when it takes no writes, Unix milliseconds.
+    /// When it stopped accepting writes, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_since_ms: Option<i64>,
-    /// Ascending.
+    /// Its positions on the token ring, in ascending order.
     pub tokens: Vec<u32>,
 }
 
 impl Member {
-    /// Has it this role?
+    /// Whether the member runs this role.
     pub fn has_role(&self, role: Role) -> bool {
         self.roles.contains(&role)
     }
 
-    /// May its log be recovered by a peer? One on its own disk cannot be.
+    /// Whether a peer can recover the member's log. It cannot if the log is on the member's own disk.
     pub fn log_is_shared(&self) -> bool {
         self.log_url.as_deref().is_some_and(|url| !url.starts_with("file:"))
     }
 
-    /// As stored.
+    /// Encodes the record in the stored format.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a struct of texts and numbers is JSON")
     }
 
-    /// Reads what is stored under `id`; the error says why it is not usable.
+    /// Decodes the record stored under `id`. The error says why it is unusable.
     pub fn from_json(id: &MemberId, bytes: &[u8]) -> Result<Self, String> {
         let mut member: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if member.format > FORMAT {
@@ -178,12 +178,12 @@ impl Member {
     }
 }
 
-/// Sign of life; vanishes with the lease it is kept under.
+/// A member's liveness record. It is attached to a lease and disappears when the lease expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alive {
-    /// Which start of the member lives.
+    /// The incarnation of the member that is alive.
     pub incarnation: Ulid,
-    /// Unix milliseconds.
+    /// When that incarnation started, in Unix milliseconds.
     pub started_at_ms: i64,
 }
 

@@ -1,4 +1,5 @@
-//! The registration of this process: join, stay alive, change state, leave. Rules in `docs/formats/ring.md`.
+//! This process's registration in the ring: joining, renewing the lease, changing state and leaving. The rules are in
+//! `docs/formats/ring.md`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,117 +18,119 @@ use crate::store::{Guard, LeaseId, MemberStore, Transaction, Write};
 use crate::tokens::choose_tokens;
 use crate::view::View;
 
-/// Rounds of a transaction that others keep disturbing.
+/// Maximum number of attempts for a transaction that conflicts with those of other members.
 const ROUNDS_MAX: u32 = 200;
 const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 
-/// Who this process is.
+/// The identity under which this process registers.
 #[derive(Clone, Debug)]
 pub struct Instance {
-    /// Unique in the cluster, the same after a restart.
+    /// Unique in the cluster, and the same after a restart.
     pub id: MemberId,
-    /// Of this start; the epoch of its log does well.
+    /// Identifies this run of the process. The epoch of its write-ahead log is a suitable value.
     pub incarnation: Ulid,
-    /// What runs here.
+    /// The roles that this process runs.
     pub roles: Vec<Role>,
-    /// Host and port of the internal gRPC port.
+    /// Host and port of the internal gRPC server.
     pub address: String,
-    /// Empty = none.
+    /// The failure domain; empty if there is no zone.
     pub zone: String,
-    /// Where the log lies; `None` = there is none.
+    /// The location of the write-ahead log, if this process has one.
     pub log_url: Option<String>,
 }
 
-/// This process in the ring. Kept alive until [`leave`](Self::leave), [`pause`](Self::pause) or drop (which leaves the lease to end by itself).
+/// This process's membership. A background task renews its lease until [`leave`](Self::leave), [`pause`](Self::pause) or drop. After a
+/// drop, the lease expires by itself.
 #[derive(Debug)]
 pub struct Membership {
-    keeper: Arc<Keeper>,
-    /// Cancelled once nothing is written for it any more.
+    registrar: Arc<Registrar>,
+    /// Cancelled when the background task has stopped writing.
     done: CancellationToken,
     _stop: DropGuard,
 }
 
 impl Membership {
-    /// Registers with `state`; returns once the transaction is through, however long etcd is away.
+    /// Registers with `state` and returns once the transaction has committed. Retries for as long as etcd is unavailable.
     pub(crate) async fn join(
         shared: Arc<Shared>,
         store: Arc<dyn MemberStore>,
         instance: Instance,
         state: State,
     ) -> Result<Self, RingError> {
-        let own = Own { instance, state, read_only_since_ms: None, tokens: Vec::new(), lease: None };
+        let own = Registration { instance, state, read_only_since_ms: None, tokens: Vec::new(), lease: None };
         let (stop, superseded) = (CancellationToken::new(), CancellationToken::new());
-        let keeper = Arc::new(Keeper { shared, store, own: Mutex::new(own), stop, superseded });
-        keeper.register_patiently().await?;
-        let (done, running) = (CancellationToken::new(), Arc::clone(&keeper));
+        let registrar = Arc::new(Registrar { shared, store, own: Mutex::new(own), stop, superseded });
+        registrar.register_with_retries().await?;
+        let (done, running) = (CancellationToken::new(), Arc::clone(&registrar));
         let until_done = done.clone().drop_guard();
-        keeper.shared.tasks.spawn("ring keeper", &keeper.stop, async move {
+        registrar.shared.tasks.spawn("ring keeper", &registrar.stop, async move {
             Arc::clone(&running).run().await;
             drop(until_done);
-            // A process whose id was taken has nothing to keep, and is told so elsewhere.
+            // Returning early would count as a failed task. A superseded process has nothing to renew, and `superseded` reports that.
             running.stop.cancelled().await;
         });
-        let _stop = keeper.stop.clone().drop_guard();
-        Ok(Self { keeper, done, _stop })
+        let _stop = registrar.stop.clone().drop_guard();
+        Ok(Self { registrar, done, _stop })
     }
 
-    /// Ends when another process has registered under this id: stop writing and exit.
+    /// Completes when another process has registered under this id. This process must then stop writing and exit.
     pub async fn superseded(&self) {
-        self.keeper.superseded.cancelled().await;
+        self.registrar.superseded.cancelled().await;
     }
 
-    /// The same for whoever outlives this value.
+    /// Like [`superseded`](Self::superseded), for tasks that outlive this value.
     pub fn superseded_token(&self) -> CancellationToken {
-        self.keeper.superseded.clone()
+        self.registrar.superseded.clone()
     }
 
-    /// Tells everybody where this process is in its life.
+    /// Publishes a new lifecycle state.
     pub async fn set_state(&self, state: State) -> Result<(), RingError> {
-        self.keeper.update(|own| own.state = state).await
+        self.registrar.update(|own| own.state = state).await
     }
 
-    /// Takes no writes any more, or takes them again. Unix milliseconds since when; kept if it was so already.
+    /// Stops or resumes accepting writes. Returns since when the member has been read-only, in Unix milliseconds; a repeated call keeps the
+    /// earlier time.
     pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
-        let now = self.keeper.now_ms();
-        self.keeper
+        let now = self.registrar.now_ms();
+        self.registrar
             .update(|own| {
                 own.read_only_since_ms = if read_only { own.read_only_since_ms.or(Some(now)) } else { None };
             })
             .await?;
-        Ok(self.keeper.own.lock().await.read_only_since_ms)
+        Ok(self.registrar.own.lock().await.read_only_since_ms)
     }
 
-    /// Removes this process from the ring. On an error it stays a member without liveness.
+    /// Removes this process from the ring. After an error, it remains a member that is not alive.
     pub async fn leave(self) -> Result<(), RingError> {
         self.end(true).await
     }
 
-    /// For a restart: stays a member, and tells at once that it does not live.
+    /// Prepares for a restart: the process remains a member, but revokes its lease so that others see at once that it is down.
     pub async fn pause(self) -> Result<(), RingError> {
         self.end(false).await
     }
 
     async fn end(self, leave: bool) -> Result<(), RingError> {
-        let Self { keeper, done, _stop } = self;
-        keeper.stop.cancel();
+        let Self { registrar, done, _stop } = self;
+        registrar.stop.cancel();
         done.cancelled().await;
-        keeper.shared.set_own(None);
-        keeper.depart(leave).await
+        registrar.shared.set_own(None);
+        registrar.depart(leave).await
     }
 }
 
 #[derive(Debug)]
-struct Keeper {
+struct Registrar {
     shared: Arc<Shared>,
     store: Arc<dyn MemberStore>,
-    own: Mutex<Own>,
+    own: Mutex<Registration>,
     stop: CancellationToken,
     superseded: CancellationToken,
 }
 
-/// What is, or shall be, written about this process.
+/// The desired state of this process's registration, which may not be written yet.
 #[derive(Debug)]
-struct Own {
+struct Registration {
     instance: Instance,
     state: State,
     read_only_since_ms: Option<i64>,
@@ -135,7 +138,7 @@ struct Own {
     lease: Option<LeaseId>,
 }
 
-impl Own {
+impl Registration {
     fn id(&self) -> &MemberId {
         &self.instance.id
     }
@@ -160,7 +163,7 @@ impl Own {
     }
 }
 
-impl Keeper {
+impl Registrar {
     fn now_ms(&self) -> i64 {
         self.shared.clock.unix_nanos() / 1_000_000
     }
@@ -169,13 +172,13 @@ impl Keeper {
         Ok(View::from(self.store.list().await?))
     }
 
-    /// Sleeps between rounds; longer from round to round, and never the same for two members.
+    /// Sleeps between attempts. The pause grows with each attempt and is randomised, so that competing members do not retry in step.
     async fn back_off(&self, round: u32) {
         let most = Backoff::new(Duration::from_millis(20), LONGEST_BACKOFF).pause_after(round);
         self.shared.clock.sleep(jittered(&self.shared.clock, most)).await;
     }
 
-    async fn register_patiently(&self) -> Result<(), RingError> {
+    async fn register_with_retries(&self) -> Result<(), RingError> {
         for round in 0.. {
             let mut own = self.own.lock().await;
             match self.register(&mut own, true).await {
@@ -190,22 +193,23 @@ impl Keeper {
         Err(RingError::Contended)
     }
 
-    /// Writes member and liveness. `fresh`: this start was not registered before and takes its id over from whoever has it.
-    async fn register(&self, own: &mut Own, fresh: bool) -> Result<(), RingError> {
+    /// Writes the member and liveness records. `fresh` marks the first registration of this incarnation, which takes the id over from any
+    /// previous holder.
+    async fn register(&self, own: &mut Registration, fresh: bool) -> Result<(), RingError> {
         for round in 0..ROUNDS_MAX {
             let view = self.view().await?;
             let id = own.id().clone();
             let before = view.members.get(&id).map(|stored| Arc::clone(&stored.value));
             if !fresh && before.as_ref().is_some_and(|member| member.incarnation != own.instance.incarnation) {
-                return Err(self.give_up(&id));
+                return Err(self.mark_superseded(&id));
             }
             if let (true, Some(before)) = (fresh, &before) {
                 own.tokens.clone_from(&before.tokens);
                 own.read_only_since_ms = before.read_only_since_ms;
             }
-            // Kept only when registered: tokens chosen beside others than there are now would be unfair.
+            // Keep the tokens only if the commit succeeds. Tokens chosen for an outdated set of members would give unfair shares.
             let tokens = self.tokens(own, &view);
-            let lease = self.fresh_lease(own).await?;
+            let lease = self.ensure_lease(own).await?;
             let registered_at_ms = before.map_or_else(|| self.now_ms(), |member| member.registered_at_ms);
             let epoch = view.epoch().max(self.shared.snapshot().epoch()) + 1;
             let mut writes = vec![
@@ -232,13 +236,13 @@ impl Keeper {
         Err(RingError::Contended)
     }
 
-    fn alive(&self, own: &Own) -> Alive {
+    fn alive(&self, own: &Registration) -> Alive {
         let incarnation = own.instance.incarnation;
         Alive { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
     }
 
-    /// Tokens beside those of all who share an owning role.
-    fn tokens(&self, own: &Own, view: &View) -> Vec<u32> {
+    /// Chooses this member's tokens, given those of all members with which it shares a token-based role.
+    fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
         let owning = |role: &&Role| role.owns();
         let roles: Vec<Role> = own.instance.roles.iter().filter(owning).copied().collect();
         if roles.is_empty() {
@@ -251,8 +255,8 @@ impl Keeper {
         choose_tokens(own.id().as_str(), &own.tokens, count, &others)
     }
 
-    /// The lease, if it lives; else a new one.
-    async fn fresh_lease(&self, own: &mut Own) -> Result<LeaseId, StoreError> {
+    /// Renews and returns the current lease, or gets a new one if it has expired.
+    async fn ensure_lease(&self, own: &mut Registration) -> Result<LeaseId, StoreError> {
         if let Some(lease) = own.lease
             && self.store.renew(lease).await?
         {
@@ -263,7 +267,7 @@ impl Keeper {
         Ok(lease)
     }
 
-    fn give_up(&self, id: &MemberId) -> RingError {
+    fn mark_superseded(&self, id: &MemberId) -> RingError {
         if !self.superseded.is_cancelled() {
             error!(member = %id, "another process registered under this id; this one must stop");
         }
@@ -279,11 +283,11 @@ impl Keeper {
                 biased;
                 () = self.stop.cancelled() => return,
                 () = self.superseded.cancelled() => return,
-                () = self.shared.own_is_wrong.notified() => {}
-                () = self.shared.clock.sleep(beat_every(&self.shared.clock, self.shared.config.lease_ttl)) => {}
+                () = self.shared.own_keys_changed.notified() => {}
+                () = self.shared.clock.sleep(heartbeat_interval(&self.shared.clock, self.shared.config.lease_ttl)) => {}
             }
-            // A call under way at the stop is waited for: it ends within its timeout.
-            match self.beat().await {
+            // A heartbeat is not cancelled at shutdown, because its calls end within their timeout.
+            match self.heartbeat().await {
                 Ok(()) if failing => {
                     info!("liveness is renewed again");
                     failing = false;
@@ -302,13 +306,13 @@ impl Keeper {
         }
     }
 
-    /// Renews the lease and puts right what is wrong with the own keys.
-    async fn beat(&self) -> Result<(), RingError> {
+    /// Renews the lease and repairs this process's keys if they are missing or wrong.
+    async fn heartbeat(&self) -> Result<(), RingError> {
         let mut own = self.own.lock().await;
         let renewed = match own.lease {
             Some(lease) => {
                 let renewed = self.store.renew(lease).await?;
-                self.shared.heard();
+                self.shared.record_contact();
                 renewed
             }
             None => false,
@@ -322,7 +326,7 @@ impl Keeper {
         self.repair(&mut own).await
     }
 
-    async fn repair(&self, own: &mut Own) -> Result<(), RingError> {
+    async fn repair(&self, own: &mut Registration) -> Result<(), RingError> {
         let view = self.view().await?;
         let id = own.id().clone();
         let Some(stored) = view.members.get(&id) else {
@@ -330,7 +334,7 @@ impl Keeper {
             return self.register(own, false).await;
         };
         if stored.value.incarnation != own.instance.incarnation {
-            return Err(self.give_up(&id));
+            return Err(self.mark_superseded(&id));
         }
         if view.epoch() < self.shared.snapshot().epoch() {
             warn!(member = %id, "the store of members is older than it was; this process registers again");
@@ -339,7 +343,7 @@ impl Keeper {
         if own.lease.is_some() && view.is_healthy(&stored.value) {
             return Ok(());
         }
-        let lease = self.fresh_lease(own).await?;
+        let lease = self.ensure_lease(own).await?;
         let transaction = Transaction {
             guards: vec![
                 Guard::Member(id.clone(), stored.revision),
@@ -350,12 +354,12 @@ impl Keeper {
         if self.store.commit(transaction).await? {
             info!(member = %id, "liveness is written again");
         }
-        // Else somebody was faster: the next round sees who.
+        // If a guard failed, another process changed the keys first. The next heartbeat sees that change.
         Ok(())
     }
 
-    /// Changes what is known of this process, and tells it.
-    async fn update(&self, edit: impl Fn(&mut Own)) -> Result<(), RingError> {
+    /// Applies `edit` to this process's registration and publishes the result.
+    async fn update(&self, edit: impl Fn(&mut Registration)) -> Result<(), RingError> {
         let mut own = self.own.lock().await;
         edit(&mut own);
         for round in 0..ROUNDS_MAX {
@@ -363,7 +367,7 @@ impl Keeper {
             let id = own.id().clone();
             let Some(stored) = view.members.get(&id) else { return self.register(&mut own, false).await };
             if stored.value.incarnation != own.instance.incarnation {
-                return Err(self.give_up(&id));
+                return Err(self.mark_superseded(&id));
             }
             let member = own.member(stored.value.registered_at_ms);
             if member == *stored.value {
@@ -393,7 +397,7 @@ impl Keeper {
             if stored.value.incarnation != own.instance.incarnation {
                 return Ok(());
             }
-            if self.store.commit(removal(&view, &id, self.shared.snapshot().epoch())).await? {
+            if self.store.commit(removal_transaction(&view, &id, self.shared.snapshot().epoch())).await? {
                 info!(member = %id, "left the ring");
                 return Ok(());
             }
@@ -402,8 +406,8 @@ impl Keeper {
         Err(RingError::Contended)
     }
 
-    /// Writes members that a wiped store has lost and that did not register again, one a beat: so that peers recover their logs, and those who
-    /// start now ask for their rows. Whoever comes first does it.
+    /// Restores members that a wiped store has lost and that have not registered again, one per heartbeat. Peers can then recover their
+    /// logs, and newly started processes query them for their rows. Every member tries this, and the first one wins.
     async fn restore(&self) {
         let Some(member) = self.shared.remembered().into_iter().next() else { return };
         let view = self.shared.view();
@@ -418,19 +422,20 @@ impl Keeper {
             Ok(true) => {
                 warn!(member = %member.id, "a member that the store had lost is written again, without liveness")
             }
-            // Somebody was faster.
+            // Another member changed the ring first.
             Ok(false) => {}
             Err(error) => warn!(member = %member.id, %error, "a member that the store has lost cannot be written yet"),
         }
     }
 
-    /// Removes members without a log that are gone for good. Whoever comes first does it; guards keep those that came back.
+    /// Removes lost members that have no log. Every member tries this, and the first one wins. The guards protect members that have come
+    /// back.
     async fn sweep(&self) {
         let lost = self.shared.lost();
         let view = self.shared.view();
         let gone = lost.iter().filter(|member| member.log_url.is_none() && view.members.contains_key(&member.id));
         for member in gone {
-            match self.store.commit(removal(&view, &member.id, self.shared.snapshot().epoch())).await {
+            match self.store.commit(removal_transaction(&view, &member.id, self.shared.snapshot().epoch())).await {
                 Ok(true) => info!(member = %member.id, "removed a member that was gone for too long"),
                 Ok(false) => {}
                 Err(error) => {
@@ -442,8 +447,8 @@ impl Keeper {
     }
 }
 
-/// Removes a member that is as `view` has it; fails if it registered, or lives, again.
-pub(crate) fn removal(view: &View, id: &MemberId, epoch_seen: u64) -> Transaction {
+/// A transaction that removes a member if it is still as in `view`. It fails if the member has registered again or is alive again.
+pub(crate) fn removal_transaction(view: &View, id: &MemberId, epoch_seen: u64) -> Transaction {
     Transaction {
         guards: vec![
             Guard::Epoch(view.epoch_revision()),
@@ -459,13 +464,13 @@ pub(crate) fn removal(view: &View, id: &MemberId, epoch_seen: u64) -> Transactio
     }
 }
 
-/// Three times in the life of a lease, with a jitter of a quarter.
-fn beat_every(clock: &SharedClock, ttl: Duration) -> Duration {
+/// The heartbeat interval: a third of the lease's TTL, less up to a quarter of that as jitter.
+fn heartbeat_interval(clock: &SharedClock, ttl: Duration) -> Duration {
     let third = ttl / 3;
     third * 3 / 4 + jittered(clock, third / 4)
 }
 
-/// From nothing to `most`, drawn anew each time: members that began together must not stay together.
+/// A random duration from zero to `most`, so that members that started together drift apart.
 fn jittered(clock: &SharedClock, most: Duration) -> Duration {
     let drawn = (clock.random() & 0xffff) as u32;
     most * drawn / 0xffff

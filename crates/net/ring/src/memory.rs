@@ -1,4 +1,4 @@
-//! Members in the memory of this process: the fixed ring of one, and the store that tests and simulations break at will.
+//! An in-memory member store. It serves single-process servers, and tests and simulations inject faults into it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use crate::store::{
     Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Stored, Transaction, Write,
 };
 
-/// Older changes are thrown away, as etcd compacts.
+/// The number of transactions kept for watches. Older ones are dropped, as in a compaction of etcd.
 const HISTORY_MAX: usize = 1024;
 
-/// Leases never end by time here: this process *is* the store. Clones share the keys.
+/// An in-memory [`MemberStore`]; clones share the keys. Leases do not expire with time, because the store lives in the same process as its
+/// members.
 #[derive(Clone, Debug)]
 pub struct MemoryStore {
     keys: Arc<Mutex<Keys>>,
-    /// Sent to at every change; the number means nothing.
+    /// Notifies watches of every change. The value is irrelevant.
     changed: watch::Sender<u64>,
 }
 
@@ -40,8 +41,8 @@ struct Keys {
     history: VecDeque<Batch>,
     compacted: Revision,
     down: bool,
-    /// Watches of another life have ended.
-    life: u64,
+    /// Incremented to end all current watches.
+    generation: u64,
 }
 
 impl Default for MemoryStore {
@@ -51,25 +52,25 @@ impl Default for MemoryStore {
 }
 
 impl MemoryStore {
-    /// Without members.
+    /// Creates an empty store.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Fault: refuses everything and cuts all watches, until told otherwise.
+    /// Injects an outage: all watches end, and all calls fail until `down` is reset.
     pub fn set_down(&self, down: bool) {
         self.edit(|keys| {
             keys.down = down;
-            keys.life += 1;
+            keys.generation += 1;
         });
     }
 
-    /// Fault: cuts all watches.
+    /// Injects a fault: all watches end.
     pub fn cut_watches(&self) {
-        self.edit(|keys| keys.life += 1);
+        self.edit(|keys| keys.generation += 1);
     }
 
-    /// Fault: every lease ends.
+    /// Injects a fault: all leases expire.
     pub fn expire_leases(&self) {
         self.edit(|keys| {
             let leases = std::mem::take(&mut keys.leases);
@@ -77,12 +78,14 @@ impl MemoryStore {
         });
     }
 
-    /// Fault: all keys and the revision are gone, as after the loss of a disk.
+    /// Injects a fault: all keys and the revision are lost, as if the disk had failed.
     pub fn wipe(&self) {
-        self.edit(|keys| *keys = Keys { life: keys.life + 1, leases_granted: keys.leases_granted, ..Keys::default() });
+        self.edit(|keys| {
+            *keys = Keys { generation: keys.generation + 1, leases_granted: keys.leases_granted, ..Keys::default() }
+        });
     }
 
-    /// Fault: what came before now can no longer be watched.
+    /// Injects a compaction: earlier revisions can no longer be watched.
     pub fn compact(&self) {
         self.edit(|keys| {
             keys.history.clear();
@@ -96,7 +99,7 @@ impl MemoryStore {
         outcome
     }
 
-    fn up<T>(&self, action: &'static str, edit: impl FnOnce(&mut Keys) -> T) -> Result<T, StoreError> {
+    fn edit_if_up<T>(&self, action: &'static str, edit: impl FnOnce(&mut Keys) -> T) -> Result<T, StoreError> {
         if self.keys.lock().down {
             return Err(StoreError::Unavailable { action, message: "switched off".to_owned() });
         }
@@ -123,11 +126,11 @@ impl Keys {
         }
         self.revision += 1;
         let changes = transaction.writes.into_iter().map(|write| self.write(write)).collect();
-        self.remember(changes);
+        self.record_batch(changes);
         true
     }
 
-    fn remember(&mut self, changes: Vec<Change>) {
+    fn record_batch(&mut self, changes: Vec<Change>) {
         self.history.push_back(Batch { revision: self.revision, changes });
         if self.history.len() > HISTORY_MAX {
             self.compacted = self.history.pop_front().map_or(self.compacted, |batch| batch.revision);
@@ -185,7 +188,7 @@ impl Keys {
         }
         self.revision += 1;
         let changes = gone.into_iter().map(|id| self.write(Write::DropAlive(id))).collect();
-        self.remember(changes);
+        self.record_batch(changes);
     }
 
     fn listing(&self) -> Listing {
@@ -199,8 +202,8 @@ impl Keys {
     }
 
     /// The first change after `after`, if there is one.
-    fn next(&self, after: Revision, life: u64) -> Result<Option<Batch>, StoreError> {
-        if self.down || self.life != life {
+    fn next(&self, after: Revision, generation: u64) -> Result<Option<Batch>, StoreError> {
+        if self.down || self.generation != generation {
             return Err(StoreError::Unavailable { action: "watch", message: "the watch was cut".to_owned() });
         }
         if after < self.compacted {
@@ -213,16 +216,16 @@ impl Keys {
 #[async_trait]
 impl MemberStore for MemoryStore {
     async fn list(&self) -> Result<Listing, StoreError> {
-        self.up("list members", |keys| keys.listing())
+        self.edit_if_up("list members", |keys| keys.listing())
     }
 
     async fn watch(&self, after: Revision) -> Result<Changes, StoreError> {
-        let life = self.up("watch", |keys| keys.life)?;
+        let generation = self.edit_if_up("watch", |keys| keys.generation)?;
         let (keys, changed) = (Arc::clone(&self.keys), self.changed.subscribe());
         let stream = futures::stream::unfold(Some((keys, changed, after)), move |state| async move {
             let (keys, mut changed, after) = state?;
             loop {
-                let next = keys.lock().next(after, life);
+                let next = keys.lock().next(after, generation);
                 match next {
                     Ok(Some(batch)) => {
                         let after = batch.revision;
@@ -237,7 +240,7 @@ impl MemberStore for MemoryStore {
     }
 
     async fn grant(&self, _ttl: Duration) -> Result<LeaseId, StoreError> {
-        self.up("grant a lease", |keys| {
+        self.edit_if_up("grant a lease", |keys| {
             keys.leases_granted += 1;
             keys.leases.insert(keys.leases_granted);
             keys.leases_granted
@@ -245,16 +248,16 @@ impl MemberStore for MemoryStore {
     }
 
     async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
-        self.up("renew the lease", |keys| keys.leases.contains(&lease))
+        self.edit_if_up("renew the lease", |keys| keys.leases.contains(&lease))
     }
 
     async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError> {
-        self.up("revoke the lease", |keys| keys.drop_lease(lease))
+        self.edit_if_up("revoke the lease", |keys| keys.drop_lease(lease))
     }
 
     async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError> {
-        // Others may come first, as over a network.
+        // Let other transactions overtake this one, as they could over a network.
         tokio::task::yield_now().await;
-        self.up("commit", |keys| keys.commit(transaction))
+        self.edit_if_up("commit", |keys| keys.commit(transaction))
     }
 }

@@ -1,8 +1,8 @@
-//! What the ring counts.
+//! The metrics of the ring.
 
 use prometheus::{Gauge, IntCounter, IntGauge, Opts, Registry};
 
-/// See each registration for name and meaning.
+/// The help texts in [`Metrics::new`] describe each metric.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     pub(crate) members: IntGauge,

@@ -1,4 +1,4 @@
-//! `GET /ring` for people (HTML) and programs (JSON), and `POST /ring/forget`.
+//! The admin routes: `GET /ring` as HTML or JSON, and `POST /ring/forget`.
 
 mod circle;
 mod html;
@@ -17,22 +17,22 @@ use crate::error::RingError;
 use crate::member::{MemberId, Role};
 use crate::ring::{Forgotten, RingHandle};
 
-/// The page has its own styles and one form, and runs nothing.
+/// The content security policy. The page has inline styles and a form, but no scripts.
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-/// What an operator accepted.
+/// Describes the data loss that the operator accepted.
 const LOST: &str = "what it had acknowledged, lay only in its log and was in no block is lost";
 
-/// The routes. `POST /ring/forget` changes the cluster: serve them only where operators are.
+/// The ring's routes. Serve them on the admin port only, because `POST /ring/forget` changes the cluster.
 pub fn routes(ring: RingHandle) -> Router {
     Router::new().route("/ring", get(show)).route("/ring/forget", post(forget)).with_state(ring)
 }
 
-/// The ring as JSON; `flamelake ring` reads it too.
+/// The JSON form of the ring, which `flamelake ring` also reads.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct RingReport {
     epoch: u64,
-    /// Unix milliseconds of this answer.
+    /// The time of this response, in Unix milliseconds.
     now_ms: i64,
     members: Vec<MemberReport>,
 }
@@ -45,20 +45,20 @@ struct MemberReport {
     zone: String,
     state: &'static str,
     healthy: bool,
-    /// An operator wants it recovered.
+    /// An operator has marked the member for recovery.
     forget: bool,
     read_only_since_ms: Option<i64>,
     log_url: Option<String>,
     incarnation: String,
-    /// Unix milliseconds of its first registration.
+    /// The time of its first registration, in Unix milliseconds.
     registered_at_ms: i64,
-    /// Unix milliseconds of its last start.
+    /// The time of its last start, in Unix milliseconds.
     started_at_ms: u64,
-    /// For how long it has had no liveness, as far as the process that answers knows.
+    /// How long the responding process has seen the member as down.
     unhealthy_seconds: Option<u64>,
-    /// How many.
+    /// The number of tokens.
     tokens: usize,
-    /// Part of the circle of each role that it owns, from 0 to 1.
+    /// For each role, the fraction of the ring that the member owns, from 0 to 1.
     shares: BTreeMap<&'static str, f64>,
 }
 
@@ -115,7 +115,7 @@ async fn show(State(ring): State<RingHandle>, Query(format): Query<Format>, head
 #[derive(Deserialize)]
 struct ForgetForm {
     id: String,
-    /// For a member whose log only itself could bring back.
+    /// Required to remove a member whose log is on its own disk, where no peer can recover it.
     #[serde(default)]
     accept_loss: bool,
 }

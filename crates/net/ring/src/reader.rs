@@ -1,10 +1,11 @@
-//! Follows the store: list at a revision, watch from the next, and after whatever error list again. The last good snapshot stays until then.
+//! Follows the member store: lists the keys at one revision, watches from the next, and lists again after any error. The last good snapshot
+//! stays in use meanwhile.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use flamelake_runtime::Backoff;
+use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -24,7 +25,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Lists and begins to watch. The view is published before it returns.
+    /// Lists the keys and starts a watch. Publishes the view before it returns.
     pub(crate) async fn begin(&self) -> Result<(View, Changes), StoreError> {
         let listing = self.store.list().await?;
         let revision = listing.revision;
@@ -35,8 +36,8 @@ impl Reader {
         Ok((view, changes))
     }
 
-    /// The first list, however long it takes; an error only if waiting cannot help.
-    pub(crate) async fn begin_patiently(&self) -> Result<(View, Changes), StoreError> {
+    /// Retries [`begin`](Self::begin) for as long as the store is unavailable. Fails only on errors that waiting cannot fix.
+    pub(crate) async fn begin_with_retries(&self) -> Result<(View, Changes), StoreError> {
         let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         loop {
             match self.begin().await {
@@ -50,7 +51,7 @@ impl Reader {
         }
     }
 
-    /// Until stopped.
+    /// Follows the store until `stop` is cancelled.
     pub(crate) async fn run(self, begun: (View, Changes)) {
         let (mut view, mut changes) = begun;
         loop {
@@ -60,7 +61,7 @@ impl Reader {
                 error = self.follow(&mut view, &mut changes) => error,
             };
             self.shared.metrics.connected.set(0);
-            // Compaction is everyday business.
+            // Compaction is routine and does not deserve a warning.
             match &error {
                 StoreError::Compacted { .. } => info!(%error, "the watch of the ring restarts"),
                 _ => warn!(%error, "the watch of the ring ended; the last list of members holds until it is back"),
@@ -68,12 +69,12 @@ impl Reader {
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,
-                begun = self.again() => (view, changes) = begun,
+                begun = self.reconnect() => (view, changes) = begun,
             }
         }
     }
 
-    /// Applies what comes, until the watch ends.
+    /// Applies changes until the watch ends, and returns the reason.
     async fn follow(&self, view: &mut View, changes: &mut Changes) -> StoreError {
         let mut held = self.shared.reconsider();
         loop {
@@ -103,7 +104,7 @@ impl Reader {
         self.shared.publish(view.clone())
     }
 
-    async fn again(&self) -> (View, Changes) {
+    async fn reconnect(&self) -> (View, Changes) {
         let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         let mut failures = 0_u32;
         loop {
@@ -115,7 +116,7 @@ impl Reader {
                 }
                 Err(error) => {
                     failures += 1;
-                    // One line an outage and then one every few minutes: an hour of silence is no news.
+                    // Log the first failure and then ever less often, so that a long outage does not flood the server logs.
                     if failures.is_power_of_two() {
                         warn!(%error, failures, "the members of the cluster cannot be read; the last list holds");
                     }

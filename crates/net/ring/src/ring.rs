@@ -1,4 +1,4 @@
-//! The ring of this process: opened once, handed around as a [`RingHandle`].
+//! This process's access to the ring. It is opened once and passed around as a [`RingHandle`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::config::RingConfig;
 use crate::error::RingError;
 use crate::etcd::open_member_store;
 use crate::member::{Member, MemberId, State, TOKENS_MAX};
-use crate::membership::{Instance, Membership, removal};
+use crate::membership::{Instance, Membership, removal_transaction};
 use crate::metrics::Metrics;
 use crate::reader::Reader;
 use crate::shared::Shared;
@@ -22,16 +22,16 @@ use crate::snapshot::Snapshot;
 use crate::store::{MemberStore, Transaction, Write};
 use crate::view::View;
 
-/// What a ring works with.
+/// The dependencies of a [`Ring`].
 #[derive(Clone, Debug)]
 pub struct RingDeps {
-    /// Time.
+    /// The source of time and random numbers.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
 }
 
-/// See the module. Stops reading when dropped.
+/// Keeps this process's view of the members up to date. Stops following the store when dropped.
 #[derive(Debug)]
 pub struct Ring {
     handle: RingHandle,
@@ -39,39 +39,39 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// Opens the store that the configuration names and returns when the members are known. Waits for etcd as long as it takes.
+    /// Opens the configured store and returns once the members are known. Waits for etcd indefinitely.
     ///
     /// # Errors
-    /// A key that cannot be, or a user that etcd refuses.
+    /// Fails if the configuration is invalid or etcd rejects the credentials.
     pub async fn open(config: RingConfig, deps: RingDeps) -> Result<Self, RingError> {
         let store = open_member_store(&config, &deps.clock)?;
         Self::over(store, config, deps).await
     }
 
-    /// The same over a store of the caller's.
+    /// Like [`open`](Self::open), with a store that the caller supplies.
     pub async fn over(store: Arc<dyn MemberStore>, config: RingConfig, deps: RingDeps) -> Result<Self, RingError> {
         check(&config)?;
         let metrics = Metrics::new(&deps.registry)?;
         let shared = Arc::new(Shared::new(config, deps.clock, metrics));
         let stop = CancellationToken::new();
         let reader = Reader { shared: Arc::clone(&shared), store: Arc::clone(&store), stop: stop.clone() };
-        let begun = reader.begin_patiently().await?;
+        let begun = reader.begin_with_retries().await?;
         shared.tasks.spawn("ring reader", &stop, reader.run(begun));
         Ok(Self { handle: RingHandle { shared, store }, stop })
     }
 
-    /// For whoever looks things up.
+    /// Returns a handle for lookups.
     pub fn handle(&self) -> RingHandle {
         self.handle.clone()
     }
 
-    /// Registers this process. An older registration of the same id is taken over with its tokens.
+    /// Registers this process. It takes over an older registration with the same id, including its tokens.
     pub async fn join(&self, instance: Instance, state: State) -> Result<Membership, RingError> {
         let (shared, store) = (Arc::clone(&self.handle.shared), Arc::clone(&self.handle.store));
         Membership::join(shared, store, instance, state).await
     }
 
-    /// Stops reading; the last snapshot stays.
+    /// Stops following the store. Handles keep the last snapshot.
     pub async fn stop(self) {
         self.stop.cancel();
     }
@@ -84,17 +84,17 @@ impl Drop for Ring {
 }
 
 fn check(config: &RingConfig) -> Result<(), RingError> {
-    let wrong = |message: String| Err(RingError::Config(message));
+    let invalid = |message: String| Err(RingError::Config(message));
     if config.tokens == 0 || config.tokens > TOKENS_MAX as u64 {
-        return wrong(format!("ring.tokens is {}: use 1 to {TOKENS_MAX}", config.tokens));
+        return invalid(format!("ring.tokens is {}: use 1 to {TOKENS_MAX}", config.tokens));
     }
     if config.lease_ttl < Duration::from_secs(2) {
-        return wrong(format!("ring.lease-ttl is {:?}: etcd keeps no lease below 2s", config.lease_ttl));
+        return invalid(format!("ring.lease-ttl is {:?}: etcd keeps no lease below 2s", config.lease_ttl));
     }
     Ok(())
 }
 
-/// The ring for readers; cheap to clone.
+/// A handle for reading the ring and removing lost members. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct RingHandle {
     pub(crate) shared: Arc<Shared>,
@@ -102,56 +102,61 @@ pub struct RingHandle {
 }
 
 impl RingHandle {
-    /// What is known now. One load; take it once for each request.
+    /// The current snapshot, at the cost of one atomic load. Take it once per request to get a consistent view.
     pub fn snapshot(&self) -> Arc<Snapshot> {
         self.shared.snapshot()
     }
 
-    /// How long a member that ended without a word is taken for alive: `ring.lease-ttl`, or longer where the store keeps no lease so short.
+    /// How long a crashed member still counts as alive: `ring.lease-ttl`, or the store's minimum TTL if that is longer.
     pub fn lease_ttl(&self) -> Duration {
         self.store.granted_ttl(self.shared.config.lease_ttl)
     }
 
-    /// Ticks after every new snapshot. The number means nothing.
+    /// A channel that signals each new snapshot. The value is irrelevant.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.shared.changed()
     }
 
-    /// Of the newest snapshot.
+    /// The epoch of the current snapshot.
     pub fn epoch(&self) -> u64 {
         self.snapshot().epoch()
     }
 
-    /// Waits until a snapshot is so, and returns it. Bound the wait outside.
-    pub async fn until(&self, is_so: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
+    /// Waits for a snapshot that satisfies the predicate, and returns it. The caller must apply a timeout.
+    pub async fn until(&self, predicate: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
         let mut changed = self.changed();
         loop {
             let snapshot = self.snapshot();
-            if is_so(&snapshot) {
+            if predicate(&snapshot) {
                 return snapshot;
             }
-            // The sender lives in `self`.
+            // This cannot fail, because `self` owns the sender.
             if changed.changed().await.is_err() {
                 return snapshot;
             }
         }
     }
 
-    /// Ends with a bug of ours: the members are not read any more, or this process is not kept in the ring.
+    /// Completes if a bug has ended the task that follows the store or the task that keeps this process registered.
     pub async fn failed(&self) -> SupervisorError {
         self.shared.tasks.failed().await
     }
 
-    /// Members whose log a peer may recover now: without liveness for `ring.forget-after`, or marked by an operator. With and without log.
+    /// Members that have been down for `ring.forget-after` or that an operator has marked. A peer may now recover their logs. Includes
+    /// members that have no log.
     pub fn lost(&self) -> Vec<Arc<Member>> {
         self.shared.lost()
     }
 
-    /// An operator wants a dead member gone: without a log it is removed, with one it is marked, to be recovered by a peer at once. One whose
-    /// log lies on its own disk is removed only with `accept_loss`: what it acknowledged and no block holds goes with it.
+    /// Forgets a dead member at an operator's request.
+    ///
+    /// - A member without a log is removed.
+    /// - A member with a shared log is marked, so that a peer recovers it at once.
+    /// - A member whose log is on its own disk is removed only with `accept_loss`. Acknowledged profiles that are not in blocks yet are
+    ///   lost.
     ///
     /// # Errors
-    /// Nobody has that id, it lives, its log lies on its own disk and nobody accepted the loss, or the store does not answer.
+    /// Fails if the member is unknown or alive, if `accept_loss` is required and not set, or if the store is unavailable.
     pub async fn forget(&self, id: &MemberId, accept_loss: bool) -> Result<Forgotten, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member has the id {id}")))?;
@@ -161,23 +166,23 @@ impl RingHandle {
         }
         if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.log_is_shared()) {
             return if accept_loss {
-                self.give_up_log(&view, id, log_url).await
+                self.abandon_log(&view, id, log_url).await
             } else {
-                Err(only_itself(id, log_url))
+                Err(local_log_error(id, log_url))
             };
         }
         if member.log_url.is_some() {
             let guards = vec![crate::store::Guard::Member(id.clone(), view.member_revision(id))];
             let marked = self.store.commit(Transaction { guards, writes: vec![Write::Forget(id.clone())] }).await?;
-            return done(marked, id, Forgotten::Marked);
+            return audit_forget(marked, id, Forgotten::Marked);
         }
-        let removed = self.store.commit(removal(&view, id, self.epoch())).await?;
-        done(removed, id, Forgotten::Removed)
+        let removed = self.store.commit(removal_transaction(&view, id, self.epoch())).await?;
+        audit_forget(removed, id, Forgotten::Removed)
     }
 
-    /// Removes a member that alone could bring its log back. The line is the record of who accepted what.
-    async fn give_up_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<Forgotten, RingError> {
-        if !self.store.commit(removal(view, id, self.epoch())).await? {
+    /// Removes a member whose log no peer can recover. The warning is the audit record of the accepted loss.
+    async fn abandon_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<Forgotten, RingError> {
+        if !self.store.commit(removal_transaction(view, id, self.epoch())).await? {
             return Err(RingError::Contended);
         }
         self.shared.metrics.logs_given_up_total.inc();
@@ -190,27 +195,28 @@ impl RingHandle {
         Ok(Forgotten::RemovedWithItsLog)
     }
 
-    /// Removes a member whose log has been recovered; `false` = it has registered or lives again, or the ring changed: look again.
+    /// Removes a member whose log has been recovered. Returns `false` if the member has registered again or is alive, or if the ring has
+    /// changed. The caller should then check again.
     pub async fn remove_recovered(&self, member: &Member) -> Result<bool, RingError> {
         let view = View::from(self.store.list().await?);
         let same = view.members.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation);
         if !same || view.is_healthy(member) {
             return Ok(false);
         }
-        Ok(self.store.commit(removal(&view, &member.id, self.epoch())).await?)
+        Ok(self.store.commit(removal_transaction(&view, &member.id, self.epoch())).await?)
     }
 }
 
-/// The line is the record of what an operator did.
-fn done(is_done: bool, member: &MemberId, what: Forgotten) -> Result<Forgotten, RingError> {
-    if !is_done {
+/// Writes the audit record of the operator's action, or reports a conflict if the transaction did not commit.
+fn audit_forget(committed: bool, member: &MemberId, what: Forgotten) -> Result<Forgotten, RingError> {
+    if !committed {
         return Err(RingError::Contended);
     }
     info!(audit = "forget", %member, ?what, "an operator forgot a member");
     Ok(what)
 }
 
-fn only_itself(id: &MemberId, log_url: &str) -> RingError {
+fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
     RingError::Refused(format!(
         "the log of {id} is on its own disk ({log_url}), which only this member can read: start it again. If that disk is lost for good, \
          `flamelake ring --forget {id} --accept-loss` removes it; what it had acknowledged and no block holds is lost then \
@@ -218,14 +224,14 @@ fn only_itself(id: &MemberId, log_url: &str) -> RingError {
     ))
 }
 
-/// What became of a member that was to be forgotten.
+/// The outcome of [`RingHandle::forget`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Forgotten {
-    /// It is no member any more.
+    /// The member was removed.
     Removed,
-    /// A peer will recover its log and then remove it.
+    /// A peer will recover the member's log and then remove the member.
     Marked,
-    /// It is no member any more, and what lay only in its log is lost.
+    /// The member was removed, and the data that was only in its log is lost.
     RemovedWithItsLog,
 }
 

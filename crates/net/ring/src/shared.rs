@@ -1,4 +1,4 @@
-//! What the reader, the keeper and all handles of one process share.
+//! The state that the reader, the registrar and all handles of one process share.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::config::RingConfig;
 use crate::member::{Member, MemberId};
 use crate::metrics::Metrics;
 use crate::snapshot::{Seen, Snapshot};
-use crate::view::{View, doubt};
+use crate::view::{View, find_anomaly};
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -25,30 +25,30 @@ pub(crate) struct Shared {
     pub(crate) metrics: Metrics,
     snapshot: ArcSwap<Snapshot>,
     changed: watch::Sender<u64>,
-    state: Mutex<Reading>,
-    /// Told when the keys of this process are not as it wrote them.
-    pub(crate) own_is_wrong: Notify,
-    /// The reader and the keeper.
+    state: Mutex<ReaderState>,
+    /// Notified when this process's keys are missing or belong to another incarnation.
+    pub(crate) own_keys_changed: Notify,
+    /// The background tasks of the reader and the registrar.
     pub(crate) tasks: Tasks,
 }
 
 #[derive(Debug, Default)]
-struct Reading {
-    /// As read last, believed or not.
+struct ReaderState {
+    /// The keys as last read, even if they are held back and not in the snapshot yet.
     view: View,
-    /// Since when the view is held back, by the monotonic clock.
+    /// The monotonic time since which the view has been held back.
     held_since: Option<Duration>,
-    /// Since when each unhealthy start of a member has been so.
+    /// For each member that is down: its incarnation, and the monotonic time at which it was first seen down.
     unhealthy_since: BTreeMap<MemberId, (Ulid, Duration)>,
     own: Option<(MemberId, Ulid)>,
-    /// The life of the store that was seen last.
+    /// The last origin seen. It changes when the store has lost all its keys.
     origin: Option<Ulid>,
-    /// Members with a log that did not leave and that the store has lost: their rows are still asked for.
+    /// Members with a log that never left, but that the store has lost. Queries must still include their rows.
     remembered: BTreeMap<MemberId, Arc<Member>>,
 }
 
-impl Reading {
-    /// After all keys were lost, or came back from an old copy, the list lacks members that are still owed for.
+impl ReaderState {
+    /// Remembers the members with a log that are missing because the store was wiped or restored from an old backup.
     fn remember(&mut self, before: &Snapshot) {
         let origin = self.view.origin.as_ref().map(|stored| stored.value);
         let is_another = self.origin.is_some() && origin != self.origin;
@@ -56,7 +56,7 @@ impl Reading {
             let with_log = before.members().iter().filter(|seen| seen.member.log_url.is_some());
             self.remembered.extend(with_log.map(|seen| (seen.member.id.clone(), Arc::clone(&seen.member))));
         }
-        // Members of older versions register without one: then nothing can be told from it.
+        // Older versions do not write an origin. If there are members but no origin, its absence does not indicate a wipe.
         if origin.is_some() || !self.view.members.is_empty() {
             self.origin = origin;
         }
@@ -73,7 +73,7 @@ impl Shared {
             snapshot: ArcSwap::from_pointee(Snapshot::default()),
             changed: watch::Sender::new(0),
             state: Mutex::default(),
-            own_is_wrong: Notify::new(),
+            own_keys_changed: Notify::new(),
             tasks: Tasks::default(),
         }
     }
@@ -86,34 +86,35 @@ impl Shared {
         self.changed.subscribe()
     }
 
-    /// The keys as read last.
+    /// The keys as last read.
     pub(crate) fn view(&self) -> View {
         self.state.lock().view.clone()
     }
 
-    /// Members that the store has lost, this process excepted.
+    /// The members that the store has lost, except this process.
     pub(crate) fn remembered(&self) -> Vec<Arc<Member>> {
         let state = self.state.lock();
         let own = state.own.as_ref().map(|(id, _)| id);
         state.remembered.values().filter(|member| own != Some(&member.id)).cloned().collect()
     }
 
-    /// From now on the keys of this start are looked after.
+    /// Sets the incarnation whose keys are monitored from now on.
     pub(crate) fn set_own(&self, own: Option<(MemberId, Ulid)>) {
         self.state.lock().own = own;
     }
 
-    /// Takes what the store says now, or holds it back. Some = look again after so long.
+    /// Publishes a new view, or holds it back if it is implausible. In that case, returns the time after which to call
+    /// [`reconsider`](Self::reconsider).
     pub(crate) fn publish(&self, view: View) -> Option<Duration> {
         let now = self.clock.monotonic();
-        self.heard();
+        self.record_contact();
         let mut state = self.state.lock();
         let own = state.own.clone();
         if own.is_some_and(|(id, incarnation)| !is_registered(&view, &id, incarnation)) {
-            self.own_is_wrong.notify_one();
+            self.own_keys_changed.notify_one();
         }
         let before = self.snapshot.load();
-        let doubt = doubt(&before, &view);
+        let doubt = find_anomaly(&before, &view);
         state.view = view;
         state.remember(&before);
         if let Some(doubt) = doubt {
@@ -133,17 +134,17 @@ impl Shared {
         None
     }
 
-    /// Looks again at what is held back.
+    /// Checks whether a view that was held back can be published now.
     pub(crate) fn reconsider(&self) -> Option<Duration> {
         self.publish(self.view())
     }
 
-    /// Notes that the store has answered just now.
-    pub(crate) fn heard(&self) {
+    /// Records that the store has just responded.
+    pub(crate) fn record_contact(&self) {
         self.metrics.last_contact.set(self.clock.unix_nanos() as f64 / 1e9);
     }
 
-    fn accept(&self, state: &mut Reading, before: &Snapshot, now: Duration) {
+    fn accept(&self, state: &mut ReaderState, before: &Snapshot, now: Duration) {
         let next = state.view.snapshot(before.epoch(), state.remembered.values());
         let unhealthy = next.members().iter().filter(|seen| !seen.healthy);
         let since = |seen: &Seen| {
@@ -166,7 +167,7 @@ impl Shared {
         self.changed.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// Members without liveness for `ring.forget-after`, or marked by an operator.
+    /// Members that have been down for `ring.forget-after` or that an operator has marked.
     pub(crate) fn lost(&self) -> Vec<Arc<Member>> {
         let now = self.clock.monotonic();
         let state = self.state.lock();
@@ -178,14 +179,14 @@ impl Shared {
         snapshot.members().iter().filter(is_lost).map(|seen| Arc::clone(&seen.member)).collect()
     }
 
-    /// For how long a member has been without liveness, as far as this process knows.
+    /// How long this process has seen the member as down.
     pub(crate) fn unhealthy_for(&self, id: &MemberId) -> Option<Duration> {
         let now = self.clock.monotonic();
         self.state.lock().unhealthy_since.get(id).map(|(_, since)| now.saturating_sub(*since))
     }
 }
 
-/// Both keys are there and of this start.
+/// Whether the member and liveness records both exist and belong to this incarnation.
 pub(crate) fn is_registered(view: &View, id: &MemberId, incarnation: Ulid) -> bool {
     let member = view.members.get(id).filter(|stored| stored.value.incarnation == incarnation);
     member.is_some_and(|stored| view.is_healthy(&stored.value))

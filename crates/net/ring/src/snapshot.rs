@@ -1,4 +1,4 @@
-//! The ring at one moment, as everybody in this process sees it. Immutable; lookups take no lock and do no I/O.
+//! Immutable snapshots of the ring, shared by the whole process. Lookups take no lock and do no I/O.
 
 use std::sync::Arc;
 
@@ -9,41 +9,41 @@ use crate::key::RingKey;
 use crate::member::{Member, MemberId, Role, State};
 use crate::token_ring::TokenRing;
 
-/// A member and what is known of it beside.
+/// A member's registration together with its current status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// What it registered.
+    /// The registration.
     pub member: Arc<Member>,
-    /// It lives.
+    /// Whether its lease is alive.
     pub healthy: bool,
-    /// An operator wants it recovered.
+    /// Whether an operator has marked it for recovery.
     pub forget: bool,
 }
 
 impl Seen {
-    /// Takes work: at work, and alive.
+    /// Whether it can be given work: it is alive and `ACTIVE`.
     pub fn is_usable(&self) -> bool {
         self.healthy && self.member.state == State::Active
     }
 
-    /// Takes new profiles.
+    /// Whether it accepts new profiles.
     pub fn takes_writes(&self) -> bool {
         self.is_usable() && self.member.read_only_since_ms.is_none()
     }
 }
 
-/// The circle of a role; its members are indices into those of the snapshot.
+/// The token ring of one role. `members` maps its member numbers to indices in the snapshot.
 #[derive(Clone, Debug, Default)]
 struct RoleRing {
     members: Vec<usize>,
     ring: TokenRing,
 }
 
-/// See the module.
+/// The members of the cluster at one moment, and what each one owns.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
     epoch: u64,
-    /// Ascending by id.
+    /// Sorted by id.
     members: Vec<Seen>,
     ingesters: RoleRing,
     gateways: RoleRing,
@@ -51,7 +51,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Of members in any order; `epoch` counts the changes of membership.
+    /// Builds a snapshot from members in any order. `epoch` counts the changes of membership.
     pub fn new(epoch: u64, mut members: Vec<Seen>) -> Self {
         members.sort_by(|a, b| a.member.id.cmp(&b.member.id));
         let [ingesters, gateways, compactors] =
@@ -59,48 +59,50 @@ impl Snapshot {
         Self { epoch, members, ingesters, gateways, compactors }
     }
 
-    /// Of the last change of membership or tokens that this reader knows.
+    /// The epoch of the last change of membership or tokens that this process has seen.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// All members, by id.
+    /// All members, sorted by id.
     pub fn members(&self) -> &[Seen] {
         &self.members
     }
 
-    /// One member.
+    /// Finds a member by id.
     pub fn get(&self, id: &MemberId) -> Option<&Seen> {
         let at = self.members.binary_search_by(|seen| seen.member.id.cmp(id)).ok()?;
         self.members.get(at)
     }
 
-    /// The members of a role in any state, alive or not: whom a query must ask for rows that no block holds.
+    /// All members of a role, in any state and even if they are down. A query must reach all such ingesters for the rows that are not in
+    /// blocks.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Seen> {
         self.members.iter().filter(move |seen| seen.member.has_role(role))
     }
 
-    /// How many of a role are at work: the divisor of what is shared by all.
+    /// The number of live, active members of a role. Quantities that the whole cluster shares are divided by it.
     pub fn usable(&self, role: Role) -> usize {
         self.with_role(role).filter(|seen| seen.is_usable()).count()
     }
 
-    /// Members that take writes, best first: the owner of the key, then its neighbours. At most `count`.
+    /// Up to `count` ingesters that accept writes, in order of preference: the owner of the key, then its neighbours.
     pub fn ingesters_for(&self, key: RingKey, count: usize) -> Vec<Arc<Member>> {
         self.ingesters.neighbours(&self.members, key, count, Seen::takes_writes)
     }
 
-    /// Who answers for a block, best first: the owner, then who takes over. At most `count`.
+    /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
     pub fn gateways_for(&self, block: Ulid, count: usize) -> Vec<Arc<Member>> {
         self.gateways.neighbours(&self.members, RingKey::of_block(block), count, Seen::is_usable)
     }
 
-    /// Who compacts for a tenant.
+    /// The compactor that is responsible for a tenant.
     pub fn compactor_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
         self.compactors.first(&self.members, RingKey::of_tenant(tenant), Seen::is_usable)
     }
 
-    /// Who evaluates a tenant's recording rules: of the queriers at work, which have no tokens, the one whose hash with the tenant is highest.
+    /// The querier that evaluates a tenant's recording rules. Queriers have no tokens, so this uses rendezvous hashing over the usable
+    /// ones.
     pub fn querier_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
         let wanted = |seen: &&Seen| {
             let id = &seen.member.id;
@@ -112,14 +114,15 @@ impl Snapshot {
             .map(|seen| Arc::clone(&seen.member))
     }
 
-    /// The part of the circle of a role that each of its members owns, from 0 to 1, alive or not. Empty for roles that own nothing.
+    /// The fraction of a role's ring that each of its members owns, from 0 to 1, even if the member is down. Empty for roles without
+    /// tokens.
     pub fn shares(&self, role: Role) -> Vec<(&Arc<Member>, f64)> {
         let Some(circle) = self.circle(role) else { return Vec::new() };
         let members = circle.members.iter().map(|at| &self.members[*at].member);
         members.zip(circle.ring.shares()).collect()
     }
 
-    /// Every range of the circle of a role: after which key, up to which, and whose (an index into [`members`](Self::members)).
+    /// The ranges of a role's ring: exclusive start, inclusive end, and owner as an index into [`members`](Self::members).
     pub fn ranges(&self, role: Role) -> Vec<(u32, u32, usize)> {
         let Some(circle) = self.circle(role) else { return Vec::new() };
         circle.ring.ranges().map(|(before, token, member)| (before, token, circle.members[member])).collect()
@@ -183,7 +186,7 @@ mod tests {
         assert_eq!(names(&snapshot.ingesters_for(key, 9)), names(&all[3..]));
         assert_eq!((snapshot.usable(Role::Ingester), snapshot.with_role(Role::Ingester).count()), (3, 5));
         assert_eq!(names(&snapshot.ingesters_for(key, 1)), [all[3].id.as_str()]);
-        // Read-only concerns profiles alone.
+        // Read-only mode affects only pushes, so the member is still a store-gateway.
         let gateways = snapshot.gateways_for(Ulid::from_parts(1, 1), 9);
         assert!(gateways.len() == 3 && names(&gateways).contains(&all[1].id.as_str()));
         assert!(!snapshot.get(&all[0].id).unwrap().healthy);
@@ -214,7 +217,7 @@ mod tests {
     #[test]
     fn a_service_that_grows_keeps_half_of_its_series_in_place() {
         let snapshot = Snapshot::new(1, seen(cluster(16, &["a", "b"])));
-        // As distributors choose: the neighbour at the hash of the labels.
+        // Choose as distributors do: the hash of the labels selects one of the neighbours.
         let at = |labels: usize, shards| snapshot.ingesters_for(RingKey(99), shards)[labels % shards].id.clone();
         for shards in [1_usize, 2, 4, 8] {
             let stay = (0..1600).filter(|labels| at(*labels, shards) == at(*labels, shards * 2)).count();

@@ -1,7 +1,7 @@
-//! Where members are kept: a small trait over revisions, leases and transactions, as etcd has them.
+//! The interface of the member store: revisions, leases and transactions, modelled on etcd.
 //!
-//! [`EtcdStore`](crate::EtcdStore) is the real one; [`MemoryStore`](crate::MemoryStore) is the ring of one process, and what tests and
-//! simulations break at will. What the keys mean is decided above, by the reader and the keeper.
+//! [`EtcdStore`](crate::EtcdStore) serves clusters. [`MemoryStore`](crate::MemoryStore) serves a single process, tests and simulations. The
+//! reader and the registrar interpret the keys.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,115 +14,115 @@ use ulid::Ulid;
 use crate::error::StoreError;
 use crate::member::{Alive, Member, MemberId};
 
-/// Of the store or of a key in it; 0 = the key is absent.
+/// The revision of the store or of one key. 0 means that the key is absent.
 pub type Revision = i64;
 
-/// Names a lease.
+/// Identifies a lease.
 pub type LeaseId = i64;
 
 /// A value and the revision of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored<T> {
-    /// The value.
+    /// The decoded value.
     pub value: T,
-    /// When it was written.
+    /// The revision at which it was written.
     pub revision: Revision,
 }
 
-/// A change of one key; `None` = deleted.
+/// A change of one key. `None` means that the key was deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Of a member.
+    /// A member's registration changed.
     Member(MemberId, Option<Stored<Arc<Member>>>),
-    /// Of a sign of life.
+    /// A member's liveness record changed.
     Alive(MemberId, Option<Stored<Alive>>),
-    /// Of a mark that a member shall be recovered.
+    /// A member's recovery mark was set or removed.
     Forget(MemberId, bool),
-    /// Of the epoch.
+    /// The epoch changed.
     Epoch(Option<Stored<u64>>),
-    /// Of the name that the first registration gave to this life of the store: another one after all keys were lost.
+    /// The origin changed. The first registration in an empty store generates this id, so it differs after all keys were lost.
     Origin(Option<Stored<Ulid>>),
 }
 
-/// Everything at one revision.
+/// All keys at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// Of the store.
+    /// The revision of the store.
     pub revision: Revision,
-    /// Every key that exists, as a change from nothing.
+    /// Every existing key, expressed as a change to an empty store.
     pub keys: Vec<Change>,
 }
 
 /// What one transaction changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Of the store after it.
+    /// The revision of the store after the transaction.
     pub revision: Revision,
-    /// In order.
+    /// The changes, in order.
     pub changes: Vec<Change>,
 }
 
-/// What must still be so; 0 = the key must be absent.
+/// A precondition of a transaction: a key must still have this revision. 0 means that the key must be absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Guard {
-    /// Revision of a member's key.
+    /// The revision of a member's registration.
     Member(MemberId, Revision),
-    /// Revision of a sign of life.
+    /// The revision of a member's liveness record.
     Alive(MemberId, Revision),
-    /// Revision of the epoch.
+    /// The revision of the epoch.
     Epoch(Revision),
 }
 
-/// What is written then.
+/// One write of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// A member's key.
+    /// Writes a member's registration.
     Member(Member),
-    /// Away with it.
+    /// Deletes a member's registration.
     DropMember(MemberId),
-    /// A sign of life that vanishes with the lease.
+    /// Writes a liveness record that disappears with the lease.
     Alive(MemberId, Alive, LeaseId),
-    /// Away with it.
+    /// Deletes a liveness record.
     DropAlive(MemberId),
-    /// The mark that a member shall be recovered.
+    /// Marks a member for recovery.
     Forget(MemberId),
-    /// Away with it.
+    /// Deletes the recovery mark.
     DropForget(MemberId),
-    /// The epoch.
+    /// Sets the epoch.
     Epoch(u64),
-    /// The name of this life of the store.
+    /// Sets the origin, the id of the store's current contents.
     Origin(Ulid),
 }
 
-/// All or nothing.
+/// Writes that are applied atomically if all guards hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transaction {
-    /// All must hold.
+    /// The preconditions, which must all hold.
     pub guards: Vec<Guard>,
-    /// No key twice.
+    /// The writes. A key must not appear twice.
     pub writes: Vec<Write>,
 }
 
-/// Changes from a revision on. After an error it is over: list again.
+/// The changes after a revision. The stream ends after an error, and the caller must list the keys again.
 pub type Changes = BoxStream<'static, Result<Batch, StoreError>>;
 
-/// See the module. Calls end by themselves within seconds, with an error if need be; all may be cancelled.
+/// A store for the ring's keys. Every call returns or fails within seconds, and is safe to cancel.
 #[async_trait]
 pub trait MemberStore: Send + Sync + fmt::Debug {
-    /// All keys at the newest revision.
+    /// Lists all keys at the newest revision.
     async fn list(&self) -> Result<Listing, StoreError>;
-    /// What comes after a revision.
+    /// Streams the changes after a revision.
     async fn watch(&self, after: Revision) -> Result<Changes, StoreError>;
-    /// A lease that ends when it is not renewed for so long (rounded up to seconds).
+    /// Creates a lease that expires unless it is renewed within `ttl`, rounded up to whole seconds.
     async fn grant(&self, ttl: Duration) -> Result<LeaseId, StoreError>;
-    /// How long a lease lives in truth that was asked for so long: a store may keep none below a bound of its own.
-    fn granted_ttl(&self, asked: Duration) -> Duration {
-        asked
+    /// The actual TTL of a lease for which the given TTL was requested. A store may enforce a minimum.
+    fn granted_ttl(&self, requested: Duration) -> Duration {
+        requested
     }
-    /// Renews a lease; `false` = it has ended.
+    /// Renews a lease. Returns `false` if it has expired.
     async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError>;
-    /// Ends a lease and with it all signs of life under it.
+    /// Revokes a lease, which deletes all liveness records attached to it.
     async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError>;
-    /// Writes if all guards hold; `false` = one does not. After an error it may or may not have been done.
+    /// Applies the writes if all guards hold, and returns whether they did. After an error, the writes may or may not have been applied.
     async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError>;
 }

@@ -1,12 +1,12 @@
-//! The circle of tokens of one role: who owns a key, and who comes next. Immutable; built anew for each snapshot.
+//! The token ring of one role: finds the owner of a key and its neighbours. It is immutable and rebuilt for each snapshot.
 
 use crate::key::RingKey;
 use crate::tokens::{CIRCLE, range_len};
 
-/// Members are numbers in the order they were given in.
+/// A consistent-hash ring. Members are identified by their position in the input of [`new`](Self::new).
 #[derive(Clone, Debug, Default)]
 pub struct TokenRing {
-    /// Ascending, without doubles: token and member.
+    /// Pairs of token and member, sorted by token, without duplicate tokens.
     tokens: Vec<(u32, u32)>,
     /// The zone of each member as a number.
     zones: Vec<u32>,
@@ -14,7 +14,8 @@ pub struct TokenRing {
 }
 
 impl TokenRing {
-    /// Of each member its tokens and its zone. Of equal tokens the member that comes first gets it, so give them in the order of their ids.
+    /// Builds the ring from each member's tokens and zone. A duplicate token goes to the first member that has it, so pass the members
+    /// sorted by id.
     pub fn new<'a>(members: impl IntoIterator<Item = (&'a [u32], &'a str)>) -> Self {
         let (mut tokens, mut zones, mut names) = (Vec::new(), Vec::new(), Vec::new());
         for (number, (own, zone)) in members.into_iter().enumerate() {
@@ -35,9 +36,10 @@ impl TokenRing {
         self.clockwise(key).find(|member| usable(*member))
     }
 
-    /// Up to `count` different usable members: the one that [`first`](Self::first) names, then its neighbours clockwise.
+    /// Up to `count` distinct usable members: the one that [`first`](Self::first) returns, then its neighbours clockwise.
     ///
-    /// With zones in rounds: each takes the next member of every zone. A smaller `count` gives a prefix of a larger one.
+    /// If there are several zones, members are picked in rounds, and each round takes the next member of every zone. The result for a
+    /// smaller `count` is a prefix of the result for a larger one.
     pub fn neighbours(&self, key: RingKey, count: usize, usable: impl Fn(usize) -> bool) -> Vec<usize> {
         let one_zone = self.zone_count <= 1;
         let enough = if one_zone { count } else { usize::MAX };
@@ -56,10 +58,10 @@ impl TokenRing {
                 }
             }
         }
-        if one_zone { found } else { self.in_rounds(found, count) }
+        if one_zone { found } else { self.interleave_zones(found, count) }
     }
 
-    fn in_rounds(&self, mut rest: Vec<usize>, count: usize) -> Vec<usize> {
+    fn interleave_zones(&self, mut rest: Vec<usize>, count: usize) -> Vec<usize> {
         let mut picked = Vec::new();
         while !rest.is_empty() && picked.len() < count {
             let mut met = vec![false; self.zone_count];
@@ -75,13 +77,13 @@ impl TokenRing {
         picked
     }
 
-    /// Owners of the tokens from the key on, once around; a member comes as often as it has tokens.
+    /// The owners of all tokens, starting at the key and going once around the ring. A member appears once per token.
     fn clockwise(&self, key: RingKey) -> impl Iterator<Item = usize> {
         let start = self.tokens.partition_point(|(token, _)| *token < key.0);
         self.tokens[start..].iter().chain(&self.tokens[..start]).map(|(_, member)| *member as usize)
     }
 
-    /// The part of the circle that each member owns, from 0 to 1.
+    /// The fraction of the ring that each member owns, from 0 to 1.
     pub fn shares(&self) -> Vec<f64> {
         let mut shares = vec![0_u64; self.zones.len()];
         for (before, token, member) in self.ranges() {
@@ -90,7 +92,7 @@ impl TokenRing {
         shares.into_iter().map(|share| share as f64 / CIRCLE as f64).collect()
     }
 
-    /// Every range: after which key it begins, with which it ends, and whose it is.
+    /// All ranges: exclusive start, inclusive end and owner.
     pub fn ranges(&self) -> impl Iterator<Item = (u32, u32, usize)> {
         let last = self.tokens.last().map_or(0, |(token, _)| *token);
         let before = std::iter::once(last).chain(self.tokens.iter().map(|(token, _)| *token));

@@ -1,4 +1,4 @@
-//! The keys as a reader knows them, and whether to believe a new state of them.
+//! The store's keys as a reader knows them, and the plausibility check for a new state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::member::{Alive, Member, MemberId};
 use crate::snapshot::{Seen, Snapshot};
 use crate::store::{Change, Listing, Revision, Stored};
 
-/// Keys by kind.
+/// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
     pub(crate) members: BTreeMap<MemberId, Stored<Arc<Member>>>,
@@ -57,12 +57,13 @@ impl View {
         self.alive.get(id).map_or(0, |stored| stored.revision)
     }
 
-    /// Liveness and registration name the same start.
+    /// Whether the member has a liveness record of the same incarnation as its registration.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
         self.alive.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation)
     }
 
-    /// `epoch_floor`: the epoch never sinks for those who look at snapshots. `remembered`: members of whom the store knows nothing any more.
+    /// Builds a snapshot. Its epoch is at least `epoch_floor`, so that users of snapshots never see the epoch decrease. `remembered` are
+    /// members that the store has lost; they are included as down.
     pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
         let seen = |stored: &Stored<Arc<Member>>| Seen {
             healthy: self.is_healthy(&stored.value),
@@ -75,8 +76,9 @@ impl View {
     }
 }
 
-/// Why `next` is hard to believe after `before`: most were gone at once, or the epoch sank. A store that was wiped or restored looks so.
-pub(crate) fn doubt(before: &Snapshot, view: &View) -> Option<String> {
+/// Returns the reason why `view` is implausible after `before`: most members vanished at once, or the epoch decreased. Both are signs of a
+/// store that was wiped or restored.
+pub(crate) fn find_anomaly(before: &Snapshot, view: &View) -> Option<String> {
     let members = before.members();
     let there = members.iter().filter(|seen| view.members.contains_key(&seen.member.id)).count();
     if there * 2 < members.len() {
@@ -86,7 +88,7 @@ pub(crate) fn doubt(before: &Snapshot, view: &View) -> Option<String> {
     let still =
         |seen: &&Seen| seen.healthy && view.members.get(&seen.member.id).is_some_and(|m| view.is_healthy(&m.value));
     let still = members.iter().filter(still).count();
-    // One process that stops is no doubt, be it the only one.
+    // A single process that stops is not suspicious, even if it was the only one.
     if still * 2 < healthy && healthy - still > 1 {
         return Some(format!("{} of {healthy} living members are dead at once", healthy - still));
     }
@@ -117,14 +119,14 @@ mod tests {
     fn a_state_that_drops_most_is_doubted() {
         let members = cluster(5, &[]);
         let before = view(&members, 0, 7).snapshot(0, [].iter());
-        let doubt = |size: usize, dead: usize, epoch: u64| doubt(&before, &view(&members[..size], dead, epoch));
+        let doubt = |size: usize, dead: usize, epoch: u64| find_anomaly(&before, &view(&members[..size], dead, epoch));
         assert_eq!(doubt(5, 0, 7), None);
         assert_eq!(doubt(3, 0, 9), None);
         assert_eq!(doubt(5, 2, 7), None);
         assert_eq!(doubt(2, 0, 9).unwrap(), "3 of 5 members are gone at once");
         assert_eq!(doubt(5, 3, 7).unwrap(), "3 of 5 living members are dead at once");
         assert_eq!(doubt(5, 0, 6).unwrap(), "the epoch fell from 7 to 6");
-        assert_eq!(super::doubt(&Snapshot::default(), &View::default()), None);
+        assert_eq!(find_anomaly(&Snapshot::default(), &View::default()), None);
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The ring over a real etcd that is stopped, killed, wiped, compacted and locked. Skips, saying so, where there is no etcd.
+//! Tests the ring against a real etcd that is paused, killed, wiped, compacted and protected by passwords. The tests are skipped if etcd is
+//! not installed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use futures::StreamExt as _;
 use prometheus::Registry;
 use ulid::Ulid;
 
-/// The least that etcd keeps.
+/// The shortest lease that etcd grants.
 const LEASE: Duration = Duration::from_secs(2);
 
 fn config(endpoints: &[String]) -> RingConfig {
@@ -22,7 +23,7 @@ fn config(endpoints: &[String]) -> RingConfig {
     RingConfig { etcd, lease_ttl: LEASE, tokens: 64, ..RingConfig::default() }
 }
 
-fn of(etcd: &Etcd) -> RingConfig {
+fn config_for(etcd: &Etcd) -> RingConfig {
     config(&[etcd.endpoint()])
 }
 
@@ -46,14 +47,14 @@ async fn join(ring: &Ring, id: &str) -> Membership {
     within("join", ring.join(instance, State::Active)).await.expect("join")
 }
 
-/// Fails rather than hangs.
+/// Panics after a timeout instead of hanging.
 async fn within<T>(what: &str, work: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), work).await.unwrap_or_else(|_| panic!("{what}: not within 60 s"))
 }
 
-async fn until(ring: &Ring, what: &str, is_so: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
+async fn until(ring: &Ring, what: &str, predicate: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
     let handle = ring.handle();
-    within(what, handle.until(is_so)).await
+    within(what, handle.until(predicate)).await
 }
 
 fn healthy(snapshot: &Snapshot) -> usize {
@@ -67,9 +68,9 @@ fn tokens(snapshot: &Snapshot) -> Vec<&[u32]> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_processes_see_each_other_and_the_end_of_each() {
     let Some(etcd) = Etcd::start("with_etcd") else { return };
-    // One of the endpoints is nobody's.
+    // Nothing listens on the second endpoint.
     let one = open(config(&[etcd.endpoint(), "127.0.0.1:1".to_owned()])).await;
-    let two = open(of(&etcd)).await;
+    let two = open(config_for(&etcd)).await;
     let a = join(&one, "a").await;
     let b = join(&two, "b").await;
     let c = join(&two, "c").await;
@@ -78,15 +79,15 @@ async fn two_processes_see_each_other_and_the_end_of_each() {
     assert_eq!((seen.members(), seen.epoch()), (same.members(), 3));
     a.set_state(State::Leaving).await.unwrap();
     until(&two, "a leaves", |snapshot| snapshot.members()[0].member.state == State::Leaving).await;
-    // Gone without a word: the lease ends by itself, the member stays.
+    // As in a crash: the lease expires, but the member stays registered.
     drop(b);
     let dead = until(&one, "b is dead", |snapshot| healthy(snapshot) == 2).await;
     assert_eq!(dead.members().len(), 3);
     a.leave().await.unwrap();
     let left = until(&two, "a is gone", |snapshot| snapshot.members().len() == 2).await;
     assert_eq!(left.epoch(), 4);
-    // Another prefix is another cluster.
-    let mut elsewhere = of(&etcd);
+    // A different prefix is a different cluster.
+    let mut elsewhere = config_for(&etcd);
     elsewhere.etcd.prefix = "flamelake/rin".to_owned();
     assert!(open(elsewhere).await.handle().snapshot().members().is_empty());
     c.leave().await.unwrap();
@@ -95,17 +96,17 @@ async fn two_processes_see_each_other_and_the_end_of_each() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcd_that_sleeps_longer_than_the_leases_costs_nothing() {
     let Some(etcd) = Etcd::start("with_etcd") else { return };
-    let (one, two) = (open(of(&etcd)).await, open(of(&etcd)).await);
+    let (one, two) = (open(config_for(&etcd)).await, open(config_for(&etcd)).await);
     let (a, _b) = (join(&one, "a").await, join(&two, "b").await);
     let before = until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
     etcd.pause();
-    // The fault itself: nobody is heard of for longer than a lease.
+    // This sleep is the fault: etcd receives no renewal for longer than the TTL.
     tokio::time::sleep(LEASE * 3).await;
     assert_eq!(healthy(&one.handle().snapshot()), 2);
     let error = a.set_state(State::Leaving).await.unwrap_err();
     assert!(matches!(error, RingError::Store(StoreError::Unavailable { .. })), "{error}");
     etcd.resume();
-    let fresh = open(of(&etcd)).await;
+    let fresh = open(config_for(&etcd)).await;
     let after = until(&fresh, "both live again", |snapshot| healthy(snapshot) == 2).await;
     assert_eq!((tokens(&after), after.epoch()), (tokens(&before), before.epoch()));
     until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
@@ -122,7 +123,7 @@ async fn one_of_three_that_sleeps_is_passed_by() {
     let (a, b) = (join(&one, "a").await, join(&two, "b").await);
     for etcd in &etcds {
         etcd.pause();
-        // Every call is answered, also the one that meets the sleeper and the one that waits for an election.
+        // Every call succeeds, even one that hits the paused member or has to wait for an election.
         for state in [State::Leaving, State::Active, State::Leaving, State::Active] {
             a.set_state(state).await.expect("others answer");
             b.set_state(state).await.expect("others answer");
@@ -134,7 +135,7 @@ async fn one_of_three_that_sleeps_is_passed_by() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_etcd_is_found_again() {
     let Some(mut etcd) = Etcd::start("with_etcd") else { return };
-    let (one, two) = (open(of(&etcd)).await, open(of(&etcd)).await);
+    let (one, two) = (open(config_for(&etcd)).await, open(config_for(&etcd)).await);
     let (_a, _b) = (join(&one, "a").await, join(&two, "b").await);
     let before = until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
     etcd.kill();
@@ -149,25 +150,25 @@ async fn a_killed_etcd_is_found_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_etcd_is_filled_again() {
     let Some(mut etcd) = Etcd::start("with_etcd") else { return };
-    let (one, two) = (open(of(&etcd)).await, open(of(&etcd)).await);
+    let (one, two) = (open(config_for(&etcd)).await, open(config_for(&etcd)).await);
     let (_a, _b) = (join(&one, "a").await, join(&two, "b").await);
     let _c = join(&two, "c").await;
     let before = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     etcd.wipe();
     etcd.launch();
     let after = until(&one, "a higher epoch", |snapshot| snapshot.epoch() > before.epoch()).await;
-    // Never has anybody seen fewer than most of them.
+    // Readers never see a list that lacks most of the members.
     assert!(after.members().len() >= 2, "{after:?}");
     let after = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     assert_eq!(tokens(&after), tokens(&before));
-    let fresh = open(of(&etcd)).await;
+    let fresh = open(config_for(&etcd)).await;
     until(&fresh, "three live", |snapshot| healthy(snapshot) == 3 && snapshot.epoch() > before.epoch()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_below_the_compaction_says_so() {
     let Some(etcd) = Etcd::start("with_etcd") else { return };
-    let store = EtcdStore::new(&of(&etcd), SystemClock::shared()).unwrap();
+    let store = EtcdStore::new(&config_for(&etcd), SystemClock::shared()).unwrap();
     let start = store.list().await.unwrap().revision;
     for epoch in 1..4 {
         let writes = vec![Write::Epoch(epoch)];
@@ -205,7 +206,7 @@ async fn users_log_in_and_again_after_a_restart() {
     client.auth_enable().await.unwrap();
 
     let with = |name: &str, password: &str, prefix: &str| {
-        let mut config = of(&etcd);
+        let mut config = config_for(&etcd);
         (config.etcd.username, config.etcd.password) = (name.to_owned(), Secret::new(password));
         config.etcd.prefix = prefix.to_owned();
         config
@@ -220,7 +221,7 @@ async fn users_log_in_and_again_after_a_restart() {
     let ring = open(good.clone()).await;
     let _a = join(&ring, "a").await;
     until(&ring, "a lives", |snapshot| healthy(snapshot) == 1).await;
-    // Its tokens of authentication lie in memory only.
+    // Etcd keeps its authentication tokens only in memory, so a restart invalidates them.
     etcd.kill();
     etcd.launch();
     let other = open(good).await;
@@ -234,18 +235,18 @@ async fn users_may_be_switched_on_and_off_and_changed() {
     let mut admin = etcd_client::Client::connect([etcd.endpoint()], None).await.unwrap();
     admin.user_add("root", "top secret", None).await.unwrap();
     admin.user_grant_role("root", "root").await.unwrap();
-    let mut config = of(&etcd);
+    let mut config = config_for(&etcd);
     (config.etcd.username, config.etcd.password) = ("root".to_owned(), Secret::new("top secret"));
-    // Etcd makes a login slow on purpose, and other tests run beside this one.
+    // Etcd makes logins slow on purpose, and other tests run at the same time.
     config.etcd.timeout = Duration::from_secs(15);
     let store = EtcdStore::new(&config, SystemClock::shared()).unwrap();
-    // A login is refused while there are no users, and wanted from one call to the next.
+    // Etcd rejects a login while authentication is disabled, and requires one as soon as it is enabled.
     within("without users", store.list()).await.unwrap();
     admin.auth_enable().await.unwrap();
     within("with users", store.list()).await.unwrap();
     let login = etcd_client::ConnectOptions::new().with_user("root", "top secret");
     let mut admin = etcd_client::Client::connect([etcd.endpoint()], Some(login)).await.unwrap();
-    // Each change makes the logins before it too old.
+    // Every change to users or roles invalidates earlier logins.
     admin.role_add("another").await.unwrap();
     within("after a change of users", store.list()).await.unwrap();
     admin.auth_disable().await.unwrap();
@@ -257,7 +258,7 @@ async fn users_may_be_switched_on_and_off_and_changed() {
 async fn a_member_that_still_learns_is_passed_by() {
     let Some(etcd) = Etcd::start("with_etcd") else { return };
     let learner = etcd.add_learner();
-    // Whichever is drawn first.
+    // The first endpoint is random, so repeat to cover both.
     for _ in 0..8 {
         let config = config(&[learner.endpoint(), etcd.endpoint()]);
         let store = EtcdStore::new(&config, SystemClock::shared()).unwrap();

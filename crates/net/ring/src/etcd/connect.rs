@@ -1,4 +1,4 @@
-//! How etcd is reached: endpoints, TLS, user.
+//! Connection settings for etcd: endpoints, TLS and credentials.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use flamelake_config::Secret;
 use crate::config::EtcdConfig;
 use crate::error::StoreError;
 
-/// etcd cuts connections that ping more often than every 5 s.
+/// The keep-alive interval. Etcd closes connections that ping more often than every 5 s.
 const PING_EVERY: Duration = Duration::from_secs(10);
 
-/// Checked, with the files read.
+/// Validated connection settings, with the TLS files already loaded.
 #[derive(Clone)]
 pub(super) struct Settings {
     endpoints: Vec<String>,
@@ -22,50 +22,50 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn new(config: &EtcdConfig) -> Result<Self, StoreError> {
-        let wrong = |message: &str| Err(StoreError::Config(message.to_owned()));
+        let invalid = |message: &str| Err(StoreError::Config(message.to_owned()));
         if config.endpoints.is_empty() {
-            return wrong("ring.etcd.endpoints is empty");
+            return invalid("ring.etcd.endpoints is empty");
         }
         if config.timeout.is_zero() {
-            return wrong("ring.etcd.timeout is 0: nothing could ever be asked");
+            return invalid("ring.etcd.timeout is 0: nothing could ever be asked");
         }
         if config.tls_cert_path.is_empty() != config.tls_key_path.is_empty() {
-            return wrong("ring.etcd.tls-cert-path and ring.etcd.tls-key-path belong together");
+            return invalid("ring.etcd.tls-cert-path and ring.etcd.tls-key-path belong together");
         }
         if config.username.is_empty() && !config.password.is_empty() {
-            return wrong("ring.etcd.password is given without ring.etcd.username");
+            return invalid("ring.etcd.password is given without ring.etcd.username");
         }
         let user = (!config.username.is_empty()).then(|| (config.username.clone(), config.password.clone()));
-        let tls = wants_tls(config).then(|| tls(config)).transpose()?;
+        let tls = uses_tls(config).then(|| tls(config)).transpose()?;
         if tls.is_some() && config.endpoints.iter().any(|endpoint| endpoint.starts_with("http://")) {
-            return wrong("ring.etcd.endpoints has an http:// URL, but ring.etcd.tls-* asks for TLS: use https://");
+            return invalid("ring.etcd.endpoints has an http:// URL, but ring.etcd.tls-* asks for TLS: use https://");
         }
         Ok(Self { endpoints: config.endpoints.clone(), user, tls, timeout: config.timeout })
     }
 
-    /// Is there somebody to log in as?
+    /// Whether a user name is configured.
     pub(super) fn has_user(&self) -> bool {
         self.user.is_some()
     }
 
-    /// How many endpoints there are; at least one.
-    pub(super) fn endpoints(&self) -> usize {
+    /// The number of endpoints, which is at least one.
+    pub(super) fn endpoint_count(&self) -> usize {
         self.endpoints.len()
     }
 
-    /// The time for one request, and to connect.
+    /// The timeout for one request, and for connecting.
     pub(super) fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// A client of one endpoint. Logs in if there is a user; else nobody is contacted yet.
+    /// Creates a client for one endpoint. If a user is configured, it logs in now; otherwise it connects on first use.
     pub(super) async fn connect(&self, endpoint: usize) -> Result<Client, Error> {
         let mut options = ConnectOptions::new()
             .with_timeout(self.timeout)
             .with_connect_timeout(self.timeout)
             .with_keep_alive(PING_EVERY, self.timeout)
             .with_keep_alive_while_idle(false)
-            // A minority must not answer for the cluster.
+            // An etcd member that is cut off in a minority must not answer for the cluster.
             .with_require_leader(true)
             .with_auto_token_refresh(true);
         if let Some(tls) = &self.tls {
@@ -74,8 +74,8 @@ impl Settings {
         let endpoint = [&self.endpoints[endpoint]];
         let Some((name, password)) = &self.user else { return Client::connect(endpoint, Some(options)).await };
         match Client::connect(endpoint, Some(options.clone().with_user(name, password.expose()))).await {
-            // Users are switched off there, perhaps not yet on: nobody needs a login then.
-            Err(error) if super::says(&error, "authentication is not enabled") => {
+            // Authentication is disabled in etcd, or not enabled yet, so connect without credentials.
+            Err(error) if super::has_message(&error, "authentication is not enabled") => {
                 Client::connect(endpoint, Some(options)).await
             }
             connected => connected,
@@ -83,7 +83,7 @@ impl Settings {
     }
 }
 
-fn wants_tls(config: &EtcdConfig) -> bool {
+fn uses_tls(config: &EtcdConfig) -> bool {
     let named = [&config.tls_ca_path, &config.tls_cert_path, &config.tls_server_name];
     config.tls_enabled
         || named.iter().any(|text| !text.is_empty())
@@ -94,11 +94,11 @@ fn tls(config: &EtcdConfig) -> Result<TlsOptions, StoreError> {
     let mut tls = TlsOptions::new();
     tls = match config.tls_ca_path.as_str() {
         "" => tls.with_native_roots(),
-        path => tls.ca_certificate(Certificate::from_pem(file("ring.etcd.tls-ca-path", path)?)),
+        path => tls.ca_certificate(Certificate::from_pem(read_file("ring.etcd.tls-ca-path", path)?)),
     };
     if !config.tls_cert_path.is_empty() {
-        let certificate = file("ring.etcd.tls-cert-path", &config.tls_cert_path)?;
-        tls = tls.identity(Identity::from_pem(certificate, file("ring.etcd.tls-key-path", &config.tls_key_path)?));
+        let certificate = read_file("ring.etcd.tls-cert-path", &config.tls_cert_path)?;
+        tls = tls.identity(Identity::from_pem(certificate, read_file("ring.etcd.tls-key-path", &config.tls_key_path)?));
     }
     if !config.tls_server_name.is_empty() {
         tls = tls.domain_name(&config.tls_server_name);
@@ -106,7 +106,7 @@ fn tls(config: &EtcdConfig) -> Result<TlsOptions, StoreError> {
     Ok(tls)
 }
 
-fn file(key: &str, path: &str) -> Result<Vec<u8>, StoreError> {
+fn read_file(key: &str, path: &str) -> Result<Vec<u8>, StoreError> {
     std::fs::read(path).map_err(|error| StoreError::Config(format!("{key}: read {path}: {error}")))
 }
 

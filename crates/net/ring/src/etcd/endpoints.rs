@@ -1,6 +1,10 @@
-//! Which member of etcd is asked: the one that answered last. One that refuses or keeps silent is left for the next, within the time of the
-//! call, and is not asked again until the others fail too. (A client of all endpoints at once draws one by chance for each request, a silent
-//! one too: while one of three sleeps, liveness would be lost again and again.)
+//! Failover between etcd endpoints.
+//!
+//! Calls go to the endpoint that answered last. If it fails or times out, the call moves on to the next one within its overall timeout. The
+//! failed endpoint is not used again until the others have failed too.
+//!
+//! One client for all endpoints would pick a random endpoint for each request, including an unresponsive one. With one of three etcd
+//! members frozen, this process would then lose its lease again and again.
 
 use std::time::Duration;
 
@@ -9,16 +13,16 @@ use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
 use super::connect::Settings;
-use super::{says, store_error};
+use super::{has_message, store_error};
 use crate::error::StoreError;
 
-/// Of one call where there are several endpoints; during an election all of them refuse for a while.
+/// Maximum number of attempts per call if there are several endpoints. During a leader election, all of them fail for a while.
 const ATTEMPTS_MAX: u32 = 16;
-/// Before a call is tried again, times the number of tries so far.
-const PAUSE: Duration = Duration::from_millis(5);
+/// The pause before a retry, to be multiplied by the number of attempts so far.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// What etcd says to who should log in (again): users were changed or switched on, or it forgot the login.
-const LOGIN: [&str; 4] =
+/// Errors of etcd that a new login can fix: users were changed, authentication was switched on or off, or the token is no longer valid.
+const LOGIN_ERRORS: [&str; 4] =
     ["revision of auth store is old", "invalid auth token", "user name is empty", "authentication is not enabled"];
 
 pub(super) struct Endpoints {
@@ -28,72 +32,73 @@ pub(super) struct Endpoints {
 }
 
 struct State {
-    /// Who is asked.
+    /// The index of the endpoint in use.
     current: usize,
-    /// `None`: not connected.
+    /// One client per endpoint; `None` if not connected.
     clients: Vec<Option<Client>>,
 }
 
 impl Endpoints {
-    /// Contacts nobody yet. The first to be asked is drawn, so that members spread.
+    /// Does not connect yet. The first endpoint is chosen at random, so that members spread over all endpoints.
     pub(super) fn new(settings: Settings, clock: SharedClock) -> Self {
-        let count = settings.endpoints();
-        let drawn = usize::try_from(clock.random() % count as u128).unwrap_or_default();
-        let state = Mutex::new(State { current: drawn, clients: vec![None; count] });
+        let count = settings.endpoint_count();
+        let first = usize::try_from(clock.random() % count as u128).unwrap_or_default();
+        let state = Mutex::new(State { current: first, clients: vec![None; count] });
         Self { settings, clock, state }
     }
 
-    /// Bounds the time of a call, in which other endpoints are tried. A write that was done by one that kept silent fails its guards at
-    /// the next.
-    pub(super) async fn call<T, Answer: Future<Output = Result<T, Error>>>(
+    /// Runs `call` with failover, within the configured timeout. Retrying a transaction is safe: if an endpoint applied it and then timed
+    /// out, its guards fail at the next endpoint.
+    pub(super) async fn call<T, Reply: Future<Output = Result<T, Error>>>(
         &self,
         action: &'static str,
-        call: impl Fn(Client) -> Answer,
+        call: impl Fn(Client) -> Reply,
     ) -> Result<T, StoreError> {
         let work = async {
-            let mut attempts = if self.settings.endpoints() == 1 { 1 } else { ATTEMPTS_MAX };
+            let mut attempts = if self.settings.endpoint_count() == 1 { 1 } else { ATTEMPTS_MAX };
             for attempt in 1.. {
-                let (at, outcome, wants_login) = self.attempt(action, &call).await;
-                // The only endpoint is asked once more: connecting anew logs in.
-                attempts = attempts.max(if wants_login { 2 } else { 1 });
+                let (at, outcome, needs_login) = self.attempt(action, &call).await;
+                // Retry once even with a single endpoint, because reconnecting logs in again.
+                attempts = attempts.max(if needs_login { 2 } else { 1 });
                 let refused = matches!(outcome, Err(StoreError::Unavailable { .. } | StoreError::Denied { .. }));
                 if refused {
-                    self.leave(at);
+                    self.fail_over(at);
                 }
                 if attempt >= attempts || !matches!(outcome, Err(StoreError::Unavailable { .. })) {
                     return outcome;
                 }
-                self.clock.sleep(PAUSE * attempt).await;
+                self.clock.sleep(RETRY_PAUSE * attempt).await;
             }
-            Err(silent(action, self.settings.timeout()))
+            Err(timed_out(action, self.settings.timeout()))
         };
         self.within(action, self.settings.timeout(), work).await
     }
 
-    /// One try, and at whom. The last endpoint must still have its turn within the time of the call.
-    async fn attempt<T, Answer: Future<Output = Result<T, Error>>>(
+    /// Makes one attempt. Returns the index of the endpoint, the outcome and whether a new login is needed. An attempt gets an equal share
+    /// of the timeout, so that there is time left for the last endpoint.
+    async fn attempt<T, Reply: Future<Output = Result<T, Error>>>(
         &self,
         action: &'static str,
-        call: &impl Fn(Client) -> Answer,
+        call: &impl Fn(Client) -> Reply,
     ) -> (usize, Result<T, StoreError>, bool) {
         let at = self.state.lock().current;
-        let mut wants_login = false;
-        // Connecting is a large future.
+        let mut needs_login = false;
+        // Boxed because the future for connecting is large.
         let work = Box::pin(async {
             let outcome = async { call(self.client(at).await?).await }.await;
             outcome.map_err(|error| {
-                wants_login = self.settings.has_user() && LOGIN.iter().any(|text| says(&error, text));
+                needs_login = self.settings.has_user() && LOGIN_ERRORS.iter().any(|text| has_message(&error, text));
                 match store_error(action, &error) {
-                    StoreError::Denied { action, message } if wants_login => {
+                    StoreError::Denied { action, message } if needs_login => {
                         StoreError::Unavailable { action, message }
                     }
                     error => error,
                 }
             })
         });
-        let share = self.settings.timeout() / u32::try_from(self.settings.endpoints()).unwrap_or(u32::MAX);
+        let share = self.settings.timeout() / u32::try_from(self.settings.endpoint_count()).unwrap_or(u32::MAX);
         let outcome = self.within(action, share, work).await;
-        (at, outcome, wants_login)
+        (at, outcome, needs_login)
     }
 
     async fn within<T>(
@@ -105,7 +110,7 @@ impl Endpoints {
         tokio::select! {
             biased;
             outcome = work => outcome,
-            () = self.clock.sleep(time) => Err(silent(action, time)),
+            () = self.clock.sleep(time) => Err(timed_out(action, time)),
         }
     }
 
@@ -118,8 +123,8 @@ impl Endpoints {
         Ok(client)
     }
 
-    /// The next call asks another endpoint; this one is connected, and logged in, anew when its turn comes.
-    fn leave(&self, at: usize) {
+    /// Moves on to the next endpoint. The failed one gets a new connection and login when its turn comes again.
+    fn fail_over(&self, at: usize) {
         let mut state = self.state.lock();
         state.clients[at] = None;
         if state.current == at {
@@ -128,7 +133,7 @@ impl Endpoints {
     }
 }
 
-fn silent(action: &'static str, time: Duration) -> StoreError {
+fn timed_out(action: &'static str, time: Duration) -> StoreError {
     StoreError::Unavailable { action, message: format!("no answer in {time:?}") }
 }
 

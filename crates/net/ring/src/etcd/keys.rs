@@ -1,4 +1,4 @@
-//! Keys and values as bytes, and back.
+//! Encodes and decodes the ring's keys and values in etcd.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use ulid::Ulid;
 use crate::member::{Member, MemberId};
 use crate::store::{Change, Revision, Stored};
 
-/// Names of keys below a prefix.
+/// Builds and parses the keys below a prefix.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
     root: String,
 }
 
 impl Keys {
-    /// A prefix without a slash at its end gets one: `flame` must not see the keys of `flamelake`.
+    /// Appends a missing slash to the prefix, so that the prefix `flame` does not match the keys of `flamelake`.
     pub(super) fn new(prefix: &str) -> Self {
         let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };
         Self { root: format!("{prefix}{slash}v1/") }
@@ -46,7 +46,7 @@ impl Keys {
         format!("{}origin", self.root)
     }
 
-    /// What a key with its value and revision says; without value it is deleted. What is not ours or not usable is logged and left out.
+    /// Decodes a key with its value and revision; `None` means that the key was deleted. Unknown or invalid keys are logged and skipped.
     pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Option<Change> {
         let change = self.parse(key, value);
         if let Err(error) = &change {

@@ -1,17 +1,19 @@
-//! Names bound in etcd, for whoever must agree on one: bound once, told to everybody, freed only by who knows the holder. Knows nothing of
-//! what the names are of. Keys and values stand in `docs/formats/ring.md`.
+//! A registry of unique names in etcd, for processes that must agree on one winner. The first caller binds a name to a holder, and later
+//! callers learn that holder. Releasing a name requires knowing its holder.
+//!
+//! Names are opaque to this module. Keys and values are described in `docs/formats/ring.md`.
 
 use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
 use flamelake_runtime::clock::SharedClock;
 
-use super::{ANSWER_BYTES_MAX, EtcdStore};
+use super::{EtcdStore, RESPONSE_BYTES_MAX};
 use crate::config::RingConfig;
 use crate::error::StoreError;
 
-/// More are not asked for at once; only crashes leave any.
+/// Maximum number of names in one listing. Only crashes leave names behind.
 const LISTED_MAX: i64 = 10_000;
 
-/// See the module. Connects at the first call.
+/// Binds unique names to holders in etcd. Connects on the first call.
 #[derive(Debug)]
 pub struct EtcdNames {
     store: EtcdStore,
@@ -19,14 +21,14 @@ pub struct EtcdNames {
 }
 
 impl EtcdNames {
-    /// Beside the ring in the same etcd; contacts nobody yet. The error names the key that is wrong.
+    /// Uses the same etcd as the ring, and does not connect yet. An error names the invalid configuration key.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, StoreError> {
         let prefix = &config.etcd.prefix;
         let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };
         Ok(Self { store: EtcdStore::new(config, clock)?, root: format!("{prefix}{slash}names/v1/") })
     }
 
-    /// Binds the name unless it is bound, and tells the holder. An error leaves open whether it was bound.
+    /// Binds the name unless it is already bound, and returns its holder. After an error, the name may or may not be bound.
     pub async fn bind(&self, name: &str, holder: &str) -> Result<String, StoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
@@ -61,12 +63,12 @@ impl EtcdNames {
         self.store.call("free a name", release).await.map(drop)
     }
 
-    /// Names and holders, the first ten thousand.
+    /// Returns the first 10,000 names with their holders.
     pub async fn list(&self) -> Result<Vec<(String, String)>, StoreError> {
         let answer = self.store.call("list names", |client| {
             let root = self.root.clone();
             async move {
-                let mut kv = client.kv_client().max_decoding_message_size(ANSWER_BYTES_MAX);
+                let mut kv = client.kv_client().max_decoding_message_size(RESPONSE_BYTES_MAX);
                 kv.get(root, Some(GetOptions::new().with_prefix().with_limit(LISTED_MAX))).await
             }
         });

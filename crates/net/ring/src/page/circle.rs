@@ -1,4 +1,4 @@
-//! The token circle as SVG: an arc for each range, in the colour of its owner.
+//! Draws the token ring as SVG, with an arc for each range in the colour of its owner.
 
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
@@ -6,11 +6,11 @@ use std::fmt::Write as _;
 use crate::member::Role;
 use crate::snapshot::Snapshot;
 
-/// More arcs than this cannot be told apart and only make the page slow.
+/// More arcs than this cannot be distinguished and only slow the page down.
 const ARCS_MAX: usize = 8192;
 const RADIUS: f64 = 100.0;
 
-/// The circle of ingesters, or of the next role that owns something. Nothing if nobody owns anything.
+/// Draws the ring of the ingesters or, if there are no ingesters, of the next role that has tokens. Draws nothing if no member has tokens.
 pub(super) fn draw(text: &mut String, snapshot: &Snapshot) {
     let owning = Role::ALL.into_iter().filter(|role| role.owns());
     let Some((role, ranges)) = owning.map(|role| (role, snapshot.ranges(role))).find(|(_, ranges)| !ranges.is_empty())
@@ -40,13 +40,13 @@ pub(super) fn draw(text: &mut String, snapshot: &Snapshot) {
     text.push_str("</svg>");
 }
 
-/// Key 0 is at twelve o'clock; clockwise.
+/// The coordinates of a key. Key 0 is at twelve o'clock, and keys increase clockwise.
 fn point(key: u32) -> (f64, f64) {
     let angle = f64::from(key) / (f64::from(u32::MAX) + 1.0) * TAU;
     (RADIUS * angle.sin(), -RADIUS * angle.cos())
 }
 
-/// Neighbouring members get colours far apart (golden angle).
+/// Steps the hue by the golden angle, so that consecutive members get very different colours.
 pub(super) fn colour(member: usize) -> String {
     let hue = (member as f64 * 137.508) % 360.0;
     format!("hsl({hue:.0} 65% 48%)")

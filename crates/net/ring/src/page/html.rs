@@ -1,4 +1,4 @@
-//! The page: one table, one picture, no scripts.
+//! The HTML of the ring page: a table and a picture, with no scripts.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ th,td{padding:.3rem .7rem;text-align:left;border-bottom:1px solid #ddd}td.n{text
 .bad{color:#b00020;font-weight:600}.ok{color:#1b7f3b}svg{max-width:26rem;display:block;margin:1rem 0}\
 @media(prefers-color-scheme:dark){body{background:#181818;color:#ddd}th,td{border-color:#444}}";
 
-/// Everything a member says of itself is escaped.
+/// Renders the page. All text that members supply is escaped.
 pub(super) fn page(report: &RingReport, snapshot: &Snapshot) -> String {
     let mut text = format!(
         "<!doctype html><html lang=en><meta charset=utf-8><title>Ring</title><style>{STYLE}</style><h1>Ring</h1>\
@@ -46,7 +46,7 @@ fn row(text: &mut String, index: usize, member: &MemberReport, now_ms: i64) {
     } else {
         format!(
             "<form method=post action=\"ring/forget\"><input type=hidden name=id value=\"{}\"><button>Forget</button></form>",
-            escaped(&member.id)
+            escape(&member.id)
         )
     };
     let since = |ms: i64| age(u64::try_from((now_ms - ms) / 1000).unwrap_or(0));
@@ -54,10 +54,10 @@ fn row(text: &mut String, index: usize, member: &MemberReport, now_ms: i64) {
         text,
         "<tr><td style=\"color:{}\">&#9679;<td>{}<td>{}<td>{state}<td>{alive}<td>{}<td>{}<td class=n>{}<td>{}<td>{}<td>{}<td>{button}</tr>",
         circle::colour(index),
-        escaped(&member.id),
-        escaped(&member.roles.join(", ")),
-        escaped(&member.zone),
-        escaped(&member.address),
+        escape(&member.id),
+        escape(&member.roles.join(", ")),
+        escape(&member.zone),
+        escape(&member.address),
         member.tokens,
         shares.join(", "),
         since(member.registered_at_ms),
@@ -65,7 +65,7 @@ fn row(text: &mut String, index: usize, member: &MemberReport, now_ms: i64) {
     );
 }
 
-/// The two largest units: `3d 4h`.
+/// Formats a duration with its two largest units, such as `3d 4h`.
 fn age(seconds: u64) -> String {
     let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
     let mut left = seconds;
@@ -78,7 +78,7 @@ fn age(seconds: u64) -> String {
     if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
 }
 
-pub(super) fn escaped(text: &str) -> String {
+pub(super) fn escape(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -102,6 +102,6 @@ mod tests {
         for (seconds, text) in [(0, "0s"), (61, "1m 1s"), (3_600, "1h"), (273_600, "3d 4h"), (86_401, "1d 1s")] {
             assert_eq!(age(seconds), text);
         }
-        assert_eq!(escaped("<a href='x'>&\""), "&lt;a href=&#39;x&#39;&gt;&amp;&quot;");
+        assert_eq!(escape("<a href='x'>&\""), "&lt;a href=&#39;x&#39;&gt;&amp;&quot;");
     }
 }

@@ -1,4 +1,4 @@
-//! Life in a ring over the store in memory, which breaks as told.
+//! Tests of the member lifecycle, with an in-memory store and injected faults.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::member::Role;
 use crate::memory::MemoryStore;
 use crate::store::{Guard, Stored};
 
-/// One process with a store that others may share.
+/// One process's ring, with a store that further rings can share.
 pub(crate) struct Cluster {
     pub(crate) ring: Ring,
     pub(crate) store: MemoryStore,
@@ -30,7 +30,7 @@ pub(crate) fn instance(id: &str, log_url: Option<&str>) -> Instance {
     }
 }
 
-/// Beats often, so that tests need not wait.
+/// A short lease makes heartbeats frequent, which keeps the tests fast.
 fn config() -> RingConfig {
     RingConfig { lease_ttl: Duration::from_secs(2), tokens: 32, ..RingConfig::default() }
 }
@@ -50,10 +50,10 @@ impl Cluster {
         ring_over(&self.store, SystemClock::shared()).await
     }
 
-    /// Fails rather than hangs.
-    async fn until(&self, is_so: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
+    /// Waits for a matching snapshot, and panics after a timeout instead of hanging.
+    async fn until(&self, predicate: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
         let handle = self.ring.handle();
-        let waited = tokio::time::timeout(Duration::from_secs(20), handle.until(is_so)).await;
+        let waited = tokio::time::timeout(Duration::from_secs(20), handle.until(predicate)).await;
         waited.unwrap_or_else(|_| panic!("not so within 20 s: {:?}", self.ring.handle().snapshot()))
     }
 }
@@ -112,7 +112,7 @@ async fn the_newest_start_supersedes_the_older() {
     let new = cluster.another().await.join(young, State::Active).await.unwrap();
     old.superseded().await;
     assert!(matches!(old.set_state(State::Leaving).await, Err(RingError::Superseded { .. })));
-    // Leaving now must not remove the other.
+    // The superseded process must not remove its successor when it leaves.
     old.leave().await.unwrap();
     let seen = cluster.until(|snapshot| healthy(snapshot) == 1).await;
     assert_eq!((seen.members()[0].member.incarnation, seen.members()[0].member.state), (incarnation, State::Active));
@@ -137,13 +137,13 @@ async fn lost_leases_and_wiped_keys_come_back() {
     assert_eq!(after.members()[0].member.tokens, before.members()[0].member.tokens);
 }
 
-/// One sleeps while all keys are lost: its log may hold rows that nobody else has, so it must not be forgotten.
+/// A member is suspended while all keys are lost. Its log may hold the only copy of some rows, so it must not be forgotten.
 #[tokio::test]
 async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     let cluster = Cluster::new().await;
     let _a = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
     let _front = cluster.ring.join(instance("front", None), State::Active).await.unwrap();
-    // Rings of their own: what goes with them beats no more.
+    // These members use separate rings. Dropping their memberships stops their heartbeats.
     let (sleeper, gone) = (cluster.another().await, cluster.another().await);
     let sleeping = sleeper.join(instance("b", Some("bucket")), State::Active).await.unwrap();
     let without_log = gone.join(instance("c", None), State::Active).await.unwrap();
@@ -164,13 +164,13 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     let restored = |snapshot: &Snapshot| snapshot.epoch() > before.epoch() + 2 && ids(snapshot).contains(&"b");
     cluster.until(restored).await;
     wait_until_stored(&cluster.store, 2).await;
-    // A ring that begins now knows it too, and not the one that owed nothing.
+    // A newly opened ring also sees `b`, but not `c`, which had no log.
     let fresh = cluster.another().await.handle();
     let told = tokio::time::timeout(Duration::from_secs(20), fresh.until(|snapshot| ids(snapshot).contains(&"b")));
     assert_eq!(ids(&told.await.unwrap()), ["a", "b", "front"]);
     watcher.abort();
     assert!(seen.lock().unwrap().iter().all(|there| *there), "it was missing for a moment");
-    // Recovered, it goes.
+    // Once recovered, the member is removed.
     let dead = handle.snapshot().get(&MemberId::parse("b").unwrap()).unwrap().member.clone();
     let removed = async {
         while !handle.remove_recovered(&dead).await.unwrap() {
@@ -181,7 +181,7 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     cluster.until(|snapshot| ids(snapshot) == ["a", "front"]).await;
 }
 
-/// Until so many members live according to the store itself.
+/// Waits until the store itself has `count` live members.
 async fn wait_until_stored(store: &MemoryStore, count: usize) {
     let there = async {
         loop {
@@ -207,7 +207,7 @@ async fn the_last_list_holds_while_the_store_is_away() {
     assert!(matches!(a.set_state(State::Leaving).await, Err(RingError::Store(StoreError::Unavailable { .. }))));
     assert_eq!(healthy(&cluster.ring.handle().snapshot()), 2);
     cluster.store.set_down(false);
-    // What was to be told is told later.
+    // The state change that failed can be repeated now.
     a.set_state(State::Leaving).await.unwrap();
     cluster.until(|snapshot| snapshot.members()[0].member.state == State::Leaving).await;
     cluster.store.compact();
@@ -231,7 +231,8 @@ async fn many_join_at_once_with_different_tokens() {
     drop(members);
 }
 
-/// Time is in the test's hands: five members vanish at once, are held for the grace, and then believed.
+/// With a fake clock: four of five members vanish at once. The old list stays in use for the grace period, and then the new one is
+/// accepted.
 #[tokio::test]
 async fn a_list_that_drops_most_is_held_back_for_the_grace() {
     let (store, clock) = (MemoryStore::new(), FakeClock::default());
@@ -301,7 +302,7 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
         assert!(error.to_string().contains(part), "{error}");
     }
     assert_eq!(error.code(), ErrorCode::FailedPrecondition);
-    // A log that can be recovered is never given up.
+    // A recoverable log is never abandoned, even if the operator accepts the loss.
     assert_eq!(ring.forget(&bucket, true).await.unwrap(), Forgotten::Marked);
     assert_eq!(ring.shared.metrics.logs_given_up_total.get(), 0);
     let epoch = cluster.until(|snapshot| snapshot.members().len() == 2 && healthy(snapshot) == 0).await.epoch();
@@ -309,7 +310,7 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     let after = cluster.until(|snapshot| ids(snapshot) == ["bucket"]).await;
     assert_eq!((after.epoch(), ring.shared.metrics.logs_given_up_total.get()), (epoch + 1, 1));
     assert!(matches!(ring.forget(&disk, true).await, Err(RingError::NotFound(_))));
-    // It may come back, as a new member.
+    // The process can join again as a new member.
     let _again = cluster.ring.join(instance("disk", Some("file:///x/log")), State::Active).await.unwrap();
     cluster.until(|snapshot| healthy(snapshot) == 1 && snapshot.members().len() == 2).await;
 }

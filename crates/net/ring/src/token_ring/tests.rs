@@ -1,4 +1,4 @@
-//! Lookups against the plainest reading of the rules.
+//! Compares lookups with a naive implementation of the rules.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -24,7 +24,7 @@ fn a_key_belongs_to_the_first_token_at_or_after_it() {
     assert!(TokenRing::new([(&[][..], "")]).neighbours(RingKey(1), 3, |_| true).is_empty());
 }
 
-/// As the format page says it, without a thought for speed.
+/// A direct, unoptimised implementation of the documented lookup.
 fn plain_walk(members: &[Member], key: u32) -> Vec<usize> {
     let mut circle: BTreeMap<u32, usize> = BTreeMap::new();
     for (number, member) in members.iter().enumerate() {
@@ -59,7 +59,7 @@ proptest! {
         prop_assert_eq!(one.neighbours(RingKey(key), 5, |_| true), other.neighbours(RingKey(key), 5, |_| true));
     }
 
-    /// A member that is down hands its keys to its neighbours; no other key moves.
+    /// The keys of a member that is down move to its neighbours, and no other key moves.
     #[test]
     fn only_the_keys_of_a_dead_member_move(size in 2_usize..12, dead in 0_usize..12, keys in prop::collection::vec(any::<u32>(), 200)) {
         let members = cluster(size, &[]);
@@ -75,7 +75,7 @@ proptest! {
         }
     }
 
-    /// Any run of as many neighbours as there are zones lies in all zones, and fewer are a prefix of more.
+    /// With n zones, the first n neighbours cover all zones. A shorter list of neighbours is a prefix of a longer one.
     #[test]
     fn neighbours_honour_zones(size in 3_usize..12, key: u32) {
         let members = cluster(size, &["a", "b", "c"]);

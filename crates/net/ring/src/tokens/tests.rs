@@ -23,7 +23,7 @@ fn cluster(size: usize, count: usize) -> Vec<Member> {
     members
 }
 
-/// The largest share over the fair one.
+/// The ratio of the largest share to the fair share.
 fn worst(members: &[Member]) -> f64 {
     let mut all: Vec<(u32, usize)> = members
         .iter()
@@ -31,7 +31,7 @@ fn worst(members: &[Member]) -> f64 {
         .flat_map(|(owner, member)| member.tokens.iter().map(move |token| (*token, owner)))
         .collect();
     all.sort_unstable();
-    let shares = Shares::of(&all, members.len(), 0).of_owner;
+    let shares = Shares::of(&all, members.len(), 0).by_owner;
     assert_eq!(shares.iter().sum::<u64>(), CIRCLE);
     let largest = shares.into_iter().max().unwrap_or(0);
     largest as f64 * members.len() as f64 / CIRCLE as f64
@@ -63,7 +63,7 @@ fn shares_stay_fair_while_members_come_and_go() {
         }
         assert!(worst(&members) <= 1.25, "step {step}, {} members: {}", members.len(), worst(&members));
     }
-    // Leaves alone scatter more; the next joiner cuts from the largest.
+    // Departures without joins make the shares less even. The next member to join takes keys from the largest shares.
     while members.len() > 3 {
         let gone = members.choose(&mut rng).unwrap().id.clone();
         members.retain(|member| member.id != gone);
@@ -99,7 +99,7 @@ fn a_full_circle_is_no_endless_loop() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Moving one member moves about 1/n of the keys, and all of them to or from that member.
+    /// When one member joins or leaves, about 1/n of the keys move, all of them to or from that member.
     #[test]
     fn moving_one_member_moves_one_nth(size in 1_usize..40, count in prop::sample::select(vec![16_usize, 128, 512]), name in "[a-z]{1,8}") {
         let before = cluster(size, count);
@@ -111,7 +111,7 @@ proptest! {
         prop_assert!(moved.iter().all(|(_, new)| **new == name), "a key moved between two others");
         let (share, fair) = (moved.len() as f64 / keys.len() as f64, 1.0 / (size + 1) as f64);
         prop_assert!((share - fair).abs() < 0.15 * fair + 0.01, "{share} of the keys moved, fair is {fair}");
-        // Leaving is joining read backwards.
+        // Leaving reverses joining.
         after.pop();
         prop_assert_eq!(owners_of(&after, &keys), old);
     }
