@@ -1,12 +1,13 @@
 //! A file of any format as series: by the decoders of `formats`, or by that of OTLP, whose messages are a protocol too.
 
 use bytes::Bytes;
+use flamelake_formats::otlp::RawExport;
 use flamelake_formats::{Content, DecodeLimits, Decoded, Format, PushSeries, Refused, Source, decode};
 use flamelake_model::label_name;
 use flamelake_pprof::{FieldValue, append_field};
 use prost::Message as _;
 
-use crate::otlp::{self, RawExport};
+use crate::otlp;
 
 /// Field of a pprof message.
 const TIME_NANOS: u32 = 9;
@@ -32,7 +33,8 @@ pub fn read_file(
     } else {
         RawExport::decode(plain).map_err(|error| not_otlp(error.to_string()))?
     };
-    let batch = otlp::batch(&request, false, source.from_ns).map_err(|error| Refused::Malformed(error.message))?;
+    let batch =
+        otlp::decode_batch(&request, false, source.from_ns).map_err(|error| Refused::Malformed(error.message))?;
     let series = batch.series.into_iter().map(|series| named(series, source)).collect::<Vec<_>>();
     Ok(series.into())
 }

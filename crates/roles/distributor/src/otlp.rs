@@ -1,97 +1,86 @@
-//! OTLP profiles (`opentelemetry.proto.collector.profiles.v1development`) to a batch of pprof profiles (docs/compatibility/ingest.md#otlp).
-//!
-//! The specification is in development and has changed its field numbers without changing its name. A request may say by a header that it has
-//! the newest layout (`version.rs`); else its wire types tell (`layout.rs`). The older ones are then brought into the newest, and only that one
-//! is converted.
+//! OTLP as a protocol: the header that states a request's version (opentelemetry-proto 1.12), and the request's memory. The messages are
+//! decoded by [`flamelake_formats::otlp`].
 
-mod version;
-mod wire;
-mod layout;
-mod index;
-mod check;
-mod assemble;
-mod older;
-mod json;
-mod json_request;
-mod attributes;
-mod kind;
-mod convert;
-
+use bytes::Bytes;
+use flamelake_formats::otlp::{MemoryBudget, RawExport, decode};
 use flamelake_model::StatusError;
+use flamelake_rpc::{RequestMemory, metered};
+use http::HeaderMap;
 
-use self::assemble::{assemble, decoded};
-use self::check::check;
-use self::layout::{Evidence, Layout};
-pub(crate) use self::version::{check_version, says_version};
-use self::wire::{Export, Profile};
-pub(crate) use self::wire::{ExportResponse, PartialSuccess, RawExport};
 use crate::PushBatch;
 
-/// All profiles of a request, or an error that names what is wrong: nothing of it is stored then. `is_newest`: it says so itself.
-pub(crate) fn batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<PushBatch, StatusError> {
-    let export = read(raw, is_newest)
-        .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))?;
-    convert::batch(&export, now_ns)
-        .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
-}
+/// gRPC has it in lower case, as metadata.
+const HEADER: &str = "otlp-profiles-development-version";
+const SUPPORTED: &str = "1";
+/// Of a value that is told back.
+const CHARS_MAX: usize = 32;
 
-/// The layout that the wire types tell, or the newest that fits; the error is that of the one that was meant.
-fn read(raw: &RawExport, is_newest: bool) -> Result<Export, String> {
-    if raw.resource_profiles.is_empty() {
-        return Err("the request has no resource profiles".to_owned());
+struct RequestBudget(RequestMemory);
+
+impl MemoryBudget for RequestBudget {
+    fn decode<M: prost::Message + Default>(&self, bytes: Bytes) -> Result<M, String> {
+        metered::decode(bytes, &self.0).map_err(|error| error.message)
     }
-    if raw.dictionary.is_none() {
-        return Err("the request has no dictionary".to_owned());
-    }
-    if is_newest && raw.told == wire::TOLD_1_7 {
-        return Err("its names are those of opentelemetry-proto 1.7, not of version 1 as its header says".to_owned());
-    }
-    let evidence = match raw.told {
-        _ if is_newest => Evidence::Sure(Layout::V1_10),
-        wire::TOLD_1_7 => Evidence::Sure(Layout::V1_7),
-        wire::TOLD_1_10 => Evidence::Sure(Layout::V1_10),
-        _ => layout::evidence(raw),
-    };
-    match evidence {
-        Evidence::Sure(Layout::V1_7) => older::v1_7(raw),
-        Evidence::Sure(Layout::V1_9) => older::v1_9(raw),
-        Evidence::Sure(Layout::V1_10) => newest(raw),
-        Evidence::None => undecided(raw),
+
+    fn take(&self, bytes: usize) -> Result<(), String> {
+        self.0.take(bytes).map_err(|error| error.message)
     }
 }
 
-/// Field 2 of the samples are attributes of 1.10, or values of 1.9, and nothing else tells. A dictionary holds what is used, so they are
-/// attributes if without them some attribute would be nobody's.
-fn undecided(raw: &RawExport) -> Result<Export, String> {
-    match newest(raw) {
-        Ok(export) if attributes_elsewhere(&export) => older::v1_9(raw).or(Ok(export)),
-        Ok(export) => Ok(export),
-        Err(error) => older::v1_9(raw).map_err(|_| error),
+/// Decodes all profiles of an export, and charges their memory to the current request.
+pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<PushBatch, StatusError> {
+    let decoded = decode(raw, is_newest, now_ns, &RequestBudget(RequestMemory::current()))?;
+    Ok(PushBatch { series: decoded.series })
+}
+
+/// Refuses what cannot be read before anybody tries: other versions, and headers that do not say one.
+pub(crate) fn check_version(headers: &HeaderMap) -> Result<(), StatusError> {
+    let refused = |what: String| StatusError::invalid_argument(format!("OTLP-Profiles-Development-Version {what}"));
+    let mut values = headers.get_all(HEADER).iter();
+    let Some(value) = values.next() else { return Ok(()) };
+    if values.next().is_some() {
+        return Err(refused("is there more than once: send it once, or leave it out for version 1".to_owned()));
+    }
+    let text = String::from_utf8_lossy(value.as_bytes());
+    let told: String = text.chars().take(CHARS_MAX).collect();
+    let is_number = text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty() && !text.starts_with('0');
+    match &*text {
+        SUPPORTED => Ok(()),
+        _ if is_number => Err(refused(format!("{told} is not supported here: version {SUPPORTED} is"))),
+        _ => Err(refused(format!("must be a whole number from 1 on without leading zeros: got {told:?}"))),
     }
 }
 
-/// Whether mappings, locations and profiles name every attribute, so that samples need name none.
-fn attributes_elsewhere(export: &Export) -> bool {
-    let Some(tables) = &export.dictionary else { return false };
-    let mut named = vec![false; tables.attribute_table.len()];
-    let profiles = export.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
-    let lists = (tables.mapping_table.iter().map(|mapping| &mapping.attribute_indices))
-        .chain(tables.location_table.iter().map(|location| &location.attribute_indices))
-        .chain(profiles.flat_map(|scope| &scope.profiles).map(|profile| &profile.attribute_indices));
-    for index in lists.flatten() {
-        if let Some(named) = usize::try_from(*index).ok().and_then(|index| named.get_mut(index)) {
-            *named = true;
-        }
-    }
-    named.iter().skip(1).all(|named| *named)
-}
-
-fn newest(raw: &RawExport) -> Result<Export, String> {
-    let dictionary = raw.dictionary.clone().ok_or("the request has no dictionary")?;
-    let export = assemble(raw, decoded(dictionary)?, |_, bytes| Ok(vec![decoded::<Profile>(bytes)?]))?;
-    check(&export)?;
-    Ok(export)
+/// Whether the request says that it has the newest messages, so that nobody needs to guess.
+pub(crate) fn says_version(headers: &HeaderMap) -> bool {
+    headers.contains_key(HEADER)
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use http::{HeaderName, HeaderValue};
+
+    use super::*;
+
+    fn checked(values: &[&str]) -> Result<(), String> {
+        let value = |text: &&str| (HeaderName::from_static(HEADER), HeaderValue::from_str(text).unwrap());
+        let mut headers = HeaderMap::new();
+        values.iter().map(value).for_each(|(name, value)| {
+            headers.append(name, value);
+        });
+        check_version(&headers).map_err(|error| error.message)
+    }
+
+    #[test]
+    fn only_version_1_or_none_is_read() {
+        assert_eq!(checked(&[]), Ok(()));
+        assert_eq!(checked(&["1"]), Ok(()));
+        for other in ["2", "10", "18446744073709551616"] {
+            assert!(checked(&[other]).unwrap_err().contains("is not supported here"), "{other}");
+        }
+        for malformed in ["", "0", "01", "+1", "-1", "1.0", "v1", "1, 1", "one", "1 "] {
+            assert!(checked(&[malformed]).unwrap_err().contains("must be a whole number"), "{malformed}");
+        }
+        assert!(checked(&["1", "1"]).unwrap_err().contains("more than once"));
+    }
+}

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use flamelake_api::push::v1::{PushRequest, PushResponse};
+use flamelake_formats::otlp::{ExportResponse, PartialSuccess, RawExport};
 use flamelake_model::StatusError;
 use flamelake_rpc::{Idempotent, RequestContext, RequestMemory, RpcRouter};
 use prost::Message as _;
 
 use crate::error::Reason;
-use crate::otlp::{self, ExportResponse, PartialSuccess, RawExport};
+use crate::otlp;
 use crate::refusals::Discarded;
 use crate::{Content, Distributor, PushBatch, PushSeries, RawProfile};
 
@@ -55,7 +56,8 @@ async fn export(
     let is_newest = otlp::says_version(&context.headers);
     let memory = RequestMemory::current();
     let batch =
-        flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::batch(&request, is_newest, now_ns))).await;
+        flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::decode_batch(&request, is_newest, now_ns)))
+            .await;
     let batch = batch.map_err(|_| StatusError::internal("the conversion of OTLP profiles ended early"))?;
     let batch = batch.inspect_err(|error| {
         let (reason, message) = (Reason::MalformedProfile, &error.message[..]);
@@ -78,7 +80,7 @@ async fn export(
 /// What is wrong with it, in words.
 pub fn read_otlp(body: bytes::Bytes, now_ns: i64) -> Result<Vec<PushSeries>, String> {
     let request = RawExport::decode(body).map_err(|error| error.to_string())?;
-    otlp::batch(&request, false, now_ns).map(|batch| batch.series).map_err(|error| error.message)
+    otlp::decode_batch(&request, false, now_ns).map(|batch| batch.series).map_err(|error| error.message)
 }
 
 impl From<PushRequest> for PushBatch {

@@ -20,6 +20,7 @@ mod cpuprofile;
 mod flamebearer;
 mod folded;
 mod jfr;
+pub mod otlp;
 mod perf_script;
 mod pprof;
 mod speedscope;

@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::assemble::{assemble, decoded};
+use super::assemble::assemble;
+use super::budget::MemoryBudget;
 use super::check::{LOCATIONS_MAX, check};
 use super::wire::{
     Attribute, Dictionary, Export, Function, KeyValue, Line, Link, Location, Mapping, Profile, RawExport, Sample,
@@ -47,10 +48,10 @@ pub(super) struct Sample9 {
 }
 
 /// A request of 1.9.
-pub(super) fn v1_9(raw: &RawExport) -> Result<Export, String> {
-    let dictionary = decoded(raw.dictionary.clone().unwrap_or_default())?;
-    let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(decoded(bytes)?)]))?;
-    check(&export)?;
+pub(super) fn v1_9(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
+    let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
+    let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]))?;
+    check(&export, budget)?;
     Ok(export)
 }
 
@@ -134,11 +135,12 @@ pub(super) struct Sample7 {
 }
 
 /// A request of 1.7.
-pub(super) fn v1_7(raw: &RawExport) -> Result<Export, String> {
-    let dictionary = decoded(raw.dictionary.clone().unwrap_or_default())?;
+pub(super) fn v1_7(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
+    let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let mut locations = 0_usize;
-    let export = assemble(raw, dictionary7(dictionary), |tables, bytes| profiles7(tables, bytes, &mut locations))?;
-    check(&export)?;
+    let export =
+        assemble(raw, dictionary7(dictionary), |tables, bytes| profiles7(tables, bytes, &mut locations, budget))?;
+    check(&export, budget)?;
     Ok(export)
 }
 
@@ -178,8 +180,13 @@ fn dictionary7(tables: Dictionary7) -> Dictionary {
 }
 
 /// One profile for each type of values.
-fn profiles7(tables: &mut Dictionary, bytes: Bytes, locations: &mut usize) -> Result<Vec<Profile>, String> {
-    let profile: Profile7 = decoded(bytes)?;
+fn profiles7(
+    tables: &mut Dictionary,
+    bytes: Bytes,
+    locations: &mut usize,
+    budget: &impl MemoryBudget,
+) -> Result<Vec<Profile>, String> {
+    let profile: Profile7 = budget.decode(bytes)?;
     let samples = profile.samples.iter().map(|sample| sample7(tables, &profile, sample, locations));
     let samples = samples.collect::<Result<Vec<Sample>, String>>()?;
     let types = profile.sample_types.len();

@@ -16,6 +16,22 @@ use flamelake_api::google::v1 as pprof;
 
 const NOW: i64 = 77;
 
+struct Unlimited;
+
+impl MemoryBudget for Unlimited {
+    fn decode<M: prost::Message + Default>(&self, bytes: bytes::Bytes) -> Result<M, String> {
+        M::decode(bytes).map_err(|error| error.to_string())
+    }
+
+    fn take(&self, _bytes: usize) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+fn batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<Decoded, StatusError> {
+    decode(raw, is_newest, now_ns, &Unlimited)
+}
+
 fn strings() -> Vec<String> {
     let texts = [
         "",
@@ -92,7 +108,7 @@ fn newest_raw(samples: Vec<Sample>) -> RawExport {
 }
 
 /// `labels | type | stack value labels, …` of each series.
-fn text(batch: &PushBatch) -> Vec<String> {
+fn text(batch: &Decoded) -> Vec<String> {
     let series = |series: &crate::PushSeries| {
         let profile = pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
         Decoder::default().decode(&series.profiles[0].content.clone().into_pprof(), 0).unwrap();

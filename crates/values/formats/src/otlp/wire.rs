@@ -232,7 +232,7 @@ pub(super) const TOLD_1_10: u32 = 10;
 
 /// A request whose profiles and tables are not decoded yet.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct RawExport {
+pub struct RawExport {
     #[prost(message, repeated, tag = "1")]
     pub(crate) resource_profiles: Vec<RawResourceProfiles>,
     #[prost(bytes = "bytes", optional, tag = "2")]
@@ -263,19 +263,22 @@ pub(crate) struct RawScopeProfiles {
 /// Says only what was left out: what is wrong with a whole request is an error.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ExportResponse {
+pub struct ExportResponse {
+    /// Absent if every profile was accepted.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) partial_success: Option<PartialSuccess>,
+    pub partial_success: Option<PartialSuccess>,
 }
 
 /// Some profiles were stored and some can never be: sending them again would not help.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct PartialSuccess {
+pub struct PartialSuccess {
+    /// Number of profiles that were refused.
     #[prost(int64, tag = "1")]
     #[serde(serialize_with = "json::text")]
-    pub(crate) rejected_profiles: i64,
+    pub rejected_profiles: i64,
+    /// Why they were refused.
     #[prost(string, tag = "2")]
-    pub(crate) error_message: String,
+    pub error_message: String,
 }

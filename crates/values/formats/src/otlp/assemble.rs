@@ -1,14 +1,8 @@
 //! The parts of a request, which come undecoded because layouts differ in them, put together in the newest layout.
 
 use bytes::Bytes;
-use flamelake_rpc::{RequestMemory, metered};
 
 use super::wire::{Dictionary, Export, Profile, RawExport, ResourceProfiles, ScopeProfiles};
-
-/// Part of a request; what it becomes is charged to the request.
-pub(super) fn decoded<M: prost::Message + Default>(bytes: Bytes) -> Result<M, String> {
-    metered::decode(bytes, &RequestMemory::current()).map_err(|error| error.message)
-}
 
 /// The request with each profile as `read` gives it; `read` may add to the dictionary.
 pub(super) fn assemble(

@@ -1,8 +1,7 @@
 //! What must hold before a request is converted: every index points into its table, and samples do not name more than fits.
 
-use flamelake_rpc::RequestMemory;
-
 use super::attributes;
+use super::budget::MemoryBudget;
 use super::index::{all_within, at, within};
 use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
 
@@ -14,7 +13,7 @@ const LOCATION_BYTES: usize = 8;
 const ATTRIBUTE_BYTES_UNIT: usize = 16;
 
 /// Every index points into its table, and every sample has a value.
-pub(super) fn check(export: &Export) -> Result<(), String> {
+pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), String> {
     let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
     check_tables(tables)?;
     for resource in &export.resource_profiles {
@@ -44,7 +43,7 @@ pub(super) fn check(export: &Export) -> Result<(), String> {
         }
     }
     // They are written out for each sample.
-    RequestMemory::current().take(locations * LOCATION_BYTES).map_err(|error| error.message)
+    budget.take(locations * LOCATION_BYTES)
 }
 
 fn check_tables(tables: &Dictionary) -> Result<(), String> {

@@ -9,7 +9,7 @@ use super::attributes::{self, Attributes, Label};
 use super::index::at;
 use super::kind::{Kind, Timed};
 use super::wire::{Dictionary, Export, Line, Location, Profile, Sample};
-use crate::{Content, PushBatch, PushSeries, RawProfile};
+use crate::{Content, PushSeries, RawProfile};
 
 const SERVICE: &str = "service.name";
 /// How large an allocation was: a number beside each sample of Go's heap profiles, which collectors pass on. It is no series, as in a pprof.
@@ -32,7 +32,7 @@ const BYTES_MAX: usize = 256 << 20;
 const DURATION_DEFAULT: i64 = 10_000_000_000;
 
 /// The profiles of all resources and scopes, in order.
-pub(super) fn batch(export: &Export, now_ns: i64) -> Result<PushBatch, String> {
+pub(super) fn series(export: &Export, now_ns: i64) -> Result<Vec<PushSeries>, String> {
     let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
     let known = Attributes::new(tables)?;
     let (mut series, mut bytes) = (Vec::new(), 0_usize);
@@ -67,7 +67,7 @@ pub(super) fn batch(export: &Export, now_ns: i64) -> Result<PushBatch, String> {
             }
         }
     }
-    Ok(PushBatch { series })
+    Ok(series)
 }
 
 fn by_service<'a>(
