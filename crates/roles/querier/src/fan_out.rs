@@ -25,6 +25,28 @@ const REPLANS_MAX: usize = 3;
 /// Tenants of one request that are asked side by side.
 const TENANTS_CONCURRENT_MAX: usize = 8;
 
+/// Why a query is planned again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ReplanCause {
+    /// An ingester no longer holds rows above the plan's watermarks. A newer catalog version lists the block that does.
+    RowsFlushed,
+    /// A file of a planned block is missing. The block was merged or deleted, or it is damaged.
+    BlockMissing,
+    /// Ingesters have joined or left since the plan was made.
+    RingChanged,
+}
+
+impl ReplanCause {
+    /// The label `cause` of `flamelake_querier_replans_total`.
+    fn label(self) -> &'static str {
+        match self {
+            Self::RowsFlushed => "failed_precondition",
+            Self::BlockMissing => "not_found",
+            Self::RingChanged => "unavailable",
+        }
+    }
+}
+
 /// Whom to ask.
 #[derive(Clone)]
 pub(crate) struct FanOut {
@@ -76,31 +98,41 @@ impl FanOut {
             // What was missing on this very version, which has been confirmed since, was not moved.
             let plan = |state: &CatalogState| Plan::new(tenant, state, query, missed == Some(state.version));
             let (state, answer) = self.ask_newest(tenant, &ingesters, plan).await?;
-            let error = match answer {
-                // Somebody has joined whom this process has not heard of, and was not asked.
+            let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
+                    // An ingester may have joined that this process has not heard of, and so has not queried.
                     self.ingesters.catch_up(answer.stats.ring_epoch).await?;
-                    StatusError::unavailable(format!("the ring changed from {epoch} to {}", answer.stats.ring_epoch))
+                    (ReplanCause::RingChanged, format!("the ring changed from {epoch} to {}", answer.stats.ring_epoch))
                 }
-                Err(error) if data_moved(&error) => error,
-                // Who is gone may have left in order: then it is not to be asked.
-                Err(error) if error.code == ErrorCode::Unavailable && self.ingesters.all().epoch > epoch => error,
-                answer => return answer.map(|answer| with_lost_rows(answer, &state)),
+                Ok(answer) => return Ok(with_lost_rows(answer, &state)),
+                Err(error) => match self.replan_cause(&error, epoch) {
+                    Some(cause) => (cause, error.message),
+                    None => return Err(error),
+                },
             };
-            if error.code == ErrorCode::NotFound {
-                missed = Some(state.version);
-            }
-            self.metrics.replans.with_label_values(&[error.code.name()]).inc();
-            // Each such round needs a change of the ring: they are seldom, and bounded by time.
-            if error.code == ErrorCode::Unavailable && self.clock.monotonic() < until {
-                continue;
+            self.metrics.replans.with_label_values(&[cause.label()]).inc();
+            match cause {
+                ReplanCause::BlockMissing => missed = Some(state.version),
+                // Each of these rounds needs a change of the ring. They are rare, so the deadline limits them instead of the count.
+                ReplanCause::RingChanged if self.clock.monotonic() < until => continue,
+                ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }
             if replans == REPLANS_MAX {
-                let moving =
-                    QuerierError::Moving { tenant: tenant.to_string(), attempts: replans + 1, last: error.message };
+                let moving = QuerierError::Moving { tenant: tenant.to_string(), attempts: replans + 1, last: message };
                 return Err(StatusError::from_coded(&moving));
             }
             replans += 1;
+        }
+    }
+
+    /// Whether a new plan can cure an error. `epoch` is that of the ring when the query was planned.
+    fn replan_cause(&self, error: &StatusError, epoch: u64) -> Option<ReplanCause> {
+        match error.code {
+            ErrorCode::FailedPrecondition => Some(ReplanCause::RowsFlushed),
+            ErrorCode::NotFound => Some(ReplanCause::BlockMissing),
+            // The ingester may have shut down cleanly. Retry with the newer ring.
+            ErrorCode::Unavailable if self.ingesters.all().epoch > epoch => Some(ReplanCause::RingChanged),
+            _ => None,
         }
     }
 
@@ -155,11 +187,6 @@ fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAns
     let note = |LogRange { log, from, to }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
     answer.stats.set_aside.extend(state.lost.iter().map(note));
     answer
-}
-
-/// A row above the watermark was dropped, or a block was removed: a newer version knows where the rows are.
-fn data_moved(error: &StatusError) -> bool {
-    matches!(error.code, ErrorCode::FailedPrecondition | ErrorCode::NotFound)
 }
 
 #[cfg(test)]
