@@ -1,7 +1,7 @@
 //! Single sign-on: people sign in at an OpenID Connect provider, by an authorization code with PKCE, and get a session for the web UI (a cookie)
 //! or for the command line (in place of a request token). Nothing is kept here: what must be remembered on the way, the browser carries sealed.
 
-mod jwt;
+mod id_token;
 mod provider;
 
 use std::fmt;

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use url::Url;
 use url::form_urlencoded::Serializer;
 
-use super::jwt::{Expected, Keys};
+use super::id_token::{ExpectedClaims, KeySet};
 use crate::config::SignOnConfig;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +32,7 @@ pub(super) struct Provider {
 #[derive(Debug)]
 struct Known {
     about: About,
-    keys: Keys,
+    keys: KeySet,
 }
 
 #[derive(Debug, Deserialize)]
@@ -141,17 +141,17 @@ impl Provider {
 
     async fn verified(&self, token: &str, nonce: &str) -> anyhow::Result<Map<String, Value>> {
         let mut known = self.known(false).await?;
-        if !known.keys.have_key_of(token) {
+        if !known.keys.has_key_for(token) {
             // It may be new.
             known = self.known(true).await?;
         }
-        let expected = Expected {
+        let expected = ExpectedClaims {
             issuer: &known.about.issuer,
             client_id: &self.config.client_id,
             nonce,
             unix_seconds: self.clock.unix_nanos() / 1_000_000_000,
         };
-        known.keys.claims(token, expected).context("the provider's ID token is not accepted")
+        known.keys.verify(token, expected).context("the provider's ID token is not accepted")
     }
 
     /// From memory for an hour, or for a minute where something `is_missing`.
