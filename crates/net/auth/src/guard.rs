@@ -9,7 +9,7 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Opts, Registry};
 
-use crate::seal::SESSION_PREFIX;
+use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::Known;
 use crate::{Right, Seal, TENANT_HEADER, Tenancy, TenantsShown, TokenGrant, Tokens, credentials};

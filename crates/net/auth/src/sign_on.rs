@@ -27,6 +27,9 @@ const FETCH: Duration = Duration::from_secs(60);
 const SIGN_IN_COOKIE: &str = "flamelake_sign_in";
 /// The name of who signed in, which the page may read.
 const PERSON_COOKIE: &str = "flamelake_person";
+/// The purposes for which [`SignIn`] and [`Fetched`] are sealed.
+const SIGN_IN_PURPOSE: &str = "sign-in";
+const FETCH_PURPOSE: &str = "fetch";
 /// Browsers keep 4096 bytes of a cookie.
 const SESSION_BYTES_MAX: usize = 3800;
 
@@ -154,8 +157,10 @@ impl SignOn {
             warn!(error = format!("{error:#}"), "single sign-on does not work");
             StatusError::new(ErrorCode::Unavailable, format!("single sign-on does not work: {error:#}"))
         })?;
-        let sealed =
-            self.seal.seal("sign-in", &sign_in, SIGN_IN).ok_or_else(|| StatusError::internal("seal a sign-in"))?;
+        let sealed = self
+            .seal
+            .seal(SIGN_IN_PURPOSE, &sign_in, SIGN_IN)
+            .ok_or_else(|| StatusError::internal("seal a sign-in"))?;
         let mut response = redirect(&address)?;
         response.headers_mut().append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, &sealed, "/auth", SIGN_IN));
         Ok(response)
@@ -170,7 +175,7 @@ impl SignOn {
             )
         };
         let sign_in =
-            find_cookie(headers, SIGN_IN_COOKIE).and_then(|sealed| self.seal.open::<SignIn>("sign-in", sealed));
+            find_cookie(headers, SIGN_IN_COOKIE).and_then(|sealed| self.seal.open::<SignIn>(SIGN_IN_PURPOSE, sealed));
         let sign_in = sign_in.filter(|sign_in| sign_in.state == params.state).ok_or_else(again)?;
         let Some(code) = params.code else {
             let why = format!("the provider did not sign you in: {} {}", params.error, params.error_description);
@@ -190,7 +195,7 @@ impl SignOn {
         let session = session.ok_or_else(|| StatusError::internal("this person has too many groups for a cookie"))?;
         let mut response = match sign_in.command {
             Some(Command { port, challenge }) => {
-                let sealed = self.seal.seal("fetch", &Fetched { session, challenge }, FETCH);
+                let sealed = self.seal.seal(FETCH_PURPOSE, &Fetched { session, challenge }, FETCH);
                 let sealed = sealed.ok_or_else(|| StatusError::internal("seal a session"))?;
                 redirect(&format!("http://127.0.0.1:{port}/?code={sealed}"))?
             }
@@ -210,7 +215,7 @@ impl SignOn {
 
     /// The command line fetches its session.
     pub fn token(&self, request: &TokenRequest) -> Result<Value, StatusError> {
-        let fetched = self.seal.open::<Fetched>("fetch", &request.code);
+        let fetched = self.seal.open::<Fetched>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == challenge_of(&request.verifier));
         let fetched = fetched
             .ok_or_else(|| StatusError::new(ErrorCode::PermissionDenied, "this code is over, or of another command"))?;
@@ -261,4 +266,31 @@ fn empty_response(status: StatusCode) -> Response<()> {
     let mut response = Response::new(());
     *response.status_mut() = status;
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_config::Secret;
+    use flamelake_testkit::FakeClock;
+
+    use super::*;
+
+    /// Both texts were recorded from a running server. During a rolling upgrade, a sign-in can start on one version and finish on the next.
+    #[test]
+    fn a_sign_in_in_progress_stays_valid() {
+        const COOKIE: &str = "AXo7XvosxaaRQs1vOfypAzoHMwv5EEZJwVP9GQv3Bxw4zrm59eTx9xmf3UsDagV5S6Dh4062hB874_9sa8o87lIXJIuzwIzQi556vpyDSfUbep\
+        rKMrIIYjl-JA59Hhffc5QCn1Z1NFXDxaZRxhF4ak7xDh2zsL4S5t2tNb1lnLRBjAqYHu1XkB0oH7NVGcVfZzLWelA6BMHmhhJZIyAE5CHcvMf4\
+        QDPA97wRtmuRiSnCWJOSmTXKAo1d0TX4VM6tDzTbKU4mjWAqb6htkXXeG2MTcUkSe_3pwRJb_-9P_iHZYru1_ujkTHkKoOQk_LDmi8Nevc4dTJ\
+        NMbA";
+        const CODE: &str = "AXlk1ptcKGa2MgB1fFaNoqdTRKoF9d7x8y7aOzsjxExt313h8IaBwOLazHO0LdXQgjPhZYs21fSgQHuLGfZdJjcjRr7tBp0z43tMJzXv7u-R91\
+        5gaKMEItxmtDKHxmJXBLjSQaWUpXMRbyFMY_4u4G53rye1pFgQmSYEA2bssf6KS2kRNrIqZzlMlTIa5tDjXwfxMwtxYa3qrFZVzTW5RiwI6JzJ\
+        0mn4rOIQdCMj8XHY_2epLAuPey3JC58HXRXVClopXtxaPQnWF95jQhGEeMAP1BvmF_VK8inw_aAaWk3CZh2Gr-J9FvActLC2yXEWk51Z0YQ";
+        let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
+        let seal = Seal::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
+        let sign_in: SignIn = seal.open(SIGN_IN_PURPOSE, COOKIE).unwrap();
+        assert_eq!(sign_in.to, "/explore");
+        assert_eq!(challenge_of(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");
+        let fetched: Fetched = seal.open(FETCH_PURPOSE, CODE).unwrap();
+        assert_eq!(seal.person(&fetched.session).unwrap().name, "ann");
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flamelake_auth::CookieCipher;
 use flamelake_config::{ByteSize, Secret};
 
 use crate::error::VcsError;
@@ -30,9 +31,6 @@ flamelake_config::section! {
     }
 }
 
-/// Characters of a session secret.
-const SECRET_CHARS_MIN: usize = 32;
-
 impl VcsConfig {
     /// False: nothing of it is configured. An error: a part is.
     pub(crate) fn is_on(&self) -> Result<bool, VcsError> {
@@ -47,8 +45,8 @@ impl VcsConfig {
         if let Some((key, _)) = given.iter().find(|(_, is_empty)| *is_empty) {
             return Err(VcsError::Missing { key });
         }
-        if self.session_secret.expose().chars().count() < SECRET_CHARS_MIN {
-            return Err(VcsError::ShortSecret { min: SECRET_CHARS_MIN });
+        if self.session_secret.expose().chars().count() < CookieCipher::SECRET_CHARS_MIN {
+            return Err(VcsError::ShortSecret { min: CookieCipher::SECRET_CHARS_MIN });
         }
         Ok(true)
     }

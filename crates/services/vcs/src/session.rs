@@ -1,12 +1,8 @@
 //! A person's GitHub token, sealed: what the cookie holds.
 //!
-//! AES-256-GCM with a random nonce; the key is derived from the session secret for each tenant, so that a session opens for its tenant alone.
-//! Text: URL-safe base64 of a version byte, the nonce and the sealed JSON.
+//! Each tenant has its own key, derived from the session secret, so that a session opens only for the tenant that it was issued for.
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
-use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use flamelake_auth::{CookieCipher, find_cookie};
 use flamelake_config::Secret;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, header};
@@ -14,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 /// Its name (docs/compatibility/wire.md#source-code-sessions).
 pub(crate) const COOKIE: &str = "pyroscope_git_session";
-const VERSION: u8 = 1;
 /// A cookie that is longer is none of ours: browsers keep 4096 bytes.
 const TEXT_BYTES_MAX: usize = 4096;
 const CONTEXT: &[u8] = b"flamelake vcs session 1";
@@ -53,28 +48,14 @@ impl std::fmt::Debug for Sealer {
     }
 }
 
-struct KeyBytes;
-
-impl KeyType for KeyBytes {
-    fn len(&self) -> usize {
-        AES_256_GCM.key_len()
-    }
-}
-
 impl Sealer {
     pub(crate) fn new(secret: Secret) -> Self {
         Self { secret }
     }
 
     pub(crate) fn seal(&self, tenant: &TenantId, session: &Session) -> Result<String, StatusError> {
-        let internal = |what: &str| StatusError::internal(format!("seal a session: {what}"));
-        let mut bytes = serde_json::to_vec(session).map_err(|error| internal(&error.to_string()))?;
-        let key = self.key(tenant)?;
-        let nonce = key.seal_in_place_append_tag(Aad::from(CONTEXT), &mut bytes);
-        let nonce = nonce.map_err(|_| internal("the cipher refused"))?;
-        let nonce: &[u8; NONCE_LEN] = nonce.as_ref();
-        let sealed = [&[VERSION][..], nonce, &bytes].concat();
-        Ok(URL_SAFE_NO_PAD.encode(sealed))
+        let sealed = self.cipher(tenant)?.seal(CONTEXT, session);
+        sealed.ok_or_else(|| StatusError::internal("seal a session: the cipher refused"))
     }
 
     /// `None`: sealed by nobody, for somebody else, or with another secret.
@@ -82,31 +63,18 @@ impl Sealer {
         if text.len() > TEXT_BYTES_MAX {
             return Ok(None);
         }
-        let Ok(sealed) = URL_SAFE_NO_PAD.decode(text) else { return Ok(None) };
-        let Some((&VERSION, sealed)) = sealed.split_first() else { return Ok(None) };
-        let Some((nonce, sealed)) = sealed.split_at_checked(NONCE_LEN) else { return Ok(None) };
-        let Ok(nonce) = Nonce::try_assume_unique_for_key(nonce) else { return Ok(None) };
-        let mut bytes = sealed.to_vec();
-        let opened = self.key(tenant)?.open_in_place(nonce, Aad::from(CONTEXT), &mut bytes);
-        Ok(opened.ok().and_then(|json| serde_json::from_slice(json).ok()))
+        Ok(self.cipher(tenant)?.open(CONTEXT, text))
     }
 
-    fn key(&self, tenant: &TenantId) -> Result<RandomizedNonceKey, StatusError> {
-        let derived = || {
-            let mut key = [0; 32];
-            let pseudorandom = Salt::new(HKDF_SHA256, CONTEXT).extract(self.secret.expose().as_bytes());
-            pseudorandom.expand(&[tenant.as_str().as_bytes()], KeyBytes)?.fill(&mut key)?;
-            RandomizedNonceKey::new(&AES_256_GCM, &key)
-        };
-        derived().map_err(|_| StatusError::internal("derive the key of a session"))
+    fn cipher(&self, tenant: &TenantId) -> Result<CookieCipher, StatusError> {
+        let cipher = CookieCipher::derive(&self.secret, CONTEXT, tenant.as_str().as_bytes());
+        cipher.ok_or_else(|| StatusError::internal("derive the key of a session"))
     }
 }
 
 /// The sealed session of a request; `unauthenticated` without one.
 pub(crate) fn from_headers(headers: &HeaderMap) -> Result<&str, StatusError> {
-    let values = headers.get_all(header::COOKIE).into_iter().filter_map(|value| value.to_str().ok());
-    let mut cookies = values.flat_map(|value| value.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    let own = cookies.find(|(name, _)| *name == COOKIE).map(|(_, value)| value.trim().trim_matches('"'));
+    let own = find_cookie(headers, COOKIE).map(|value| value.trim().trim_matches('"'));
     own.ok_or_else(|| {
         StatusError::new(ErrorCode::Unauthenticated, format!("log in at GitHub first: there is no cookie {COOKIE}"))
     })
@@ -129,6 +97,9 @@ pub(crate) fn set_cookie(cookie: &str, is_https: bool) -> Result<HeaderMap, Stat
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     use super::*;
 
     fn session() -> Session {
@@ -164,6 +135,18 @@ mod tests {
         for wrong in ["", "x", "not base64!", &"A".repeat(5000)] {
             assert_eq!(sealer.open(&tenant("a"), wrong).unwrap(), None);
         }
+    }
+
+    /// The cookie was recorded from a running server. Users stay logged in across an upgrade only if it still opens.
+    #[test]
+    fn an_issued_session_stays_valid() {
+        const ISSUED: &str = "AfOL07tceskQShyP6ZvWltKchWeEmpPfrSuONJI7NgJhUGmLjJOgRDS-6NxEIfUfK6X1ivSXaHn_Sknx0VxMmdrrmOnPGwtbfGfBCSIleExVUr\
+        fIyPjSnrS61yp4Vun0Lvw";
+        let sealer = Sealer::new(Secret::new("s".repeat(32)));
+        let expected =
+            Session { expires_at_ms: 1_798_281_415_508, refresh_expires_at_ms: 1_798_339_015_508, ..session() };
+        assert_eq!(sealer.open(&tenant("team-a"), ISSUED).unwrap(), Some(expected));
+        assert_eq!(sealer.open(&tenant("team-b"), ISSUED).unwrap(), None);
     }
 
     #[test]

@@ -1,26 +1,20 @@
-//! What a person carries for us: facts sealed into a text, so that no process has to remember anybody and each of a cluster can open it.
+//! Sessions of signed-in users, and the other values that a browser carries during sign-on.
 //!
-//! AES-256-GCM with a random nonce, by a key derived from a secret that all processes share. Text: URL-safe base64 of a version byte, the
-//! nonce and the sealed JSON. A text opens for its purpose only, and until it expires.
+//! Each value is sealed together with its expiry time. No process stores sessions, and every process of a cluster can open them.
 
 use std::time::Duration;
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
-use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flamelake_config::Secret;
 use flamelake_runtime::clock::SharedClock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-const VERSION: u8 = 1;
-const CONTEXT: &[u8] = b"flamelake sign-on 1";
+use crate::CookieCipher;
+
+const KEY_SALT: &[u8] = b"flamelake sign-on 1";
 /// Begins a session, so that it is known from a request token.
 pub(crate) const SESSION_PREFIX: &str = "fls_";
 const SESSION: &str = "session";
-/// Characters of a secret that nobody guesses.
-const SECRET_CHARS_MIN: usize = 32;
 
 /// Somebody who signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +28,7 @@ pub struct Person {
 /// Seals and opens.
 #[derive(Debug)]
 pub struct Seal {
-    key: RandomizedNonceKey,
+    cipher: CookieCipher,
     clock: SharedClock,
 }
 
@@ -47,28 +41,15 @@ struct Sealed<T> {
     value: T,
 }
 
-struct KeyBytes;
-
-impl KeyType for KeyBytes {
-    fn len(&self) -> usize {
-        AES_256_GCM.key_len()
-    }
-}
-
 impl Seal {
     /// The error says what is wrong with the secret.
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
-        if secret.expose().chars().count() < SECRET_CHARS_MIN {
-            return Err(format!("needs at least {SECRET_CHARS_MIN} characters, for example of openssl rand -hex 32"));
+        let min = CookieCipher::SECRET_CHARS_MIN;
+        if secret.expose().chars().count() < min {
+            return Err(format!("needs at least {min} characters, for example of openssl rand -hex 32"));
         }
-        let derived = || {
-            let mut key = [0; 32];
-            let pseudorandom = Salt::new(HKDF_SHA256, CONTEXT).extract(secret.expose().as_bytes());
-            pseudorandom.expand(&[b"key"], KeyBytes)?.fill(&mut key)?;
-            RandomizedNonceKey::new(&AES_256_GCM, &key)
-        };
-        let key = derived().map_err(|_| "no key can be derived from it".to_owned())?;
-        Ok(Self { key, clock })
+        let cipher = CookieCipher::derive(secret, KEY_SALT, b"key").ok_or("no key can be derived from it")?;
+        Ok(Self { cipher, clock })
     }
 
     fn now_ms(&self) -> i64 {
@@ -78,21 +59,12 @@ impl Seal {
     /// `None` if the cipher refuses, which it does not.
     pub fn seal<T: Serialize>(&self, purpose: &str, value: &T, lifetime: Duration) -> Option<String> {
         let expires_at_ms = self.now_ms().saturating_add(i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
-        let mut bytes = serde_json::to_vec(&Sealed { expires_at_ms, value }).ok()?;
-        let nonce = self.key.seal_in_place_append_tag(Aad::from(purpose), &mut bytes).ok()?;
-        let nonce: &[u8; NONCE_LEN] = nonce.as_ref();
-        Some(URL_SAFE_NO_PAD.encode([&[VERSION][..], nonce, &bytes].concat()))
+        self.cipher.seal(purpose.as_bytes(), &Sealed { expires_at_ms, value })
     }
 
     /// `None`: sealed by nobody, for something else, with another secret, or too long ago.
     pub fn open<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
-        let sealed = URL_SAFE_NO_PAD.decode(text).ok()?;
-        let (&VERSION, sealed) = sealed.split_first()? else { return None };
-        let (nonce, sealed) = sealed.split_at_checked(NONCE_LEN)?;
-        let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-        let mut bytes = sealed.to_vec();
-        let json = self.key.open_in_place(nonce, Aad::from(purpose), &mut bytes).ok()?;
-        let Sealed { expires_at_ms, value } = serde_json::from_slice(json).ok()?;
+        let Sealed { expires_at_ms, value } = self.cipher.open(purpose.as_bytes(), text)?;
         (self.now_ms() < expires_at_ms).then_some(value)
     }
 
@@ -129,5 +101,17 @@ mod tests {
         assert_eq!(ours.person(&String::from_utf8_lossy(&changed)), None);
         clock.advance(Duration::from_secs(60));
         assert_eq!(ours.person(&session), None);
+    }
+
+    /// The cookie was recorded from a running server. Users stay signed in across an upgrade only if it still opens.
+    #[test]
+    fn an_issued_session_stays_valid() {
+        const COOKIE: &str = "fls_AVH6kTd_jA83ncgIs4rMyf8jqYAkHCrtm-UESFmPn6ElEzqz3Vg_U1_qE1QdIOM_blybuXxGvfFwpT2H5j6y-QGL5JNDLUi_02qWvg6RsY\
+        ZviwQQDZFl";
+        let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
+        let seal = Seal::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
+        assert_eq!(seal.person(COOKIE), Some(Person { name: "ann".to_owned(), groups: vec!["team a".to_owned()] }));
+        clock.advance(Duration::from_secs(12 * 3600));
+        assert_eq!(seal.person(COOKIE), None);
     }
 }
