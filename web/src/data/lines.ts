@@ -35,3 +35,7 @@ function ratesOf(grid: Grid, times: number[], values: number[], type: ProfileTyp
   const found = rates(grid, times, values);
   return { times: found.times, values: found.values.map((value) => seriesValue(type, value, 1).value) };
 }
+
+export function mean(values: number[]): number {
+  return values.length ? values.reduce((sum, value) => sum + value, 0) / values.length : 0;
+}

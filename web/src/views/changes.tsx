@@ -10,10 +10,10 @@ import { LEAST, SURE } from '../data/url';
 import { shortName } from '../flame/draw';
 import { matcher } from '../flame/search';
 import { ChangeTable, costChange, formatRelative, sortChanges, type ChangeKey, type Sums } from '../ui/change-table';
+import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
 import { Segmented } from '../ui/segmented';
-import { GraphState } from './explore';
 
 /** Functions of each list. */
 const LIMIT = 200;

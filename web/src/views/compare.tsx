@@ -16,6 +16,7 @@ import type { Side, State } from '../data/url';
 import type { Theme } from '../flame/color';
 import { isEmpty, scaledSides } from '../flame/tree';
 import { formatRelative } from '../ui/change-table';
+import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { LabelFilter } from '../ui/label-filter';
 import { Notice } from '../ui/notice';
@@ -25,7 +26,7 @@ import { TimeChart, type Line } from '../ui/time-chart';
 import { TimePicker } from '../ui/time-picker';
 import { Analysis, DiffLegend } from './analysis';
 import { Changes } from './changes';
-import { GraphState, meanText, rateOf, savePprof } from './explore';
+import { meanText, rateOf, savePprof } from './explore';
 
 type Which = 'left' | 'right';
 

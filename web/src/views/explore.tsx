@@ -3,7 +3,7 @@
 import { useMemo, useState } from 'react';
 import { labelNames, type Query, type Stacks } from '../data/api';
 import { costOf, graphOf, isSum, meanPprof, type Graph } from '../data/graph';
-import { chartOf } from '../data/lines';
+import { chartOf, mean } from '../data/lines';
 import { selector, withMatcher, withoutLabel } from '../data/selector';
 import { copy, fileName, save, zip } from '../data/share';
 import { usePlaces } from '../data/sources';
@@ -11,11 +11,12 @@ import { usePage, zoomedIn, zoomedOut, type Update } from '../data/state';
 import { dateTime, describeRange, resolve, zoomRange } from '../data/time';
 import { total, type Total } from '../data/totals';
 import { isGauge, parseType, seriesValue, typeLabel } from '../data/types';
-import { useQuery, type QueryState } from '../data/use-query';
+import { useQuery } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
 import type { Side, State } from '../data/url';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
+import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
@@ -150,24 +151,6 @@ export function Selection() {
   );
 }
 
-/** What a query shows: its data, and why they are not there or not new. */
-export function GraphState<T>({ query, children }: { query: QueryState<T>; children: React.ReactNode }) {
-  const before = query.data !== undefined;
-  const kept = before ? ' The previous result is still shown.' : '';
-  const problem = query.error ? (
-    <Notice tone="error" title="The query failed" line={before} action={{ text: 'Try again', run: query.retry }}>{query.error}{kept}</Notice>
-  ) : query.cancelled ? (
-    <Notice title="Cancelled" line={before} action={{ text: 'Run again', run: query.retry }}>The query was stopped before it was answered.{kept}</Notice>
-  ) : null;
-  if (!before && query.loading) return <div className="skeleton" aria-hidden="true">{[96, 88, 71, 54, 32].map((width) => <i key={width} style={{ width: `${width}%` }} />)}</div>;
-  return (
-    <>
-      {problem}
-      {(before || !problem) && children}
-    </>
-  );
-}
-
 function callSiteOf(group: string): string[] {
   if (!group.startsWith('stack:')) return [];
   try {
@@ -279,8 +262,4 @@ function SeriesCard({ theme, query, base }: { theme: Theme; query: Query; base: 
       )}
     </section>
   );
-}
-
-export function mean(values: number[]): number {
-  return values.length ? values.reduce((sum, value) => sum + value, 0) / values.length : 0;
 }

@@ -10,11 +10,11 @@ import { useQuery } from '../data/use-query';
 import { formatChange, formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
+import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
 import { Analysis, DiffLegend } from './analysis';
-import { GraphState } from './explore';
 
 const NONE: string[] = [];
 

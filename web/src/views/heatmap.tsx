@@ -9,9 +9,10 @@ import { parseType, typeLabel } from '../data/types';
 import { useQuery, type QueryState } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
+import { GraphState } from '../ui/graph-state';
 import { exemplarsOf, findCell, HeatGrid, type Cell } from '../ui/heat-grid';
 import { Notice } from '../ui/notice';
-import { about, GraphState } from './explore';
+import { about } from './explore';
 
 const COLUMNS = 72;
 const EXEMPLARS = 60;

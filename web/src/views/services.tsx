@@ -14,11 +14,11 @@ import { OF_SERVICE, type State } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { columnFormat, formatCount, formatShare } from '../data/units';
 import { formatRelative } from '../ui/change-table';
+import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
 import { useWindow } from '../ui/virtual-list';
-import { GraphState } from './explore';
 
 const DAY_MS = 8.64e7;
 /** Points of the small charts, of all of them together, and the fewest. */

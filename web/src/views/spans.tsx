@@ -11,10 +11,11 @@ import { useQuery } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
+import { GraphState } from '../ui/graph-state';
 import { HeatGrid } from '../ui/heat-grid';
 import { Notice } from '../ui/notice';
 import { Analysis } from './analysis';
-import { GraphState, narrowedBy, savePprof, Selection } from './explore';
+import { narrowedBy, savePprof, Selection } from './explore';
 import { dots, Labels, useHeat } from './heatmap';
 
 const SPANS = 200;
