@@ -1,4 +1,4 @@
-//! Open blocks, the least recently used leave first. A block grows while it is read (series, symbols), so it is weighed again after each use.
+//! A cache of open blocks, bounded by memory. A block grows as its series and symbols are read, so its weight is updated after each use.
 
 use std::sync::Arc;
 
@@ -10,20 +10,20 @@ use moka::future::Cache;
 
 use crate::metrics::Metrics;
 
-/// Weights are KiB, so that a block may weigh up to 4 TiB.
+/// Weights are in KiB, so that a 32-bit weight can describe a block of up to 4 TiB.
 const WEIGHT_BYTES: u64 = 1024;
 
-/// Decoded samples of one block take at most one part in so many of the cache.
+/// The decoded samples of one block may use at most `1 / SAMPLES_SHARE` of the cache.
 const SAMPLES_SHARE: u64 = 4;
 
 type Key = (TenantId, Ulid);
 
-/// See the module. Cheap to clone.
+/// Keeps blocks open between queries, and evicts those that were not used recently. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct BlockCache {
     bucket: Bucket,
     open: Cache<Key, Arc<BlockReader>, foldhash::fast::RandomState>,
-    /// Of one block.
+    /// The limit for the decoded samples of one block.
     samples_bytes_max: usize,
     block_bytes_max: usize,
     metrics: Metrics,
@@ -42,12 +42,12 @@ impl BlockCache {
             .weigher(|_: &Key, reader: &Arc<BlockReader>| weight(reader))
             .build_with_hasher(foldhash::fast::RandomState::default());
         let samples_bytes_max = usize::try_from(bytes_max / SAMPLES_SHARE).unwrap_or(usize::MAX);
-        // A block that outgrows the cache is evicted as a whole.
+        // Keep each block well below the size of the cache, because a block that outgrows it is evicted entirely.
         let block_bytes_max = usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX);
         Self { bucket, open, samples_bytes_max, block_bytes_max, metrics }
     }
 
-    /// The block, opened once however many ask at the same time.
+    /// Returns the block, opening it if necessary. Concurrent callers share one open.
     pub(crate) async fn get(&self, tenant: &TenantId, ulid: Ulid) -> Result<Arc<BlockReader>, Arc<ReadError>> {
         let open = async {
             self.metrics.blocks_opened.inc();
@@ -57,20 +57,20 @@ impl BlockCache {
         self.open.try_get_with((tenant.clone(), ulid), open).await
     }
 
-    /// Weighs a block anew after it was read.
-    pub(crate) async fn weigh_again(&self, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
+    /// Updates a block's weight after a read has changed its size.
+    pub(crate) async fn update_weight(&self, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
         self.open.insert((tenant.clone(), ulid), reader).await;
-        // The cache would wait for 64 such changes before it looks at its bound, and blocks are large.
+        // Enforce the size limit now. The cache would otherwise wait for 64 changes, and blocks are large.
         self.open.run_pending_tasks().await;
         self.metrics.cache_bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
     }
 
-    /// What all blocks hold.
+    /// The memory used by all cached blocks.
     pub(crate) fn bytes(&self) -> u64 {
         self.open.weighted_size().saturating_mul(WEIGHT_BYTES)
     }
 
-    /// Forgets a block that cannot be read, so that a repaired one is seen.
+    /// Evicts an unreadable block, so that the next query sees it if it has been repaired.
     pub(crate) async fn forget(&self, tenant: &TenantId, ulid: Ulid) {
         self.open.invalidate(&(tenant.clone(), ulid)).await;
     }

@@ -1,4 +1,4 @@
-//! Keys of the store-gateway.
+//! The configuration keys `store-gateway.*`.
 
 use std::time::Duration;
 

@@ -1,35 +1,35 @@
-//! Why a question to a store-gateway failed.
+//! Errors of the store-gateway.
 
 use flamelake_model::{Coded, ErrorCode};
 
-/// What the caller gets instead of an answer.
+/// Why a query to a store-gateway failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreGatewayError {
-    /// A name that is no ULID.
+    /// A block name is not a valid ULID.
     #[error("{block:?} is not the name of a block")]
     BadName {
         /// The name as given.
         block: String,
     },
-    /// More blocks than one query may read.
+    /// The query names more blocks than allowed.
     #[error(
         "the query reads {blocks} blocks, at most {max} are allowed: shorten the range or add matchers, or raise store-gateway.blocks-per-query-max"
     )]
     TooManyBlocks {
-        /// Asked for.
+        /// The number of blocks requested.
         blocks: usize,
-        /// `store-gateway.blocks-per-query-max`.
+        /// The value of `store-gateway.blocks-per-query-max`.
         max: usize,
     },
     /// A file of the block does not exist: compaction or retention may have removed it.
     #[error("block {block}: {reason}: plan the query again")]
     Missing {
-        /// Its ULID.
+        /// The block's ULID.
         block: String,
-        /// Which file.
+        /// Which file is missing.
         reason: String,
     },
-    /// A worker ended without an answer: a bug of ours.
+    /// A worker task ended without a result, which indicates a bug.
     #[error("a block reader of the query ended early")]
     Worker(#[source] tokio::task::JoinError),
 }

@@ -1,8 +1,9 @@
-//! The store-gateway: answers questions from committed blocks, for exactly the blocks that are named or not at all.
+//! The store-gateway runs queries on committed blocks. The caller names the blocks, and gets an answer for exactly those or an error.
 //!
-//! Promises: each named block is read once and counted once, is set aside as damaged and named in the stats, or fails the question;
-//! open blocks are kept in a cache bounded by bytes; reading is bounded by a number of blocks at once. It keeps no state that a
-//! restart would lose. It knows nothing of catalogs, heads, rings or the public API: the caller says which blocks.
+//! Each block is either counted once, or excluded as damaged and listed in the statistics, or it fails the query. The cache of open blocks
+//! is bounded in bytes, and the number of concurrent block reads is limited.
+//!
+//! A restart loses nothing but caches. This crate knows nothing about catalogs, heads, the ring or the public API.
 
 mod config;
 mod service;

@@ -1,8 +1,8 @@
-//! Numbers of the store-gateway.
+//! The metrics of the store-gateway.
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
-/// Registered once a process.
+/// Can be registered only once per process.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     pub(crate) query_seconds: Histogram,

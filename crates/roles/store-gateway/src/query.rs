@@ -1,4 +1,4 @@
-//! One question: its blocks side by side, their answers merged as they come.
+//! Runs one query: reads its blocks concurrently and merges their results as they arrive.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,17 +18,17 @@ use tracing::{Instrument, warn};
 use crate::error::StoreGatewayError;
 use crate::read_budget::Reservation;
 use crate::shared::Shared;
-use crate::shares::shares;
+use crate::shares::split_into_shares;
 use crate::total::{Parts, Total};
 
-/// A frugal query adds up this many stacks of a block at a time, unless one service has more.
+/// A query in frugal mode sums about this many stacks of a block at a time, unless a single service has more.
 const FRUGAL_STACKS_MAX: u64 = 200_000;
 
-/// What reading one block gave.
+/// The result of reading one block.
 enum BlockAnswer {
-    /// Parts that add up to it.
+    /// Partial answers that add up to the block's answer.
     Answer(Parts),
-    /// Damaged: its name and what is wrong.
+    /// The block is damaged. The text gives its name and the reason.
     SetAside(String),
 }
 
@@ -38,8 +38,8 @@ pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> R
     let read = BlockRead { shared: Arc::clone(shared), tenant, query: Arc::new(query), set_missing_aside };
     let attempt = || async {
         match QueryMemory::current().is_frugal() {
-            true => Box::pin(one_by_one(&read, &blocks)).await?.finish().await,
-            false => side_by_side(&read, &blocks).await?.finish().await,
+            true => Box::pin(read_sequentially(&read, &blocks)).await?.finish().await,
+            false => read_concurrently(&read, &blocks).await?.finish().await,
         }
     };
     let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
@@ -56,10 +56,10 @@ struct BlockRead {
     set_missing_aside: bool,
 }
 
-/// Fast, but each block that is being read holds an answer of its own.
-async fn side_by_side(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+/// Reads several blocks at a time. This is fast, but each block in progress holds its own answer in memory.
+async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
     let mut total = Total::new(&read.query);
-    // Dropping the set ends its tasks: a query that is given up reads no further.
+    // Dropping the set aborts its tasks, so a cancelled query stops reading.
     let mut tasks = JoinSet::new();
     let mut waiting = blocks.iter().copied().peekable();
     loop {
@@ -67,12 +67,12 @@ async fn side_by_side(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, Status
             && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = QueryMemory::current().scope(read.clone().whole(block));
+            let read = QueryMemory::current().scope(read.clone().execute_all(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
         let Some(done) = tasks.join_next().await else { return Ok(total) };
-        // A partial answer holds its memory until it is merged.
+        // Keep the reservation until the partial answer is merged, because it uses memory until then.
         let (done, _reservation) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
         match done? {
             BlockAnswer::Answer(parts) => total = total.add(parts).await?,
@@ -81,16 +81,16 @@ async fn side_by_side(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, Status
     }
 }
 
-/// Holds little more than the total: a few services of one block are added to it at a time. Of a damaged block, the services before the
-/// damage count.
-async fn one_by_one(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+/// Reads one block at a time and adds a few services at a time to the total, so it needs little more memory than the total. If a block is
+/// damaged, the services that were read before the damage are still counted.
+async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
     let (mut total, _reservation) = (Total::new(query), shared.budget.reserve());
     for &block in blocks {
         let _turn = shared.turns.acquire(tenant).await;
         let mut next = Some(0);
         while let Some(first) = next.take() {
-            let few = execute_block(shared, tenant, block, query, |meta| few_partitions(meta, first)).await;
+            let few = execute_block(shared, tenant, block, query, |meta| next_partition_batch(meta, first)).await;
             match few {
                 Ok((parts, rest)) => (total, next) = (total.add(parts).await?, rest),
                 Err(error) => total.set_aside(read.set_aside(block, error).await?),
@@ -101,18 +101,18 @@ async fn one_by_one(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusEr
     Ok(total)
 }
 
-/// The partitions from `first` on that have about [`FRUGAL_STACKS_MAX`] stacks together; at least one.
-fn few_partitions(meta: &BlockMeta, first: usize) -> Range<usize> {
+/// The next batch of partitions, starting at `first`, with about [`FRUGAL_STACKS_MAX`] stacks in total. It has at least one partition.
+fn next_partition_batch(meta: &BlockMeta, first: usize) -> Range<usize> {
     let mut stacks = 0;
-    let is_room = |partition: &&PartitionMeta| {
+    let has_room = |partition: &&PartitionMeta| {
         let before = stacks;
         stacks += partition.tables.stacks.count;
         before < FRUGAL_STACKS_MAX
     };
-    first..first + meta.partitions.iter().skip(first).take_while(is_room).count()
+    first..first + meta.partitions.iter().skip(first).take_while(has_room).count()
 }
 
-/// Room for the next block of a query that is `reading` some already.
+/// Reserves memory for another block of a query that already has `reading` blocks in progress.
 fn reserve(shared: &Shared, reading: usize) -> Option<Reservation> {
     match reading {
         0 => Some(shared.budget.reserve()),
@@ -128,14 +128,14 @@ fn parse(shared: &Shared, request: &StoreGatewayQuery) -> Result<Vec<Ulid>, Stor
     }
     let parse = |name: &String| Ulid::from_string(name).map_err(|_| StoreGatewayError::BadName { block: name.clone() });
     let mut blocks = request.blocks.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
-    // A block that is named twice still counts once.
+    // A block that is named twice must be counted only once.
     blocks.sort_unstable();
     blocks.dedup();
     Ok(blocks)
 }
 
 impl BlockRead {
-    async fn whole(self, block: Ulid) -> Result<BlockAnswer, StatusError> {
+    async fn execute_all(self, block: Ulid) -> Result<BlockAnswer, StatusError> {
         let Self { shared, tenant, query, .. } = &self;
         let _turn = shared.turns.acquire(tenant).await;
         match execute_block(shared, tenant, block, query, |meta| 0..meta.partitions.len()).await {
@@ -147,7 +147,8 @@ impl BlockRead {
         }
     }
 
-    /// The note with which the answer leaves the block out, or the error with which the query fails.
+    /// Decides what a failed block read means. Returns the note with which the block is excluded from the answer, or the error that fails
+    /// the query.
     async fn set_aside(&self, block: Ulid, error: SourceError) -> Result<String, StatusError> {
         let Self { shared, tenant, set_missing_aside, .. } = self;
         match error {
@@ -160,7 +161,7 @@ impl BlockRead {
             SourceError::Damaged { name, reason, missing: _ } => {
                 shared.metrics.blocks_set_aside.inc();
                 shared.cache.forget(tenant, block).await;
-                if shared.is_news(tenant, block) {
+                if shared.record_damage(tenant, block) {
                     warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
                 }
                 Ok(format!("block {name}: {reason}"))
@@ -169,7 +170,7 @@ impl BlockRead {
     }
 }
 
-/// Partial answers that add up to that of the partitions which `select` names, and the first partition after them that is still to be read.
+/// Runs the query on the partitions that `select` picks. Returns their partial answers, and the next partition to read if any is left.
 async fn execute_block(
     shared: &Arc<Shared>,
     tenant: &TenantId,
@@ -179,25 +180,26 @@ async fn execute_block(
 ) -> Result<(Parts, Option<usize>), SourceError> {
     let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
     let (before, selected) = (reader.memory_bytes(), select(reader.meta()));
-    let query = whole_hours(reader.meta(), query);
+    let query = widen_to_whole_hours(reader.meta(), query);
     let plan = BlockPlan::of_partitions(&reader, &query, shared.symboliser.is_some(), selected.clone());
     let (mut parts, mut rest) = (Parts::default(), None);
     match shared.cores.share(tenant.clone(), plan).await? {
         Some(plan) => {
-            parts = answers(shared, tenant, &reader, &query, plan).await?;
+            parts = execute_plan(shared, tenant, &reader, &query, plan).await?;
             rest = Some(selected.end).filter(|rest| *rest < reader.meta().partitions.len());
         }
         None => parts.push(shared.cores.share(tenant.clone(), execute(&*reader, &query)).await?).await,
     }
     if reader.memory_bytes() != before {
-        shared.cache.weigh_again(tenant, block, reader).await;
+        shared.cache.update_weight(tenant, block, reader).await;
     }
     Ok((parts, rest))
 }
 
-/// Where the range of a sum begins before the block's first profile, or ends after its last one, it may as well begin or end with the hour. Then no
-/// hour is cut, for which single profiles would be read; most ranges end now.
-fn whole_hours(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
+/// Widens the range of a tree or pprof query on each side where it already includes the block's first or last profile. The result is the
+/// same, but the range no longer cuts through an hour, which would require reading single profiles instead of a rollup. This matters
+/// because most ranges end at the current time.
+fn widen_to_whole_hours(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
     const HOUR_MS: i64 = 3_600_000;
     let mut query = Arc::clone(query);
     if !matches!(*query, PartialQuery::Tree { .. } | PartialQuery::Pprof { .. }) {
@@ -215,7 +217,7 @@ fn whole_hours(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery>
     query
 }
 
-async fn answers(
+async fn execute_plan(
     shared: &Arc<Shared>,
     tenant: &TenantId,
     reader: &Arc<BlockReader>,
@@ -226,13 +228,21 @@ async fn answers(
     let mut answers = Parts::default();
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
-        let shares = shares(run, |part| plan.work(reader, part), flamelake_runtime::cores());
+        let shares = split_into_shares(run, |part| plan.work(reader, part), flamelake_runtime::cores());
         let ahead_bytes_max = AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let (shared, tenant, reader) = (Arc::clone(shared), tenant.clone(), Arc::clone(reader));
-            sum(shared, tenant, reader, Arc::clone(query), Arc::clone(&plan), parts.to_vec(), ahead_bytes_max)
+            execute_partitions(
+                shared,
+                tenant,
+                reader,
+                Arc::clone(query),
+                Arc::clone(&plan),
+                parts.to_vec(),
+                ahead_bytes_max,
+            )
         });
-        // The first one here, so that a small question needs no task of its own.
+        // Run the first share in this task, so that a small query does not spawn any.
         let first = shares.next();
         let mut others: JoinSet<_> =
             shares.map(|share| QueryMemory::current().scope(share).in_current_span()).collect();
@@ -246,8 +256,8 @@ async fn answers(
     Ok(answers)
 }
 
-/// Answers from some partitions: one for each step in which their samples are fetched.
-async fn sum(
+/// Runs the query on some partitions. Their samples are fetched in steps, and each step gives one partial answer.
+async fn execute_partitions(
     shared: Arc<Shared>,
     tenant: TenantId,
     reader: Arc<BlockReader>,

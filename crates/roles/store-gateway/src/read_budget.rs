@@ -1,5 +1,5 @@
-//! How many blocks fit into the memory that is free. The configured number assumes that queries have the memory to themselves, but recent rows
-//! and uploads may hold most of it.
+//! Limits concurrent block reads to what fits into free memory. The configured limit assumes that queries have all memory to themselves,
+//! but recent rows and uploads may be using most of it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,25 +12,25 @@ use parking_lot::Mutex;
 /// Memory that is planned for reading one block: the symbols of a large service, and its partial answer.
 pub const BLOCK_READ_BYTES: u64 = 32 << 20;
 
-/// How long a measurement of the process is reused. Measuring takes a tenth of the time of a small query.
+/// How long a measurement of the process's memory is reused. Measuring takes a tenth of the time of a small query.
 const MEASURE_EVERY: Duration = Duration::from_millis(10);
 
-/// Shared by all queries of a store-gateway.
+/// Counts the block reads of all queries of a store-gateway against the free memory.
 #[derive(Debug)]
 pub(crate) struct ReadBudget {
     memory: MemoryPressure,
     clock: SharedClock,
     reads: Arc<AtomicUsize>,
-    measured: Mutex<Measured>,
+    measured: Mutex<Measurement>,
 }
 
 #[derive(Debug, Default)]
-struct Measured {
+struct Measurement {
     fitting: usize,
     valid_until: Duration,
 }
 
-/// Counts as one block that is being read, until it is dropped.
+/// Counts as one block read until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Reservation(Arc<AtomicUsize>);
 
@@ -45,13 +45,13 @@ impl ReadBudget {
         Self { memory, clock, reads: Arc::default(), measured: Mutex::default() }
     }
 
-    /// For a query that is reading nothing. It always gets one block, so no query can stop another.
+    /// Reserves a read for a query that has none in progress. This always succeeds, so that queries cannot starve each other.
     pub(crate) fn reserve(&self) -> Reservation {
         self.reads.fetch_add(1, Ordering::Relaxed);
         Reservation(Arc::clone(&self.reads))
     }
 
-    /// For one more block of a query, if it fits beside the blocks of all queries.
+    /// Reserves an additional read if it fits into memory together with the reads of all queries.
     pub(crate) fn try_reserve(&self) -> Option<Reservation> {
         let fitting = self.fitting();
         let one_more = |reads| (reads < fitting).then_some(reads + 1);
@@ -64,7 +64,7 @@ impl ReadBudget {
         let mut measured = self.measured.lock();
         if now >= measured.valid_until {
             let fitting = self.memory.room_bytes().map_or(usize::MAX, |room| (room / BLOCK_READ_BYTES) as usize);
-            *measured = Measured { fitting, valid_until: now + MEASURE_EVERY };
+            *measured = Measurement { fitting, valid_until: now + MEASURE_EVERY };
         }
         measured.fitting
     }

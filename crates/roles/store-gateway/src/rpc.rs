@@ -1,4 +1,4 @@
-//! The store-gateway over gRPC: both ends of `flamelake.storegateway.v1`.
+//! The gRPC server and client of `flamelake.storegateway.v1`.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use flamelake_runtime::query_memory::Charge;
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 
-/// Answers for a store-gateway of this process.
+/// Serves a local store-gateway over gRPC.
 pub struct StoreGatewayRpc {
     gateway: Arc<dyn StoreGatewayApi>,
 }
@@ -31,7 +31,7 @@ impl std::fmt::Debug for StoreGatewayRpc {
     }
 }
 
-/// The service, for `flamelake_rpc::App::grpc`. Messages of more than `bytes_max` are refused.
+/// Creates the gRPC service for `flamelake_rpc::App::grpc`. It rejects messages larger than `bytes_max`.
 pub fn store_gateway_service(
     gateway: Arc<dyn StoreGatewayApi>,
     bytes_max: usize,
@@ -51,7 +51,7 @@ impl StoreGatewayService for StoreGatewayRpc {
     }
 }
 
-/// A store-gateway in another process.
+/// The client for a store-gateway in another process.
 #[derive(Clone, Debug)]
 pub struct RemoteStoreGateway {
     address: String,
@@ -59,7 +59,7 @@ pub struct RemoteStoreGateway {
 }
 
 impl RemoteStoreGateway {
-    /// The store-gateway at `host:port`. Nothing is sent yet.
+    /// Creates a client for the store-gateway at `host:port`. It does not connect yet.
     pub fn new(address: &str, peers: Peers) -> Self {
         Self { address: address.to_owned(), peers }
     }

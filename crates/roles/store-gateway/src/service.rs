@@ -1,4 +1,4 @@
-//! What a store-gateway is made of. It has no work of its own between questions.
+//! The store-gateway's public type and its dependencies. It runs no background tasks.
 
 use std::sync::Arc;
 
@@ -22,41 +22,43 @@ use crate::read_budget::ReadBudget;
 use crate::shared::Shared;
 use crate::{query, warm_up};
 
-/// What a store-gateway works with.
+/// The dependencies of a [`StoreGateway`].
 #[derive(Clone, Debug)]
 pub struct StoreGatewayDeps {
-    /// Where blocks lie.
+    /// The bucket that holds the blocks.
     pub bucket: Bucket,
-    /// Names addresses; `None`: they stay as they are.
+    /// Resolves addresses to function names. With `None`, addresses stay unresolved.
     pub symboliser: Option<Symboliser>,
     /// With little memory left, a query reads fewer blocks at the same time.
     pub memory: MemoryPressure,
-    /// Time, for the duration of queries.
+    /// Measures the duration of queries.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
 }
 
-/// The committed-read side. Cheap to clone.
+/// Runs queries on committed blocks. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct StoreGateway {
     shared: Arc<Shared>,
 }
 
 impl StoreGateway {
-    /// A store-gateway over a bucket. Registers its metrics.
+    /// Creates a store-gateway and registers its metrics.
     pub fn new(config: StoreGatewayConfig, deps: StoreGatewayDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
         let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0, metrics.clone());
         let (turns, cores) = (FairTurns::new(config.blocks_concurrent_max), FairTurns::one_a_core());
-        let told = Mutex::default();
+        let logged_damage = Mutex::default();
         let (clock, symboliser) = (deps.clock, deps.symboliser);
         let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));
-        Self { shared: Arc::new(Shared { config, cache, turns, cores, symboliser, budget, metrics, clock, told }) }
+        Self {
+            shared: Arc::new(Shared { config, cache, turns, cores, symboliser, budget, metrics, clock, logged_damage }),
+        }
     }
 
-    /// Loads the indexes of blocks that will most likely be asked for, these first, until half of the cache is full. Tells how many it has
-    /// loaded. Meant for the time after a start, and after blocks have moved to other store-gateways.
+    /// Preloads the indexes of blocks that are likely to be queried, in the given order, until half of the cache is full. Returns the
+    /// number loaded. Call it after startup, and after blocks have moved between store-gateways.
     pub async fn warm_up(&self, blocks: Vec<(TenantId, Ulid)>) -> usize {
         warm_up::warm_up(&self.shared, blocks).await
     }

@@ -1,4 +1,4 @@
-//! What the questions of one store-gateway share.
+//! The state that all queries of a store-gateway share.
 
 use std::collections::HashSet;
 
@@ -14,32 +14,32 @@ use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
 use crate::read_budget::ReadBudget;
 
-/// Damaged blocks that are remembered as told; at it the memory starts anew and a block may be told twice.
-const TOLD_MAX: usize = 10_000;
+/// Maximum number of damaged blocks that are remembered as logged. At this limit the set is cleared, so a block may be logged again.
+const LOGGED_DAMAGE_MAX: usize = 10_000;
 
-/// See the module.
+/// The configuration, cache and concurrency limits of a store-gateway.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) config: StoreGatewayConfig,
     pub(crate) cache: BlockCache,
-    /// One a block that is being read. Tenants take turns.
+    /// One turn per block read, shared fairly between tenants.
     pub(crate) turns: FairTurns<TenantId>,
-    /// One a core, for computing.
+    /// One turn per CPU core, for computation.
     pub(crate) cores: FairTurns<TenantId>,
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) budget: ReadBudget,
     pub(crate) metrics: Metrics,
     pub(crate) clock: SharedClock,
-    pub(crate) told: Mutex<HashSet<(TenantId, Ulid)>>,
+    pub(crate) logged_damage: Mutex<HashSet<(TenantId, Ulid)>>,
 }
 
 impl Shared {
-    /// True the first time that a block is found damaged.
-    pub(crate) fn is_news(&self, tenant: &TenantId, block: Ulid) -> bool {
-        let mut told = self.told.lock();
-        if told.len() >= TOLD_MAX {
-            told.clear();
+    /// Records that a block is damaged. Returns true the first time, so that the damage is logged only once.
+    pub(crate) fn record_damage(&self, tenant: &TenantId, block: Ulid) -> bool {
+        let mut logged_damage = self.logged_damage.lock();
+        if logged_damage.len() >= LOGGED_DAMAGE_MAX {
+            logged_damage.clear();
         }
-        told.insert((tenant.clone(), block))
+        logged_damage.insert((tenant.clone(), block))
     }
 }

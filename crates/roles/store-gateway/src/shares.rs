@@ -1,17 +1,17 @@
-//! Divides the partitions of a block between the cores. A merged day is one block, so reading blocks side by side is not enough.
+//! Divides the partitions of a block between the cores. A compacted day is a single block, so reading blocks concurrently is not enough.
 
 /// The least work that is worth a task of its own, in samples: a few milliseconds.
 const SHARE_WORK_MIN: u64 = 512 * 1024;
 
-/// Cuts partitions into runs of neighbours with about the same amount of `work`, about one for each core.
-pub(crate) fn shares(parts: &[u16], work: impl Fn(u16) -> u64, cores: usize) -> Vec<&[u16]> {
+/// Splits the partitions into consecutive runs with about the same amount of `work`, roughly one per core.
+pub(crate) fn split_into_shares(parts: &[u16], work: impl Fn(u16) -> u64, cores: usize) -> Vec<&[u16]> {
     let all = parts.iter().copied().map(&work).fold(0, u64::saturating_add);
     let each = (all / cores.max(1) as u64).max(SHARE_WORK_MIN);
     let mut shares = Vec::new();
     let (mut start, mut sum) = (0, 0_u64);
     for (at, part) in parts.iter().enumerate() {
         let more = work(*part);
-        // Full, or a large one comes that is a share of its own.
+        // End the share if it is full, or if the next partition is so large that it belongs in a share of its own.
         if at > start && (sum >= each || sum.saturating_add(more) > each.saturating_add(each / 2)) {
             shares.push(&parts[start..at]);
             (start, sum) = (at, 0);
@@ -26,11 +26,11 @@ pub(crate) fn shares(parts: &[u16], work: impl Fn(u16) -> u64, cores: usize) -> 
 mod tests {
     use super::*;
 
-    /// The work of partitions in millions of samples, and that of each share.
+    /// `work` is the size of each partition in millions of samples. `expected` lists these sizes grouped by share.
     fn check(work: &[u64], cores: usize, expected: &[&[u64]]) {
         let of = |part: u16| work[usize::from(part)];
         let parts: Vec<u16> = (0..work.len() as u16).collect();
-        let shares = shares(&parts, |part| of(part).saturating_mul(1_000_000), cores);
+        let shares = split_into_shares(&parts, |part| of(part).saturating_mul(1_000_000), cores);
         let shares: Vec<Vec<u64>> = shares.iter().map(|parts| parts.iter().copied().map(of).collect()).collect();
         assert_eq!(shares, expected, "{work:?} for {cores}");
     }

@@ -7,7 +7,7 @@ use flamelake_runtime::query_memory::Charge;
 
 use crate::error::StoreGatewayError;
 
-/// Partial answers that wait to be added, with their memory.
+/// Partial answers that are waiting to be merged, with the charges for their memory.
 #[derive(Debug, Default)]
 pub(crate) struct Parts {
     answers: Vec<PartialAnswer>,
@@ -26,7 +26,7 @@ impl Parts {
     }
 }
 
-/// The answer so far.
+/// The merged answer so far.
 #[derive(Debug)]
 pub(crate) struct Total {
     merger: Merger,
@@ -38,33 +38,36 @@ impl Total {
         Self { merger: Merger::new(query), charge: Charge::empty() }
     }
 
-    /// Notes a block that is left out.
+    /// Records a block that is excluded from the answer.
     pub(crate) fn set_aside(&mut self, note: String) {
         self.merger.set_aside(note);
     }
 
-    /// Trees and profiles take milliseconds to merge: not on a thread that serves sockets.
+    /// Merges the parts. Large trees and profiles take milliseconds, so they are merged on a blocking thread instead of one that serves
+    /// sockets.
     pub(crate) async fn add(mut self, parts: Parts) -> Result<Self, StatusError> {
         self.charge.set(self.merger.memory_bytes() + self.merger.bytes_to_add(&parts.answers)).await;
         let is_quick = self.merger.is_quick(&parts.answers);
-        // The charges go with the work, which goes on if the query is dropped meanwhile.
+        // Move the charges into the closure, because it keeps running and using the memory if the query is dropped.
         let add = move || {
             let Parts { answers, charges: _charges } = parts;
             answers.into_iter().try_for_each(|part| self.merger.add(part)).map(|()| self)
         };
-        let mut total = if is_quick { add()? } else { off_reactor(add).await? };
+        let mut total = if is_quick { add()? } else { run_blocking(add).await? };
         total.charge.set(total.merger.memory_bytes()).await;
         Ok(total)
     }
 
-    /// Encoding the answer, as a profile or for another process, needs half as much again.
+    /// Returns the answer. Encoding it as a profile or for another process needs 50% more memory, which is charged first.
     pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
         self.charge.set(self.merger.memory_bytes() / 2 * 3).await;
         self.merger.finish()
     }
 }
 
-async fn off_reactor(work: impl FnOnce() -> Result<Total, StatusError> + Send + 'static) -> Result<Total, StatusError> {
+async fn run_blocking(
+    work: impl FnOnce() -> Result<Total, StatusError> + Send + 'static,
+) -> Result<Total, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
     done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?
 }

@@ -1,4 +1,4 @@
-//! After a start the cache is empty: the indexes of blocks that will be asked for are loaded before anybody does.
+//! Preloads the indexes of blocks into the empty cache after startup, before the first queries need them.
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use tracing::debug;
 
 use crate::shared::Shared;
 
-/// Blocks loaded at the same time: few, because queries go first.
+/// The number of blocks loaded concurrently. It is low so that queries are not slowed down.
 const BLOCKS_CONCURRENT: usize = 2;
-/// One part in so many of the cache is filled. The rest is for what queries read: symbols and samples.
+/// The warm-up fills `1 / CACHE_SHARE` of the cache. The rest is left for the symbols and samples that queries read.
 const CACHE_SHARE: u64 = 2;
 
-/// Loads indexes in this order until they fill their share of the cache; tells how many. Blocks that cannot be read are left to queries, which
-/// say why.
+/// Loads indexes in the given order until they fill their share of the cache, and returns how many it loaded. Unreadable blocks are
+/// skipped; the queries that need them report the error.
 pub(crate) async fn warm_up(shared: &Arc<Shared>, blocks: Vec<(TenantId, Ulid)>) -> usize {
     let bytes_max = shared.config.cache_bytes_max.0 / CACHE_SHARE;
     let load = |(tenant, block): (TenantId, Ulid)| async move {
@@ -38,7 +38,7 @@ pub(crate) async fn warm_up(shared: &Arc<Shared>, blocks: Vec<(TenantId, Ulid)>)
     count
 }
 
-/// Bytes that the block holds then; `None` if there is no room for it.
+/// Loads one index. Returns the block's memory use afterwards, or `None` if the index does not fit.
 async fn load(shared: &Shared, tenant: &TenantId, block: Ulid, bytes_max: u64) -> Result<Option<u64>, Arc<ReadError>> {
     let reader = shared.cache.get(tenant, block).await?;
     if shared.cache.bytes() + reader.index_bytes() as u64 > bytes_max {
@@ -46,6 +46,6 @@ async fn load(shared: &Shared, tenant: &TenantId, block: Ulid, bytes_max: u64) -
     }
     shared.cores.share(tenant.clone(), reader.load_index()).await.map_err(Arc::new)?;
     let bytes = reader.memory_bytes() as u64;
-    shared.cache.weigh_again(tenant, block, reader).await;
+    shared.cache.update_weight(tenant, block, reader).await;
     Ok(Some(bytes))
 }

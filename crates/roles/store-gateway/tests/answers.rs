@@ -1,5 +1,5 @@
-//! Named blocks → one answer that says what it left out, or an error; and what happens to blocks that are damaged, gone, too many,
-//! somebody else's, or no longer wanted.
+//! Tests that a query gives either an answer that lists the excluded blocks, or an error. Covers damaged and missing blocks, too many
+//! blocks, blocks of another tenant, and cancelled queries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use prometheus::Registry;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 
-/// A gateway over a store in memory that fails when told to.
+/// A store-gateway on an in-memory bucket with fault injection.
 struct World {
     bucket: Bucket,
     faults: Faults,
@@ -67,13 +67,13 @@ impl World {
         self.bucket.put(&format!("{}{name}", block_folder(owner, block)), bytes).await.unwrap();
     }
 
-    async fn ask(&self, owner: &str, blocks: &[u64]) -> Result<PartialAnswer, StatusError> {
-        self.gateway.query(question(owner, blocks)).await
+    async fn run_query(&self, owner: &str, blocks: &[u64]) -> Result<PartialAnswer, StatusError> {
+        self.gateway.query(request(owner, blocks)).await
     }
 
-    /// Folded stacks of tenant `a`'s blocks, and what was left out.
+    /// Queries tenant `a`'s blocks. Returns the folded stacks and the notes about excluded blocks.
     async fn folded(&self, blocks: &[u64]) -> (String, Vec<String>) {
-        let answer = self.ask("a", blocks).await.unwrap();
+        let answer = self.run_query("a", blocks).await.unwrap();
         let PartialResult::Tree(tree) = answer.result else { panic!("not a tree") };
         let lines: Vec<String> = tree.stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect();
         (lines.join("\n"), answer.stats.set_aside)
@@ -96,7 +96,7 @@ fn ulid(number: u64) -> Ulid {
     Ulid::from_parts(number, 1)
 }
 
-fn question(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
+fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
     let selection = Selection {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::all(),
@@ -148,7 +148,7 @@ fn flipped(bytes: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// Enough turns for everything that can go on to go on.
+/// Yields often enough for every runnable task to make all the progress it can.
 async fn let_run() {
     for _ in 0..1_000 {
         tokio::task::yield_now().await;
@@ -171,11 +171,11 @@ async fn named_blocks_are_read_once_and_added_up() {
 #[tokio::test]
 async fn names_and_their_number_are_checked() {
     let world = World::new(StoreGatewayConfig { blocks_per_query_max: 2, ..StoreGatewayConfig::default() });
-    let mut bad = question("a", &[1]);
+    let mut bad = request("a", &[1]);
     bad.blocks.push("../b".to_owned());
     let error = world.gateway.query(bad).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::InvalidArgument, "{error}");
-    let error = world.ask("a", &[1, 2, 3]).await.unwrap_err();
+    let error = world.run_query("a", &[1, 2, 3]).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted, "{error}");
     assert_eq!(world.metric("blocks_opened_total"), 0.0);
 }
@@ -188,7 +188,7 @@ async fn a_damaged_block_is_set_aside_and_named_until_it_is_repaired() {
         world.block(1, "main;a 1").await;
         world.block(2, "main;b 10").await;
         world.put(&tenant("a"), ulid(2), name, flipped(bytes)).await;
-        // What a flame graph does not need is not read.
+        // A flame graph does not read `frames.parquet`, so damage to it goes unnoticed.
         let is_needed = name != "frames.parquet";
         let (folded, set_aside) = world.folded(&[1, 2]).await;
         assert_eq!(folded, if is_needed { "main;a 1" } else { "main;a 1\nmain;b 10" }, "{name}");
@@ -209,11 +209,11 @@ async fn a_missing_block_or_file_fails_the_question_by_name() {
         world.block(1, "main;a 1").await;
         let block = world.block(2, "main;b 10").await;
         world.bucket.delete(&format!("{}{name}", block_folder(&tenant("a"), ulid(2)))).await.unwrap();
-        let error = world.ask("a", &[1, 2]).await.unwrap_err();
+        let error = world.run_query("a", &[1, 2]).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::NotFound, "{name}: {error}");
         assert!(error.message.contains(&ulid(2).to_string()) && error.message.contains(name), "{error}");
         assert_eq!((world.metric("blocks_missing_total"), world.metric("blocks_set_aside_total")), (1.0, 0.0));
-        // It was not there yet, say: nothing remembers that.
+        // The failure is not cached, so the block is readable as soon as its files are there.
         world.store(&tenant("a"), &block).await;
         assert_eq!(world.folded(&[2]).await, ("main;b 10".to_owned(), Vec::new()), "{name}");
     }
@@ -225,7 +225,7 @@ async fn a_store_that_does_not_answer_is_no_damage() {
     world.block(1, "main;a 1").await;
     for file in ["block.json", "series.parquet"] {
         world.faults.plan(Operation::Get, file, 0, 2, Fault::Fail);
-        let error = world.ask("a", &[1]).await.unwrap_err();
+        let error = world.run_query("a", &[1]).await.unwrap_err();
         assert!(![ErrorCode::NotFound, ErrorCode::DataLoss].contains(&error.code), "{file}: {error:?}");
         assert!(error.message.contains(file), "{error}");
         world.faults.clear();
@@ -265,16 +265,16 @@ async fn tenants_have_their_own_blocks_even_under_one_name() {
     let world = World::new(StoreGatewayConfig::default());
     let of_a = world.block(1, "main;secret 1").await;
     assert_eq!(world.folded(&[1]).await.0, "main;secret 1");
-    // Open for its owner, and still not there for the other.
-    let error = world.ask("b", &[1]).await.unwrap_err();
+    // The block is cached for its owner, but the other tenant still cannot find it.
+    let error = world.run_query("b", &[1]).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NotFound, "{error}");
-    // Copied into the other's folder it says whose it is.
+    // A copy in the other tenant's folder is rejected, because the block's metadata names its owner.
     world.store(&tenant("b"), &of_a).await;
-    let answer = world.ask("b", &[1]).await.unwrap();
+    let answer = world.run_query("b", &[1]).await.unwrap();
     assert!(matches!(&answer.result, PartialResult::Tree(tree) if tree.is_empty()), "{:?}", answer.result);
     assert!(answer.stats.set_aside[0].contains("it is of block"), "{:?}", answer.stats);
     world.store(&tenant("b"), &block(&tenant("b"), 1, "main;own 2")).await;
-    let PartialResult::Tree(tree) = world.ask("b", &[1]).await.unwrap().result else { panic!("not a tree") };
+    let PartialResult::Tree(tree) = world.run_query("b", &[1]).await.unwrap().result else { panic!("not a tree") };
     assert_eq!(tree.total(), 2);
     assert_eq!(world.folded(&[1]).await.0, "main;secret 1");
 }
@@ -288,12 +288,12 @@ async fn a_query_that_is_given_up_reads_no_further_and_frees_its_turns() {
         world.block(*number, "main 1").await;
     }
     world.faults.plan(Operation::Get, "block.json", 0, 3, Fault::Hang);
-    let mut asked = Box::pin(world.ask("a", &numbers));
-    assert!((&mut asked).now_or_never().is_none());
+    let mut running = Box::pin(world.run_query("a", &numbers));
+    assert!((&mut running).now_or_never().is_none());
     let_run().await;
-    assert!((&mut asked).now_or_never().is_none());
+    assert!((&mut running).now_or_never().is_none());
     assert_eq!(world.metric("blocks_opened_total"), 3.0, "no more than three at a time");
-    drop(asked);
+    drop(running);
     let_run().await;
     assert_eq!(world.metric("blocks_opened_total"), 3.0, "what waited is not read any more");
     let again = tokio::time::timeout(Duration::from_secs(60), world.folded(&numbers)).await;
@@ -307,7 +307,7 @@ async fn a_query_waits_for_the_turns_of_another() {
     world.block(1, "main 1").await;
     world.block(2, "main 2").await;
     world.faults.plan(Operation::Get, &ulid(1).to_string(), 0, 1, Fault::Hang);
-    let mut first = Box::pin(world.ask("a", &[1]));
+    let mut first = Box::pin(world.run_query("a", &[1]));
     assert!((&mut first).now_or_never().is_none());
     let_run().await;
     let mut second = Box::pin(world.folded(&[2]));

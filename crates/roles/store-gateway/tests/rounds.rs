@@ -1,7 +1,7 @@
-//! A bucket that is far away: how many requests, and how many rounds of them one after the other, a query costs when nothing is at hand.
+//! Counts the requests that a query sends to a high-latency bucket when the cache is cold, and the sequential rounds that they take.
 //!
-//! Counted at the bucket. Each request takes the same time there and the clock moves only when everybody waits, so time divided by that is
-//! the number of rounds, whatever machine the test runs on.
+//! Every request has the same latency, and the paused clock advances only when all tasks are waiting. The elapsed time divided by the
+//! latency is therefore the number of rounds, on any machine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,26 +33,26 @@ use rand::Rng as _;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const LATENCY: Duration = Duration::from_millis(30);
-/// `block.json`, and one request for each of the nine tables.
+/// One request for `block.json`, and one for each of the nine tables.
 const GETS_MAX: u64 = 10;
 const ROUNDS_MAX: u32 = 3;
 const HOUR_MS: i64 = 3_600_000;
-/// Where all profiles begin: whole hours are rollups from here.
+/// The time of the first profile. It is on the hour, so rollups start here.
 const START_MS: i64 = 1_699_920_000_000;
 const HOURS: i64 = 6;
 const SERVICE_WITH_SPANS: usize = 7;
 
-/// How much is in a block.
+/// The size of a test block.
 #[derive(Clone, Copy)]
 struct Shape {
     services: usize,
     profiles: usize,
-    /// Of a profile.
+    /// Samples per profile.
     samples: usize,
 }
 
 const SMALL: Shape = Shape { services: 100, profiles: 20, samples: 5 };
-/// Its tables of profiles and samples are too large to be fetched whole.
+/// A block whose profile and sample tables are too large to be fetched whole.
 const LARGE: Shape = Shape { services: 30, profiles: 2_000, samples: 6 };
 
 fn partition(service: usize, shape: Shape) -> PartitionRows {
@@ -98,7 +98,7 @@ fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {
     writer.finish(BlockIdentity { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
 }
 
-/// Requests, and how many of them had to wait for others.
+/// The number of requests, and the number of sequential rounds that they took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Cost {
     gets: u64,
@@ -127,7 +127,7 @@ impl World {
         Self { bucket, registry, blocks: blocks.iter().map(|block| block.meta.ulid.to_string()).collect() }
     }
 
-    /// A store-gateway that was just started.
+    /// A new store-gateway with an empty cache.
     fn gateway(&self, config: StoreGatewayConfig) -> StoreGateway {
         self.gateway_with(config, MemoryPressure::never())
     }
@@ -144,7 +144,7 @@ impl World {
     }
 
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
-    async fn ask(&self, gateway: &StoreGateway, query: &PartialQuery) -> (PartialAnswer, Cost) {
+    async fn run_query(&self, gateway: &StoreGateway, query: &PartialQuery) -> (PartialAnswer, Cost) {
         let (before, started) = (self.gets(), tokio::time::Instant::now());
         let request = StoreGatewayQuery {
             tenant: TenantId::anonymous(),
@@ -185,7 +185,7 @@ fn selection(selector: &str, minutes: (i64, i64)) -> Selection {
     }
 }
 
-/// What pages of Grafana ask.
+/// The queries that Grafana's pages send.
 fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
     let one = || selection(r#"{service_name="service-007"}"#, minutes);
     let all = || selection("{}", minutes);
@@ -233,37 +233,37 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
     ]
 }
 
-/// Of a flame graph.
+/// The stacks of a flame graph answer; empty for other answers.
 fn stacks(answer: &PartialAnswer) -> std::collections::BTreeMap<String, i64> {
     let PartialResult::Tree(tree) = &answer.result else { return Default::default() };
     tree.stacks()
 }
 
-/// Asks everything of a gateway that was just started, and again.
+/// Runs each query on a new store-gateway, first with a cold and then with a warm cache.
 async fn check(blocks: &[FinishedBlock], minutes: (i64, i64)) {
     check_with(StoreGatewayConfig::default(), blocks, minutes, 1).await;
 }
 
-/// `again_max`: rounds of the second time.
+/// `again_max` is the maximum number of rounds with a warm cache.
 async fn check_with(config: StoreGatewayConfig, blocks: &[FinishedBlock], minutes: (i64, i64), again_max: u32) {
     let world = World::new(blocks).await;
-    let mut told = String::new();
+    let mut report = String::new();
     let mut is_good = true;
     for (name, query) in queries(minutes) {
         let gateway = world.gateway(config.clone());
-        let (cold, cost) = world.ask(&gateway, &query).await;
-        let (warm, again) = world.ask(&gateway, &query).await;
+        let (cold, cost) = world.run_query(&gateway, &query).await;
+        let (warm, again) = world.run_query(&gateway, &query).await;
         assert_eq!((cold.stats.profiles, cold.stats.samples), (warm.stats.profiles, warm.stats.samples), "{name}");
         assert_eq!(stacks(&cold), stacks(&warm), "{name}");
         let nothing = format!("{:?}", PartialResult::empty(&query));
         assert_ne!(format!("{:?}", cold.result), nothing, "{name}: there is something to find");
         is_good &=
             cost.rounds <= ROUNDS_MAX && cost.gets <= GETS_MAX * blocks.len() as u64 && again.rounds <= again_max;
-        told += &format!("{name}: {cost:?}, again {again:?}\n");
+        report += &format!("{name}: {cost:?}, again {again:?}\n");
     }
     assert!(
         is_good,
-        "at most {ROUNDS_MAX} rounds and {GETS_MAX} requests a block, and {again_max} rounds again:\n{told}"
+        "at most {ROUNDS_MAX} rounds and {GETS_MAX} requests a block, and {again_max} rounds again:\n{report}"
     );
 }
 
@@ -285,7 +285,7 @@ async fn large_blocks_take_as_few_rounds() {
     }
 }
 
-/// As the last 24 hours do: the hour in which they end is not over.
+/// A query for the last 24 hours is like this: it ends in the middle of an hour.
 #[tokio::test(start_paused = true)]
 async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     let world = World::new(&[block(1, LARGE, true)]).await;
@@ -294,23 +294,23 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
         let range = TimeRange::new(TimestampMs(START_MS + first_ms), TimestampMs(START_MS + last_ms)).unwrap();
         Selection { range, ..selection("{}", (0, 1)) }
     };
-    let ask = async |first_ms: i64, last_ms: i64| {
+    let run_query = async |first_ms: i64, last_ms: i64| {
         let query = PartialQuery::Tree { selection: some(first_ms, last_ms), filter: SampleFilter::default() };
-        world.ask(&gateway, &query).await
+        world.run_query(&gateway, &query).await
     };
-    let (all, _) = ask(0, HOURS * HOUR_MS).await;
-    let (cut, cost) = ask(0, HOURS * HOUR_MS - 5_000).await;
+    let (all, _) = run_query(0, HOURS * HOUR_MS).await;
+    let (cut, cost) = run_query(0, HOURS * HOUR_MS - 5_000).await;
     assert_eq!(cost, Cost { gets: 0, rounds: 0 });
     assert!(stacks(&cut) == stacks(&all), "nothing is cut");
-    // Without the last profile, and without the first one.
+    // A range that excludes the last or the first profile must give a different result.
     for (first_ms, last_ms) in [(0, HOURS * HOUR_MS - 60_000), (1, HOURS * HOUR_MS)] {
-        assert!(stacks(&ask(first_ms, last_ms).await.0) != stacks(&all), "{first_ms} to {last_ms}");
+        assert!(stacks(&run_query(first_ms, last_ms).await.0) != stacks(&all), "{first_ms} to {last_ms}");
     }
-    // An export as well.
+    // The same holds for a pprof export.
     let export = async |last_ms: i64| {
         let selection = some(0, last_ms);
         let query = PartialQuery::Pprof { selection, filter: SampleFilter::default(), go_pgo: None };
-        let (answer, cost) = world.ask(&world.gateway(StoreGatewayConfig::default()), &query).await;
+        let (answer, cost) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let PartialResult::Pprof(bytes) = answer.result else { panic!("{:?}", answer.result) };
         (bytes, cost)
     };
@@ -346,7 +346,7 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
     for query in [totals(&[]), totals(&["service_name"]), PartialQuery::Heatmap(dots)] {
         let plan = BlockPlan::new(&reader, &query, false).await.unwrap().unwrap();
         assert!(plan.work(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
-        let (divided, _) = world.ask(&world.gateway(StoreGatewayConfig::default()), &query).await;
+        let (divided, _) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let whole = execute(&reader, &query).await.unwrap();
         assert!(format!("{divided:?}") == format!("{whole:?}"), "{query:?}");
         let sum: i64 = match divided.result {
@@ -362,9 +362,9 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
 async fn profiles_that_no_rollup_covers_are_read_once() {
     let world = World::new(&[block(1, LARGE, true)]).await;
     let gateway = world.gateway(StoreGatewayConfig::default());
-    world.ask(&gateway, &flame_graph((7, 181))).await;
+    world.run_query(&gateway, &flame_graph((7, 181))).await;
     for (minutes, rounds) in [((7, 181), 0), ((8, 181), 0), ((9, 185), 1), ((7, 183), 0)] {
-        let (answer, cost) = world.ask(&gateway, &flame_graph(minutes)).await;
+        let (answer, cost) = world.run_query(&gateway, &flame_graph(minutes)).await;
         assert_eq!((stacks(&answer).values().sum(), cost.rounds), (total(LARGE, minutes), rounds), "{minutes:?}");
     }
 }
@@ -375,8 +375,8 @@ async fn a_full_cache_makes_room_for_the_latest_range() {
     let world = World::new(&[block(1, LARGE, true)]).await;
     let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max: ByteSize(9 << 20), ..Default::default() });
     for minutes in [(10, 20), (20, 360), (80, 360), (140, 360), (200, 360), (20, 360)] {
-        let (_, first) = world.ask(&gateway, &flame_graph(minutes)).await;
-        let (answer, again) = world.ask(&gateway, &flame_graph(minutes)).await;
+        let (_, first) = world.run_query(&gateway, &flame_graph(minutes)).await;
+        let (answer, again) = world.run_query(&gateway, &flame_graph(minutes)).await;
         assert!((1..=ROUNDS_MAX).contains(&first.rounds), "{minutes:?}: {first:?}");
         assert_eq!((stacks(&answer).values().sum(), again.gets), (total(LARGE, minutes), 0), "{minutes:?}");
     }
@@ -388,10 +388,10 @@ async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
     let (shape, minutes) = (Shape { services: 100, profiles: 400, samples: 200 }, (7, 181));
     let world = World::new(&[block(1, shape, true)]).await;
     let (gateway, query) = (world.gateway(StoreGatewayConfig::default()), flame_graph(minutes));
-    let mut asked = std::pin::pin!(world.ask(&gateway, &query));
+    let mut running = std::pin::pin!(world.run_query(&gateway, &query));
     let mut read = vec![0];
     let answer = loop {
-        let done = tokio::time::timeout(LATENCY / 4, &mut asked).await;
+        let done = tokio::time::timeout(LATENCY / 4, &mut running).await;
         read.push(world.bytes_read());
         if let Ok((answer, _)) = done {
             break answer;
@@ -403,7 +403,7 @@ async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
     assert_eq!(stacks(&answer).values().sum::<i64>(), total(shape, minutes));
 }
 
-/// What finds no room is fetched for all services together, each time.
+/// Data that does not fit into the cache is fetched for each query, for all services together.
 #[tokio::test(start_paused = true)]
 async fn a_small_cache_takes_as_few_rounds() {
     let config = StoreGatewayConfig { cache_bytes_max: ByteSize(300_000), ..StoreGatewayConfig::default() };
@@ -430,10 +430,10 @@ async fn after_a_warm_up_series_and_totals_need_no_request() {
                 | PartialQuery::TimeSeries(_)
         );
         if has_index {
-            assert_eq!(world.ask(&gateway, &query).await.1, Cost { gets: 0, rounds: 0 }, "{name}");
+            assert_eq!(world.run_query(&gateway, &query).await.1, Cost { gets: 0, rounds: 0 }, "{name}");
         }
     }
-    // Only as much as fits into half of the cache.
+    // The warm-up loads only what fits into half of the cache.
     let config = StoreGatewayConfig { cache_bytes_max: ByteSize(200_000), ..StoreGatewayConfig::default() };
     let many = world.gateway(config).warm_up(names.clone()).await;
     assert_eq!(many, 0);
@@ -444,10 +444,10 @@ async fn with_little_memory_left_fewer_blocks_are_read_at_once() {
     let world = World::new(&[1, 2, 3, 4].map(|number| block(number, SMALL, true))).await;
     let (_, query) =
         queries((0, 360)).into_iter().find(|(_, query)| matches!(query, PartialQuery::Tree { .. })).unwrap();
-    let (whole, at_once) = world.ask(&world.gateway(StoreGatewayConfig::default()), &query).await;
+    let (whole, at_once) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
     for (used_mib, turns) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
         let memory = MemoryPressure::of(200 << 20, move || Some(used_mib << 20));
-        let (answer, cost) = world.ask(&world.gateway_with(StoreGatewayConfig::default(), memory), &query).await;
+        let (answer, cost) = world.run_query(&world.gateway_with(StoreGatewayConfig::default(), memory), &query).await;
         assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), turns * at_once.rounds), "{used_mib} MiB used");
     }
 }
