@@ -1,4 +1,4 @@
-//! Pauses between attempts that double up to a maximum.
+//! Exponential backoff: pauses between attempts that double up to a maximum.
 
 use std::time::Duration;
 

@@ -1,13 +1,13 @@
-//! Work that takes longer than a task may, off the threads that serve sockets.
+//! Moves long-running work off the threads that serve sockets.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
 
-/// Runs `work` on a thread for blocking work. A runtime of a single thread runs it as a task of its own instead: there nothing happens
-/// beside it, so that simulations and tests repeat themselves exactly.
+/// Runs `work` on a blocking thread. On a single-threaded runtime, it runs as an ordinary task instead. Nothing runs in parallel there,
+/// which keeps simulations and tests deterministic.
 ///
 /// # Panics
-/// Outside a runtime.
+/// If called outside a runtime.
 #[expect(clippy::disallowed_methods, reason = "this is the door itself")]
 pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     match Handle::current().runtime_flavor() {

@@ -1,8 +1,8 @@
-//! Errors as one line of text.
+//! Formats an error and its causes as one line.
 
 use std::error::Error;
 
-/// An error and its causes, as `the error: its cause: the cause of that`.
+/// Formats an error with its chain of sources, as `error: cause: root cause`.
 pub fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

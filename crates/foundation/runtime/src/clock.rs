@@ -1,4 +1,4 @@
-//! The only door to time, and to what else differs from run to run. Everything else takes a [`Clock`], so that tests hold both in their hands.
+//! The only source of time and randomness. All other code takes a [`Clock`], so that tests can control both.
 
 use std::fmt;
 use std::future::Future;
@@ -6,24 +6,24 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A source of time. `testkit` has one that stands still until told.
+/// A source of time. `testkit` has a fake clock that advances only on request.
 pub trait Clock: Send + Sync + fmt::Debug {
-    /// Nanoseconds since the Unix epoch; may jump.
+    /// Nanoseconds since the Unix epoch. The value can jump in either direction.
     fn unix_nanos(&self) -> i64;
-    /// Time since some fixed moment; never goes back.
+    /// The time since an arbitrary fixed moment. It never decreases.
     fn monotonic(&self) -> Duration;
-    /// Ends after `duration` of monotonic time.
+    /// Completes after `duration` of monotonic time.
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'static>>;
-    /// A number that nobody has drawn before: for ids and jitter. A simulation draws it from its seed.
+    /// A random number for ids and jitter. A simulation derives it from its seed.
     fn random(&self) -> u128 {
         rand::random()
     }
 }
 
-/// A clock as it is handed around.
+/// A reference-counted clock.
 pub type SharedClock = Arc<dyn Clock>;
 
-/// The machine's clocks.
+/// The system's wall clock and monotonic clock.
 #[derive(Clone, Debug)]
 pub struct SystemClock {
     started: std::time::Instant,
@@ -31,7 +31,7 @@ pub struct SystemClock {
 
 #[expect(clippy::disallowed_methods, reason = "this is the door itself")]
 impl SystemClock {
-    /// The machine's clock, shared.
+    /// Creates a shared system clock.
     pub fn shared() -> SharedClock {
         Arc::new(Self { started: std::time::Instant::now() })
     }

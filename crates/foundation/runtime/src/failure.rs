@@ -1,12 +1,12 @@
-//! How a task of a process can fail it.
+//! The ways in which a task can bring down its process.
 
-/// Why a process ended though nobody asked it to.
+/// Why a process ended without being told to stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SupervisorError {
     /// A task returned an error.
     #[error("{part} failed: {message}")]
     Failed {
-        /// The task.
+        /// The name of the task.
         part: &'static str,
         /// Its error with all causes.
         message: String,
@@ -14,15 +14,15 @@ pub enum SupervisorError {
     /// A task panicked.
     #[error("{part} panicked: {message}")]
     Panicked {
-        /// The task.
+        /// The name of the task.
         part: &'static str,
-        /// What the panic said.
+        /// The panic message.
         message: String,
     },
-    /// A task returned, but it was not told to.
+    /// A task returned before it was told to stop.
     #[error("{part} ended by itself")]
     Ended {
-        /// The task.
+        /// The name of the task.
         part: &'static str,
     },
 }

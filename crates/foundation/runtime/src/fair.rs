@@ -1,10 +1,16 @@
-//! Turns that are shared out fairly: of those who wait, the key (tenant) that had the fewest turns lately is served first, not the one who came
-//! first. Somebody who asks a thousand times at once takes no more than his share from one who asks once, and who asks for little hardly waits.
-//! Keys that had as many are served in rotation.
+//! A semaphore that shares its permits, called turns, fairly between keys (tenants).
 //!
-//! Two grains: [`FairTurns::acquire`] holds a turn for as long as it lives, [`FairTurns::share`] while a future computes. Such a future
-//! keeps its turn over awaits at which it has woken itself (it only lets others run), so that the rest waits here and not in
-//! the runtime's queue, in order of arrival; it hands the turn on when somebody waits who had no more, and gives it back when it waits itself.
+//! The waiting key that has had the fewest turns recently is served first, regardless of arrival order. Keys with equal counts are served
+//! in rotation. A key with a thousand waiting requests therefore gets no more than its share, and a key with few requests hardly waits.
+//!
+//! There are two ways to use it:
+//!
+//! - [`FairTurns::acquire`] returns a turn that is held until it is dropped.
+//! - [`FairTurns::share`] wraps a future, which then holds a turn only while it computes.
+//!
+//! A wrapped future keeps its turn when it merely yields, so that other work waits in this fair queue and not in the runtime's first-come
+//! queue. It passes the turn on if a waiting key has had no more turns than its own. It releases the turn whenever it waits for something
+//! else.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;
@@ -17,15 +23,16 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// Turns are forgotten by halves each time that so many were taken: what counts is the last second or so, and nobody who is new is served alone for longer.
-const FORGET_EVERY: u64 = 256;
+/// All counts are halved each time this many turns have been taken. Only the last second or so matters then, and a new key cannot have all
+/// turns to itself for longer than that.
+const DECAY_EVERY: u64 = 256;
 
-/// In whose name turns are taken.
+/// Identifies the party to which turns are counted, such as a tenant.
 pub trait Key: Hash + Eq + Clone + Send + Sync + Unpin + 'static {}
 
 impl<K: Hash + Eq + Clone + Send + Sync + Unpin + 'static> Key for K {}
 
-/// A number of turns. Clones share them.
+/// A fixed number of turns, shared fairly between keys. Clones share the same turns.
 pub struct FairTurns<K: Key> {
     inner: Arc<Mutex<Inner<K>>>,
 }
@@ -45,33 +52,33 @@ impl<K: Key> Clone for FairTurns<K> {
 
 struct Inner<K: Key> {
     free: usize,
-    /// Never empty lists.
+    /// The waiters of each key. Empty queues are removed.
     waiting: HashMap<K, VecDeque<oneshot::Sender<Turn<K>>>>,
-    /// The keys of `waiting`, whose turn is next first.
+    /// The keys of `waiting`, in the order in which ties are broken.
     rotation: VecDeque<K>,
-    /// Turns that each key has taken lately; no entry = none.
+    /// The recent turns of each key. A missing entry means zero.
     taken: HashMap<K, u64>,
-    /// Turns taken in all.
+    /// The total number of turns taken.
     all_taken: u64,
 }
 
-/// A turn; dropping it hands it on.
+/// A permit. Dropping it passes it to the next waiter.
 #[derive(Debug)]
 pub struct Turn<K: Key> {
-    /// `None`: handed on already.
-    of: Option<FairTurns<K>>,
+    /// `None` if the turn has already been released.
+    owner: Option<FairTurns<K>>,
 }
 
 impl<K: Key> Drop for Turn<K> {
     fn drop(&mut self) {
-        if let Some(turns) = self.of.take() {
-            turns.hand_on();
+        if let Some(turns) = self.owner.take() {
+            turns.release();
         }
     }
 }
 
 impl<K: Key> FairTurns<K> {
-    /// So many at the same time, at least one.
+    /// Allows `turns` concurrent turns, but at least one.
     pub fn new(turns: usize) -> Self {
         let inner = Inner {
             free: turns.max(1),
@@ -83,46 +90,46 @@ impl<K: Key> FairTurns<K> {
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// One for each core of the machine.
+    /// Allows one turn per CPU core.
     pub fn one_a_core() -> Self {
         Self::new(crate::cores())
     }
 
-    /// A turn, if one is free and nobody waits.
+    /// Takes a turn if one is free, which implies that the queue is empty.
     pub fn try_acquire(&self) -> Option<Turn<K>> {
         let mut inner = self.inner.lock();
         inner.free = inner.free.checked_sub(1)?;
-        Some(Turn { of: Some(self.clone()) })
+        Some(Turn { owner: Some(self.clone()) })
     }
 
-    /// Waits for a turn. Dropping the future leaves the line.
+    /// Waits for a turn. Dropping the future leaves the queue.
     pub async fn acquire(&self, key: &K) -> Turn<K> {
         loop {
             let turn = {
                 let mut inner = self.inner.lock();
-                // Free turns and somebody who waits are never there together.
+                // This cannot overtake a waiter, because there are never free turns and waiters at the same time.
                 if let Some(free) = inner.free.checked_sub(1) {
                     inner.free = free;
                     inner.count(key);
-                    return Turn { of: Some(self.clone()) };
+                    return Turn { owner: Some(self.clone()) };
                 }
                 inner.enqueue(key)
             };
-            // The sender is dropped only with all turns; then there is nobody to be fair to.
+            // Senders are dropped unused only together with the whole semaphore. Simply try again.
             if let Ok(turn) = turn.await {
                 return turn;
             }
         }
     }
 
-    /// The future, which computes only in turns of `key`.
+    /// Wraps `future` so that it is polled only while it holds a turn for `key`.
     pub fn share<F: Future>(&self, key: K, future: F) -> Shared<K, F> {
-        let (turns, flag) = (self.clone(), Arc::new(Flag::default()));
+        let (turns, flag) = (self.clone(), Arc::new(WakeFlag::default()));
         Shared { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
-    /// Counts one more stretch of a turn that `key` has; true if it should rather be handed on.
-    fn is_wanted(&self, key: &K) -> bool {
+    /// Whether `key` should pass its turn on because a waiting key has had no more turns. If not, counts another turn for `key`.
+    fn should_yield(&self, key: &K) -> bool {
         let mut inner = self.inner.lock();
         let own = inner.taken_by(key);
         if inner.waiting.keys().any(|other| inner.taken_by(other) <= own) {
@@ -132,14 +139,14 @@ impl<K: Key> FairTurns<K> {
         false
     }
 
-    fn hand_on(&self) {
-        let mut turn = Turn { of: Some(self.clone()) };
+    fn release(&self) {
+        let mut turn = Turn { owner: Some(self.clone()) };
         loop {
             let Some(next) = self.inner.lock().next() else {
-                turn.of = None;
+                turn.owner = None;
                 return;
             };
-            // Who has left the line gives the turn back.
+            // If the waiter has left the queue, the send fails and returns the turn.
             match next.send(turn) {
                 Ok(()) => return,
                 Err(back) => turn = back,
@@ -152,12 +159,12 @@ impl<K: Key> Inner<K> {
     fn enqueue(&mut self, key: &K) -> oneshot::Receiver<Turn<K>> {
         let (sender, receiver) = oneshot::channel();
         match self.waiting.get_mut(key) {
-            Some(line) => {
-                // Leavers are cleared away where they would pile up.
-                if line.len().is_power_of_two() {
-                    line.retain(|waiter| !waiter.is_closed());
+            Some(queue) => {
+                // Remove cancelled waiters now and then, so that they do not pile up.
+                if queue.len().is_power_of_two() {
+                    queue.retain(|waiter| !waiter.is_closed());
                 }
-                line.push_back(sender);
+                queue.push_back(sender);
             }
             None => {
                 self.waiting.insert(key.clone(), VecDeque::from([sender]));
@@ -177,22 +184,22 @@ impl<K: Key> Inner<K> {
             None => drop(self.taken.insert(key.clone(), 1)),
         }
         self.all_taken += 1;
-        if self.all_taken.is_multiple_of(FORGET_EVERY) {
+        if self.all_taken.is_multiple_of(DECAY_EVERY) {
             self.taken.values_mut().for_each(|taken| *taken /= 2);
             self.taken.retain(|_, taken| *taken > 0);
         }
     }
 
-    /// Who is next; with nobody there the turn is free.
+    /// Removes and returns the next waiter. If the queue is empty, the turn becomes free.
     fn next(&mut self) -> Option<oneshot::Sender<Turn<K>>> {
-        // Of several that had as few, the one who waits longest.
+        // Among keys with equally few turns, `min_by_key` picks the one that has waited longest.
         while let Some(at) = (0..self.rotation.len()).min_by_key(|at| self.taken_by(&self.rotation[*at])) {
             let Some(key) = self.rotation.remove(at) else { break };
-            let Some(mut line) = self.waiting.remove(&key) else { continue };
-            let next = line.pop_front();
+            let Some(mut queue) = self.waiting.remove(&key) else { continue };
+            let next = queue.pop_front();
             self.count(&key);
-            if !line.is_empty() {
-                self.waiting.insert(key.clone(), line);
+            if !queue.is_empty() {
+                self.waiting.insert(key.clone(), queue);
                 self.rotation.push_back(key);
             }
             if next.is_some() {
@@ -204,24 +211,24 @@ impl<K: Key> Inner<K> {
     }
 }
 
-/// See [`FairTurns::share`].
+/// The future that [`FairTurns::share`] returns.
 pub struct Shared<K: Key, F> {
     turns: FairTurns<K>,
     key: K,
     turn: Option<Turn<K>>,
     waiting: Option<Pin<Box<dyn Future<Output = Turn<K>> + Send>>>,
-    flag: Arc<Flag>,
+    flag: Arc<WakeFlag>,
     future: Pin<Box<F>>,
 }
 
-/// Passes wakes on, and remembers that there was one.
+/// A waker that records and forwards each wake, to detect whether a future has woken itself.
 #[derive(Debug, Default)]
-struct Flag {
+struct WakeFlag {
     woken: AtomicBool,
     waker: Mutex<Option<Waker>>,
 }
 
-impl Wake for Flag {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
@@ -243,8 +250,8 @@ impl<K: Key, F> std::fmt::Debug for Shared<K, F> {
 
 impl<K: Key, F> Shared<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<Turn<K>> {
-        // Among the tasks of its own key this one is the last then.
-        if self.turn.is_some() && self.turns.is_wanted(&self.key) {
+        // After passing the turn on, this task queues behind the other tasks of its key.
+        if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
         }
         if let Some(turn) = self.turn.take() {
@@ -269,7 +276,7 @@ impl<K: Key, F: Future> Future for Shared<K, F> {
         self.flag.waker.lock().clone_from(&Some(context.waker().clone()));
         let waker = Waker::from(Arc::clone(&self.flag));
         let polled = self.future.as_mut().poll(&mut Context::from_waker(&waker));
-        // Not kept by who waits for something else, nor by who is done.
+        // Keep the turn only if the future yielded. Release it if the future has finished or is waiting for something else.
         self.turn = (polled.is_pending() && self.flag.woken.load(Ordering::Acquire)).then_some(turn);
         polled
     }
@@ -285,11 +292,11 @@ mod tests {
         Pin::new(future).poll(&mut Context::from_waker(std::task::Waker::noop()))
     }
 
-    /// The order in which everybody is served who came in this one, with one turn.
-    fn order(came: &str) -> String {
+    /// The order in which keys that arrive in the given order are served by a single turn.
+    fn order(arrivals: &str) -> String {
         let turns = FairTurns::new(1);
         let mut running = turns.try_acquire();
-        let mut waiting: Vec<_> = came
+        let mut waiting: Vec<_> = arrivals
             .chars()
             .map(|key| {
                 (
@@ -339,7 +346,7 @@ mod tests {
         take('a', 20);
         take('b', 10);
         assert_eq!(first(), 'b');
-        take('c', 10 * FORGET_EVERY);
+        take('c', 10 * DECAY_EVERY);
         assert_eq!(first(), 'a', "as many, so who came first");
     }
 
@@ -356,13 +363,13 @@ mod tests {
         let mut granted = Box::pin(turns.acquire(&'a'));
         assert!(poll(&mut granted).is_pending());
         drop(turn);
-        // It was granted a turn that it never looked at.
+        // This waiter was granted the turn, but is dropped before it is polled.
         drop(granted);
         assert!(turns.try_acquire().is_some());
         assert!(turns.try_acquire().is_some(), "the one before was given back at once");
     }
 
-    /// As long work does between its pieces.
+    /// Yields once, as long-running work does between steps.
     async fn pause() {
         let mut paused = false;
         std::future::poll_fn(|context| {

@@ -1,4 +1,5 @@
-//! What a role needs to live: time, supervision of tasks, ordered shutdown, readiness, signals. No product knowledge.
+//! Process infrastructure for the roles: time, memory budgets, task supervision, ordered shutdown, readiness and signals. It knows nothing
+//! about profiles.
 
 pub mod clock;
 pub mod memory;

@@ -1,16 +1,16 @@
-//! How much memory this process may use, and whether it is about to use all of it.
+//! Finds out how much memory this process may use, and whether it is close to that limit.
 //!
-//! Bounds of single parts are estimates, and their sum may be wrong; what the process really holds decides whether the kernel ends it. So
-//! both are looked at.
+//! The limits of single components rest on estimates, so their sum can be wrong. The kernel kills a process for its actual usage, so that
+//! is checked as well.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// The process is looked at after so many bytes more were asked for.
-const LOOK_EVERY_BYTES: u64 = 1 << 20;
+/// The process is measured again after this many bytes have been requested.
+const MEASURE_EVERY_BYTES: u64 = 1 << 20;
 
-/// The container's limit, or that of the service, or else the machine's memory. `None` where the system tells neither.
+/// The memory limit of the container or service, or else the machine's memory. `None` if the system reports neither.
 pub fn available_bytes() -> Option<u64> {
     let limits = cgroup_limits(Path::new("/proc/self/cgroup"), Path::new("/sys/fs/cgroup"));
     limits.into_iter().chain(machine_bytes()).min()
@@ -20,20 +20,20 @@ fn machine_bytes() -> Option<u64> {
     kib(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
 }
 
-/// Memory of the process that no file can give back. `None` where the system does not tell.
+/// The resident memory of the process that is not backed by files. `None` if the system does not report it.
 pub fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     kib(&status, "RssAnon:").or_else(|| kib(&status, "VmRSS:"))
 }
 
-/// `MemTotal:       24683136 kB`
+/// Parses a line such as `MemTotal:       24683136 kB` and returns bytes.
 fn kib(text: &str, name: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(name))?;
     value.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// Limits of the process's groups and of those above them, versions 1 and 2. In a container the group is often the root of what is mounted,
-/// whatever path the kernel names, so that is looked at too.
+/// The memory limits of the process's cgroups and their ancestors, for cgroup v1 and v2. The root of the mount is checked too: in a
+/// container it is often the process's own group, whatever path the kernel reports.
 fn cgroup_limits(groups: &Path, mounted: &Path) -> Vec<u64> {
     let text = std::fs::read_to_string(groups).unwrap_or_default();
     let mut limits = Vec::new();
@@ -47,7 +47,7 @@ fn cgroup_limits(groups: &Path, mounted: &Path) -> Vec<u64> {
         } else {
             continue;
         };
-        // A path with `..` belongs to another namespace: only its root can be seen.
+        // A path with `..` is outside this cgroup namespace, so only the root is visible.
         let relative = Path::new(path.trim_start_matches('/'));
         let is_plain = relative.components().all(|part| matches!(part, std::path::Component::Normal(_)));
         let group = if is_plain { root.join(relative) } else { root.clone() };
@@ -59,48 +59,48 @@ fn cgroup_limits(groups: &Path, mounted: &Path) -> Vec<u64> {
     limits
 }
 
-/// Tells when the process holds nearly all that it may. Clones share what was seen last.
+/// Reports when the process is close to its memory limit. Clones share the last measurement.
 #[derive(Clone)]
-pub struct MemoryPressure(Option<Arc<Watched>>);
+pub struct MemoryPressure(Option<Arc<Monitor>>);
 
-struct Watched {
+struct Monitor {
     max: u64,
     resident: Box<dyn Fn() -> Option<u64> + Send + Sync>,
-    /// Asked for since the last look.
-    asked: AtomicU64,
+    /// The bytes requested since the last measurement.
+    requested: AtomicU64,
     is_high: AtomicBool,
 }
 
 impl MemoryPressure {
-    /// Never.
+    /// Never reports pressure.
     pub fn never() -> Self {
         Self(None)
     }
 
-    /// When the process holds more than `max` bytes.
+    /// Reports pressure when the process uses more than `max` bytes.
     pub fn above(max: u64) -> Self {
         Self::of(max, resident_bytes)
     }
 
-    /// The same with another way to measure the process.
+    /// Like [`above`](Self::above), with a custom function that measures the process.
     pub fn of(max: u64, resident: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
-        let (asked, is_high) = (AtomicU64::new(0), AtomicBool::new(false));
-        Self(Some(Arc::new(Watched { max, resident: Box::new(resident), asked, is_high })))
+        let (requested, is_high) = (AtomicU64::new(0), AtomicBool::new(false));
+        Self(Some(Arc::new(Monitor { max, resident: Box::new(resident), requested, is_high })))
     }
 
-    /// How much more the process may hold now. `None` without a bound, or where the system does not report it.
+    /// How many more bytes the process may use now. `None` if there is no limit or the system does not report the usage.
     pub fn room_bytes(&self) -> Option<u64> {
-        let Watched { max, resident, .. } = self.0.as_deref()?;
+        let Monitor { max, resident, .. } = self.0.as_deref()?;
         Some(max.saturating_sub(resident()?))
     }
 
-    /// The bound, if the process is above it. `bytes` are about to be asked for: looking costs some microseconds, so it is done now and then
-    /// while all is well.
+    /// Returns the limit if the process is above it. `bytes` is the amount that the caller is about to allocate. Measuring takes a few
+    /// microseconds, so it is done only occasionally while the process is below the limit.
     pub fn exceeded(&self, bytes: u64) -> Option<u64> {
-        let Watched { max, resident, asked, is_high } = self.0.as_deref()?;
-        let due = asked.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes) >= LOOK_EVERY_BYTES;
+        let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
+        let due = requested.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes) >= MEASURE_EVERY_BYTES;
         if due || is_high.load(Ordering::Relaxed) {
-            asked.store(0, Ordering::Relaxed);
+            requested.store(0, Ordering::Relaxed);
             is_high.store(resident().is_some_and(|resident| resident > *max), Ordering::Relaxed);
         }
         is_high.load(Ordering::Relaxed).then_some(*max)
@@ -109,7 +109,7 @@ impl MemoryPressure {
 
 impl std::fmt::Debug for MemoryPressure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("MemoryPressure").field(&self.0.as_ref().map(|watched| watched.max)).finish()
+        f.debug_tuple("MemoryPressure").field(&self.0.as_ref().map(|monitor| monitor.max)).finish()
     }
 }
 
@@ -151,7 +151,7 @@ mod tests {
         let pressure = MemoryPressure::of(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
         assert_eq!(pressure.exceeded(1), None, "not looked at yet");
-        assert_eq!(pressure.exceeded(LOOK_EVERY_BYTES), Some(100));
+        assert_eq!(pressure.exceeded(MEASURE_EVERY_BYTES), Some(100));
         assert_eq!(pressure.exceeded(1), Some(100));
         resident.store(99, Ordering::Relaxed);
         assert_eq!(pressure.exceeded(1), None, "looked at each time while it is high");

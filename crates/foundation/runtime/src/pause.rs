@@ -1,11 +1,11 @@
-//! Long work gives the thread back between pieces. No runtime is named here: any executor polls again after the wake.
+//! Lets long computations yield the thread between steps. It works with any executor, because it only wakes its own task.
 
 use std::task::Poll;
 
-/// Small steps between two pauses, such as to add a sample to a sum: about half a millisecond.
+/// The number of small steps, such as adding a sample to a sum, between two pauses. They take about half a millisecond.
 pub const STEPS_BETWEEN_PAUSES: usize = 128 * 1024;
 
-/// Lets other tasks run once. A dropped query ends at such a point.
+/// Yields to other tasks once. This is also where a cancelled query stops.
 pub async fn pause() {
     let mut paused = false;
     std::future::poll_fn(|context| {

@@ -1,8 +1,11 @@
-//! One budget for what the queries of a process build, whichever role builds it (docs/operations/memory.md#queries).
+//! A single memory budget for all queries of a process, across all roles (docs/operations/memory.md#queries).
 //!
-//! Code that builds something large holds a [`Charge`] of that size. If a charge does not fit, the largest query is dropped and starts
-//! again later, frugally and without other large ones. No query waits while it holds what another one waits for, so there is no deadlock.
-//! A refusal ends the query's future from outside, so the code in between cannot mistake it for the failure of a block or a member.
+//! Code that builds something large holds a [`Charge`] of that size. If a charge does not fit, the largest query is cancelled. It restarts
+//! later in frugal mode, without other large queries. A query never waits while it holds memory that another is waiting for, so there is no
+//! deadlock.
+//!
+//! A refusal drops the query's future instead of returning an error through it. The code in between therefore cannot mistake it for a
+//! failed block or member.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,23 +20,23 @@ use crate::memory::MemoryPressure;
 
 /// Charges change in steps of this size, so that small queries take no lock.
 const STEP_BYTES: u64 = 1 << 20;
-/// A query with less than this share of the budget is small: it runs even while other parts of the process use all memory.
+/// A query that uses at most `1 / SMALL_SHARE` of the budget is small. It runs even if other parts of the process use all memory.
 const SMALL_SHARE: u64 = 64;
-/// A query that starts again waits until the others hold less than this share.
+/// Before a query restarts, it waits until the others use at most `1 / QUIET_SHARE` of the budget.
 const QUIET_SHARE: u64 = 8;
-/// Attempts of a query, including the first.
+/// Maximum number of attempts per query, including the first.
 const ATTEMPTS_MAX: u32 = 3;
-/// How long a charge waits for memory that is on its way back. The allocator returns freed memory after a second.
+/// How long a charge waits for memory that is about to be freed. The allocator returns freed memory to the system after a second.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
-static OF_PROCESS: OnceLock<Arc<QueryBudget>> = OnceLock::new();
+static PROCESS_BUDGET: OnceLock<Arc<QueryBudget>> = OnceLock::new();
 
 tokio::task_local! {
     static CURRENT: QueryMemory;
 }
 
-/// A query that did not fit.
+/// The error for a query that does not fit into the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the query needs more memory than is free; queries may use {} MiB (memory.limit): select fewer services or labels, or shorten the range",
@@ -44,16 +47,16 @@ pub struct QueryTooLarge {
     pub bytes_max: u64,
 }
 
-/// The memory of all queries of a process.
+/// The memory budget that all queries of a process share.
 #[derive(Debug)]
 pub struct QueryBudget {
     bytes_max: u64,
-    /// Charges are estimates, and other parts of the process need memory too. So what the process really holds counts as well.
+    /// The actual usage of the process is checked too, because charges are estimates and other components also need memory.
     pressure: MemoryPressure,
     clock: SharedClock,
     accounts: Mutex<Accounts>,
-    /// Held by the query that has started again. The others queue for it.
-    second_chance: tokio::sync::Mutex<()>,
+    /// Held by a restarted query, so that restarted queries run one at a time.
+    restart_lock: tokio::sync::Mutex<()>,
     next_id: AtomicU64,
     restarts: AtomicU64,
     refusals: AtomicU64,
@@ -62,7 +65,7 @@ pub struct QueryBudget {
 #[derive(Debug, Default)]
 struct Accounts {
     bytes: u64,
-    /// Only of queries that hold something.
+    /// The bytes held by each attempt. Attempts that hold nothing have no entry.
     by_id: BTreeMap<u64, (u64, Arc<Attempt>)>,
 }
 
@@ -71,13 +74,13 @@ struct Accounts {
 struct Attempt {
     id: u64,
     is_frugal: bool,
-    /// Cancelled to drop it.
+    /// Cancelling this token drops the attempt's future.
     dropped: CancellationToken,
-    /// It has its answer, and holds memory only until that is sent.
+    /// The attempt has finished, and holds memory only until its answer is sent.
     is_done: AtomicBool,
 }
 
-/// What a query is charged to. Clones are of the same query.
+/// The account to which a query's memory is charged. Clones refer to the same query.
 #[derive(Clone, Debug, Default)]
 pub struct QueryMemory(Option<(Arc<QueryBudget>, Arc<Attempt>)>);
 
@@ -88,38 +91,39 @@ pub struct Charge {
     bytes: u64,
 }
 
-/// Runs a query within the budget of the process, if it has one. `attempt` is called again if the query had to give way.
+/// Runs a query within the budget of the process, if one is installed. `attempt` is called again if the query was cancelled to free memory.
 pub async fn within_budget<F: Future>(attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
-    match OF_PROCESS.get() {
+    match PROCESS_BUDGET.get() {
         Some(budget) => budget.run(attempt).await,
         None => Ok(attempt().await),
     }
 }
 
 impl QueryBudget {
-    /// Queries may hold `bytes_max` together, and may not raise the process above `pressure`.
+    /// Creates a budget of `bytes_max` for all queries together. Queries must also keep the process below the limit of `pressure`.
     pub fn new(bytes_max: u64, pressure: MemoryPressure, clock: SharedClock) -> Arc<Self> {
-        let (accounts, second_chance) = Default::default();
+        let (accounts, restart_lock) = Default::default();
         let [next_id, restarts, refusals] = Default::default();
-        Arc::new(Self { bytes_max, pressure, clock, accounts, second_chance, next_id, restarts, refusals })
+        Arc::new(Self { bytes_max, pressure, clock, accounts, restart_lock, next_id, restarts, refusals })
     }
 
-    /// Makes this the budget of [`within_budget`]. Called once, at the start.
+    /// Makes this the budget that [`within_budget`] uses. Call it once, at startup.
     pub fn install(self: &Arc<Self>) {
-        OF_PROCESS.get_or_init(|| Arc::clone(self));
+        PROCESS_BUDGET.get_or_init(|| Arc::clone(self));
     }
 
-    /// What queries hold now.
+    /// The bytes that queries currently hold.
     pub fn bytes(&self) -> u64 {
         self.accounts.lock().bytes
     }
 
-    /// How often a query has had to start again, and how many queries have failed.
+    /// The number of query restarts, and the number of queries that failed for lack of memory.
     pub fn restarts_and_refusals(&self) -> (u64, u64) {
         (self.restarts.load(Ordering::Relaxed), self.refusals.load(Ordering::Relaxed))
     }
 
-    /// Runs a query. Within another query, such as a role that the querier calls in memory, it is a part of that one.
+    /// Runs a query within this budget. A nested query, such as the querier's in-process call to another role, is charged to the outer
+    /// query.
     pub async fn run<F: Future>(self: &Arc<Self>, attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
         if QueryMemory::current().0.is_some() {
             return Ok(attempt().await);
@@ -127,14 +131,14 @@ impl QueryBudget {
         if let Some(output) = self.attempt(false, &attempt).await {
             return Ok(output);
         }
-        let _alone = self.second_chance.lock().await;
+        let _alone = self.restart_lock.lock().await;
         for _ in 1..ATTEMPTS_MAX {
             self.restarts.fetch_add(1, Ordering::Relaxed);
             self.until_quiet().await;
             if let Some(output) = self.attempt(true, &attempt).await {
                 return Ok(output);
             }
-            // Without large queries beside it, another attempt would end the same way.
+            // If no other large query was running, another attempt would fail in the same way.
             if self.until_quiet().await {
                 break;
             }
@@ -143,7 +147,7 @@ impl QueryBudget {
         Err(QueryTooLarge { bytes_max: self.bytes_max })
     }
 
-    /// `None` if it was dropped.
+    /// Runs one attempt. Returns `None` if it was cancelled.
     async fn attempt<F: Future>(self: &Arc<Self>, is_frugal: bool, work: &impl Fn() -> F) -> Option<F::Output> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
@@ -153,7 +157,8 @@ impl QueryBudget {
         output
     }
 
-    /// Waits until no large query holds memory. True if no other one did: what a dropped query holds is on its way back.
+    /// Waits, for a limited time, until queries hold little memory. Returns true if no other large query was running meanwhile. Cancelled
+    /// queries do not count, because their memory is about to be freed.
     async fn until_quiet(&self) -> bool {
         let mut was_quiet = true;
         let until = self.clock.monotonic() + 10 * WAIT_MAX;
@@ -168,7 +173,7 @@ impl QueryBudget {
         was_quiet
     }
 
-    /// Ends when the bytes are granted. Never ends if the attempt is dropped instead.
+    /// Completes when the bytes are granted. Never completes if the attempt is cancelled instead.
     async fn take(&self, attempt: &Arc<Attempt>, bytes: u64) {
         let until = self.clock.monotonic() + WAIT_MAX;
         while !self.try_take(attempt, bytes, self.clock.monotonic() < until) {
@@ -179,7 +184,7 @@ impl QueryBudget {
         }
     }
 
-    /// Grants the bytes, or drops the largest query so that the next call can.
+    /// Grants the bytes if they fit. Otherwise it may cancel the largest query, so that a later call succeeds.
     fn try_take(&self, attempt: &Arc<Attempt>, bytes: u64, can_wait: bool) -> bool {
         let room = self.pressure.room_bytes().unwrap_or(u64::MAX);
         let mut accounts = self.accounts.lock();
@@ -193,7 +198,8 @@ impl QueryBudget {
         let others = || accounts.by_id.values().filter(|(_, other)| other.id != attempt.id);
         let is_leaving = |other: &Attempt| other.dropped.is_cancelled() || other.is_done.load(Ordering::Relaxed);
         let leaving: u64 = others().filter(|(_, other)| is_leaving(other)).map(|(held, _)| held).sum();
-        // A query that has started again has given way once. Otherwise a stream of new queries could use up its attempts.
+        // A restarted query takes priority, because it has already been cancelled once. Otherwise a stream of new queries could use up its
+        // attempts.
         let is_large = |held: u64| held > self.bytes_max / SMALL_SHARE;
         let large = || others().filter(|(held, other)| is_large(*held) && !is_leaving(other));
         match large().max_by_key(|(held, other)| (!other.is_frugal, *held)) {
@@ -201,13 +207,13 @@ impl QueryBudget {
             _ if leaving >= bytes => {}
             Some((held, other)) if !other.is_frugal && (attempt.is_frugal || *held > wanted) => other.dropped.cancel(),
             Some(_) => attempt.dropped.cancel(),
-            // No query is in the way: the allocator may be about to return memory.
+            // No other large query is to blame. Wait, because the allocator may be about to return memory.
             None => {}
         }
         false
     }
 
-    fn give_back(&self, attempt: &Attempt, bytes: u64) {
+    fn release(&self, attempt: &Attempt, bytes: u64) {
         let mut accounts = self.accounts.lock();
         accounts.bytes -= bytes;
         if let Some((held, _)) = accounts.by_id.get_mut(&attempt.id) {
@@ -220,43 +226,44 @@ impl QueryBudget {
 }
 
 impl QueryMemory {
-    /// That of the query which this task works for; without a limit outside of a query. Other tasks have to be given it.
+    /// The account of the query that the current task works for. Outside a query, it is unlimited. Spawned tasks do not inherit it; pass it
+    /// on with [`scope`](Self::scope).
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
-    /// Makes this the [`current`](Self::current) one of a future.
+    /// Runs `future` with this account as the [`current`](Self::current) one.
     pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
-    /// Has the query been dropped before? Then it should save memory, even if that takes longer.
+    /// Whether the query was restarted for lack of memory. If so, it should save memory even at the cost of time.
     pub fn is_frugal(&self) -> bool {
         self.0.as_ref().is_some_and(|(_, attempt)| attempt.is_frugal)
     }
 }
 
 impl Charge {
-    /// No bytes yet, of the current query.
+    /// An empty charge against the current query.
     pub fn empty() -> Self {
         Self { memory: QueryMemory::current(), bytes: 0 }
     }
 
-    /// These bytes of the current query; see [`set`](Self::set).
+    /// Charges `bytes` to the current query, as [`set`](Self::set) does.
     pub async fn of(bytes: usize) -> Self {
         let mut charge = Self::empty();
         charge.set(bytes).await;
         charge
     }
 
-    /// Changes the size. If it does not fit, this waits, or the future of the query is dropped.
+    /// Changes the size of the charge. If the new size does not fit, this either waits or the query's future is dropped.
     pub async fn set(&mut self, bytes: usize) {
         let Some((budget, attempt)) = &self.memory.0 else { return };
         let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;
         if bytes > self.bytes {
             budget.take(attempt, bytes - self.bytes).await;
         } else if bytes < self.bytes {
-            budget.give_back(attempt, self.bytes - bytes);
+            budget.release(attempt, self.bytes - bytes);
         }
         self.bytes = bytes;
     }
@@ -265,7 +272,7 @@ impl Charge {
 impl Drop for Charge {
     fn drop(&mut self) {
         if let Some((budget, attempt)) = self.memory.0.as_ref().filter(|_| self.bytes > 0) {
-            budget.give_back(attempt, self.bytes);
+            budget.release(attempt, self.bytes);
         }
     }
 }

@@ -1,22 +1,22 @@
-//! Is this process ready to be sent work? Named conditions, all of which must hold.
+//! Tracks whether this process is ready to receive work.
 
 use std::collections::BTreeMap;
 
 use parking_lot::RwLock;
 
-/// See the module. Share it by `Arc`.
+/// A set of named conditions that must all hold for the process to be ready. Share it in an `Arc`.
 #[derive(Debug, Default)]
 pub struct Readiness {
     conditions: RwLock<BTreeMap<&'static str, bool>>,
 }
 
 impl Readiness {
-    /// Declares that a condition must hold, and whether it does.
+    /// Adds a condition or updates whether it holds.
     pub fn set(&self, condition: &'static str, holds: bool) {
         self.conditions.write().insert(condition, holds);
     }
 
-    /// `Ok` when every declared condition holds, else the names of those that do not.
+    /// Returns `Ok` if all conditions hold, and otherwise the names of those that do not.
     pub fn check(&self) -> Result<(), Vec<&'static str>> {
         let conditions = self.conditions.read();
         let missing: Vec<_> = conditions.iter().filter(|(_, holds)| !**holds).map(|(name, _)| *name).collect();

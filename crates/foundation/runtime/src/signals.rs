@@ -1,11 +1,11 @@
-//! When the operator asks the process to stop.
+//! Waits for the signals that stop the process.
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Ends at the first SIGTERM or SIGINT, with its name.
+/// Waits for the first SIGTERM or SIGINT and returns its name.
 ///
 /// # Errors
-/// When the process may not listen for signals.
+/// Fails if the signal handlers cannot be installed.
 pub async fn stop_signal() -> std::io::Result<&'static str> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;

@@ -1,8 +1,8 @@
-//! The order of a process's life: parts start one after the other, and stop in the reverse order, each within its time. Parts of one stage
-//! stop together.
+//! Supervises the parts of a process. Parts start one after another and stop in reverse order, each within its timeout. Parts of the same
+//! stage stop concurrently.
 //!
-//! A part is either a task that runs until it is told to stop, or something started already that has a stop to be awaited. A task
-//! that ends by itself, fails or panics ends the process: a server that limps on with a part missing is worse than a restart.
+//! A part is either a task that runs until it is told to stop, or a stop hook for something that is already running. A task that returns
+//! early, fails or panics ends the process, because a restart is better than a server with a part missing.
 
 use std::fmt;
 use std::pin::Pin;
@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
 use crate::clock::SharedClock;
-use crate::tasks::{doomed, panic_text};
+use crate::tasks::{panic_if_injected, panic_text};
 use crate::{SupervisorError, with_causes};
 
-/// Longest time for each stage after a task has failed.
-const AFTER_FAILURE: Duration = Duration::from_secs(5);
+/// The maximum time that each stage gets to stop after a task has failed.
+const STOP_TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 type Stop = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -35,31 +35,31 @@ struct Part {
     work: Work,
 }
 
-/// All parts of a process in the order they were started.
+/// Holds all parts of a process, in the order in which they were started.
 pub struct Supervisor {
     clock: SharedClock,
     parts: Vec<Part>,
-    /// Of the parts to come; `None`: each is a stage of its own.
+    /// The stage for parts that are added next. With `None`, each part is a stage of its own.
     stage: Option<usize>,
     ended: mpsc::Receiver<SupervisorError>,
     report: mpsc::Sender<SupervisorError>,
 }
 
 impl Supervisor {
-    /// Nothing runs yet. The clock measures how long parts take to stop.
+    /// Creates a supervisor with no parts. The clock times their shutdown.
     pub fn new(clock: SharedClock) -> Self {
-        // Only the first report counts: whoever finds the place taken has nothing to add.
+        // Only the first failure is reported. Later ones find the channel full and are dropped.
         let (report, ended) = mpsc::channel(1);
         Self { clock, parts: Vec::new(), stage: None, ended, report }
     }
 
-    /// What is started from now on belongs to this stage; the highest stops first.
+    /// Puts the parts that are added from now on into this stage. The highest stage stops first.
     pub fn stage(&mut self, stage: usize) -> &mut Self {
         self.stage = Some(stage);
         self
     }
 
-    /// Does something that must not outlast the failure of a task.
+    /// Runs `work`, but abandons it as soon as a task fails.
     pub async fn unless_failed<T>(&mut self, work: impl Future<Output = T>) -> Result<T, SupervisorError> {
         tokio::select! {
             biased;
@@ -68,14 +68,14 @@ impl Supervisor {
         }
     }
 
-    /// Starts a task that runs until its token is cancelled; `within` is the time it has to end after that.
+    /// Starts a task that runs until its token is cancelled. It must then finish within `within`, or it is aborted.
     pub fn task<F, E>(&mut self, name: &'static str, within: Duration, run: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: std::error::Error + Send + 'static,
     {
         let (stop, done) = (CancellationToken::new(), CancellationToken::new());
-        let task = tokio::spawn(doomed(name, run(stop.clone())));
+        let task = tokio::spawn(panic_if_injected(name, run(stop.clone())));
         let abort = task.abort_handle();
         let watcher = Watcher { part: name, stop: stop.clone(), done: done.clone(), report: self.report.clone() };
         tokio::spawn(
@@ -84,7 +84,7 @@ impl Supervisor {
         self.push(name, within, Work::Task { stop, done, abort });
     }
 
-    /// Notes how something that runs already is stopped, and the time that may take.
+    /// Registers a stop hook for something that is already running, with a timeout of `within`.
     pub fn on_stop(&mut self, name: &'static str, within: Duration, stop: impl Future<Output = ()> + Send + 'static) {
         self.push(name, within, Work::Hook(Box::pin(stop)));
     }
@@ -94,7 +94,7 @@ impl Supervisor {
         self.parts.push(Part { stage, name, within, work });
     }
 
-    /// Waits until `stop` is done or a task ends, then stops all parts, the last started first.
+    /// Waits until `stop` completes or a task ends, then stops all parts in reverse order.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), SupervisorError> {
         let outcome = tokio::select! {
             biased;
@@ -104,8 +104,8 @@ impl Supervisor {
         if let Err(error) = &outcome {
             error!(%error, "a part of the process is gone, stopping the rest");
         }
-        // What is broken may keep others from ending, and a restart mends it.
-        let within_max = if outcome.is_ok() { Duration::MAX } else { AFTER_FAILURE };
+        // After a failure, stop quickly: the broken part may block the others, and a restart fixes it.
+        let within_max = if outcome.is_ok() { Duration::MAX } else { STOP_TIMEOUT_AFTER_FAILURE };
         self.parts.sort_by_key(|part| part.stage);
         while let Some(stage) = self.parts.last().map(|part| part.stage) {
             let begin = self.parts.partition_point(|part| part.stage < stage);
@@ -123,13 +123,13 @@ impl Part {
         let late = match self.work {
             Work::Task { stop, done, abort } => {
                 stop.cancel();
-                let late = is_late(clock, within, done.cancelled()).await;
+                let late = times_out(clock, within, done.cancelled()).await;
                 if late {
                     abort.abort();
                 }
                 late
             }
-            Work::Hook(stop) => is_late(clock, within, stop).await,
+            Work::Hook(stop) => times_out(clock, within, stop).await,
         };
         if late {
             warn!(part = self.name, within = ?within, "did not stop in time and was cut off");
@@ -137,7 +137,7 @@ impl Part {
     }
 }
 
-async fn is_late(clock: &SharedClock, within: Duration, work: impl Future<Output = ()>) -> bool {
+async fn times_out(clock: &SharedClock, within: Duration, work: impl Future<Output = ()>) -> bool {
     tokio::select! {
         biased;
         () = work => false,
@@ -162,7 +162,7 @@ impl Watcher {
             Err(error) if error.is_panic() => {
                 Some(SupervisorError::Panicked { part, message: panic_text(&*error.into_panic()) })
             }
-            // Aborted by us: it was late.
+            // The supervisor aborted the task because it did not stop in time.
             Err(_) => None,
         };
         if let Some(error) = error {

@@ -1,5 +1,5 @@
-//! Tasks that a part of the process runs for as long as it lives. The first that ends though nobody told it to is the failure of the part, which
-//! whoever supervises it awaits.
+//! Background tasks that a component runs for its whole lifetime. If one of them ends without being told to, the component has failed, and
+//! its supervisor learns that from [`Tasks::failed`].
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::SupervisorError;
 
-/// See the module.
+/// The background tasks of one component, and the first failure among them.
 #[derive(Debug, Default)]
 pub struct Tasks {
     running: Mutex<Vec<JoinHandle<()>>>,
@@ -21,26 +21,26 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Runs a task that may end only once `stop` is cancelled.
+    /// Spawns a task. It counts as a failure if the task panics, or returns before `stop` is cancelled.
     pub fn spawn(&self, name: &'static str, stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'static) {
         let (stop, failed) = (stop.clone(), self.failed.clone());
         let task = async move {
-            let error = match AssertUnwindSafe(doomed(name, work)).catch_unwind().await {
+            let error = match AssertUnwindSafe(panic_if_injected(name, work)).catch_unwind().await {
                 Ok(()) if stop.is_cancelled() => return,
                 Ok(()) => SupervisorError::Ended { part: name },
                 Err(panic) => SupervisorError::Panicked { part: name, message: panic_text(&*panic) },
             };
-            note(&failed, error);
+            record_failure(&failed, error);
         };
         self.running.lock().push(tokio::spawn(task));
     }
 
-    /// Notes a failure of something that a task works with.
+    /// Records the failure of something that the tasks depend on.
     pub fn fail(&self, error: SupervisorError) {
-        note(&self.failed, error);
+        record_failure(&self.failed, error);
     }
 
-    /// Ends with the first failure; never where there is none.
+    /// Waits for the first failure. Never completes if nothing fails.
     pub async fn failed(&self) -> SupervisorError {
         let mut failed = self.failed.subscribe();
         match failed.wait_for(Option::is_some).await.ok().and_then(|error| error.clone()) {
@@ -49,17 +49,17 @@ impl Tasks {
         }
     }
 
-    /// Waits until all of them have ended, which somebody must have told them to.
+    /// Waits until all tasks have ended. The caller must tell them to stop first.
     pub async fn join(&self) {
         let running = std::mem::take(&mut *self.running.lock());
         for task in running {
-            // One that was cancelled with the runtime has nothing left to do.
+            // A join error means that the runtime cancelled the task, so there is nothing left to wait for.
             let _ = task.await;
         }
     }
 }
 
-fn note(failed: &watch::Sender<Option<SupervisorError>>, error: SupervisorError) {
+fn record_failure(failed: &watch::Sender<Option<SupervisorError>>, error: SupervisorError) {
     failed.send_if_modified(|first| {
         let is_first = first.is_none();
         if is_first {
@@ -69,17 +69,17 @@ fn note(failed: &watch::Sender<Option<SupervisorError>>, error: SupervisorError)
     });
 }
 
-/// The task that a test wants to panic. One for the whole process, so that no part must hand it down to the next.
-static DOOMED: OnceLock<String> = OnceLock::new();
+/// The name of the task that a test wants to panic. It is global, so that components need not pass it along.
+static PANICKING_TASK: OnceLock<String> = OnceLock::new();
 
-/// The task of this name panics when it begins: for tests of what the process makes of that.
+/// Makes the task with this name panic when it starts, to test how the process handles that.
 pub fn doom_task(name: &str) {
-    // Told once, at the start of the process.
-    let _ = DOOMED.set(name.to_owned());
+    // This is set once, at startup; later calls are ignored.
+    let _ = PANICKING_TASK.set(name.to_owned());
 }
 
-pub(crate) async fn doomed<T>(name: &'static str, work: impl Future<Output = T>) -> T {
-    assert!(DOOMED.get().is_none_or(|doomed| doomed != name), "on purpose");
+pub(crate) async fn panic_if_injected<T>(name: &'static str, work: impl Future<Output = T>) -> T {
+    assert!(PANICKING_TASK.get().is_none_or(|task| task != name), "on purpose");
     work.await
 }
 

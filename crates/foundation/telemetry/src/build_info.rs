@@ -1,28 +1,28 @@
-//! Which build this is.
+//! The version and Git revision of this build.
 
 use std::sync::OnceLock;
 
-/// What only the program knows, so that a commit does not compile this crate and all above it anew.
+/// Revision and branch. The binary sets them at run time, so that a new commit does not recompile this crate and all that depend on it.
 static ORIGIN: OnceLock<(&str, &str)> = OnceLock::new();
 
 /// Version and origin of this binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BuildInfo {
-    /// SemVer.
+    /// The semantic version.
     pub version: &'static str,
-    /// Git revision; empty when neither `FLAMELAKE_REVISION` nor git told it to the build, and in programs that do not say.
+    /// The Git revision. Empty if the build got none from `FLAMELAKE_REVISION` or Git, or if the program does not set it.
     pub revision: &'static str,
-    /// Git branch; empty like the revision.
+    /// The Git branch. Empty in the same cases as the revision.
     pub branch: &'static str,
 }
 
 impl BuildInfo {
-    /// The first act of a program: from where it was built. Once; later words change nothing.
+    /// Sets the revision and branch. Call it at the very start of the program; later calls have no effect.
     pub fn came_from(revision: &'static str, branch: &'static str) {
         let _ = ORIGIN.set((revision, branch));
     }
 
-    /// Of this binary.
+    /// The build information of this binary.
     pub fn current() -> Self {
         let (revision, branch) = ORIGIN.get().copied().unwrap_or_default();
         Self { version: env!("CARGO_PKG_VERSION"), revision, branch }

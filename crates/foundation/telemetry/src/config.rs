@@ -1,4 +1,4 @@
-//! Keys of logs and traces.
+//! The configuration keys for server logs and traces.
 
 use flamelake_config::Word;
 

@@ -1,7 +1,7 @@
-//! Exemplars: for each bucket of a histogram the last observation that has a trace, so that a slow request on a board leads to its spans.
+//! Exemplars: the latest traced observation in each histogram bucket. They link a slow request on a dashboard to its spans.
 //!
-//! The registry knows no exemplars. They are kept beside it by the line that their bucket has in the text format, and written to that line
-//! where a scraper takes OpenMetrics.
+//! The metrics registry does not support exemplars. They are stored separately, keyed by their bucket's line in the text format, and
+//! appended to that line if the scraper accepts OpenMetrics.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::TraceIds;
 
-/// Content type of what [`Exemplars::open_metrics`] gives.
+/// The content type of the output of [`Exemplars::open_metrics`].
 pub const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// More lines than this have none: histograms of closed labels stay far below.
+/// Maximum number of buckets with an exemplar. Histograms with a fixed set of label values stay far below it.
 const LINES_MAX: usize = 10_000;
 
-/// Clones share them.
+/// The exemplars of all histograms. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Exemplars(Arc<Mutex<HashMap<String, Exemplar>>>);
 
@@ -27,7 +27,7 @@ struct Exemplar {
 }
 
 impl Exemplars {
-    /// Notes an observation of a histogram with these labels (in the order of their names) and upper bounds of its buckets.
+    /// Records an observation of the histogram `name`. `labels` must be sorted by name, and `bounds` are the upper bounds of its buckets.
     pub fn note(
         &self,
         name: &str,
@@ -44,26 +44,27 @@ impl Exemplars {
         }
     }
 
-    /// Is there any?
+    /// Whether no exemplar has been recorded.
     pub fn is_empty(&self) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// The text format as OpenMetrics, with exemplars: counters lose `_total` in what is said about them, and the end is marked.
+    /// Converts the Prometheus text format to OpenMetrics and adds the exemplars. Counters lose `_total` in their `HELP` and `TYPE` lines,
+    /// and `# EOF` is appended.
     pub fn open_metrics(&self, text: &str) -> String {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut out = String::with_capacity(text.len() + all.len() * 100);
         let mut help = None;
         for line in text.lines() {
             if line.starts_with("# HELP ") {
-                // The type, which comes next, says what the metric is called.
+                // Hold the line back, because the family's name depends on the `TYPE` line that follows.
                 help = Some(line);
                 continue;
             }
             if let Some(about) = line.strip_prefix("# TYPE ") {
                 let (name, kind) = about.split_once(' ').unwrap_or((about, "unknown"));
                 let family = if kind == "counter" { name.strip_suffix("_total") } else { Some(name) };
-                // A counter by another name than counters have may not be called one.
+                // OpenMetrics allows the type `counter` only for names that end in `_total`.
                 let (family, kind) = family.map_or((name, "unknown"), |family| (family, kind));
                 if let Some((_, words)) = help.take().and_then(|help| help["# HELP ".len()..].split_once(' ')) {
                     let _ = writeln!(out, "# HELP {family} {words}");
@@ -82,7 +83,7 @@ impl Exemplars {
     }
 }
 
-/// As the text format begins it; `None` = the bucket without an upper bound.
+/// The start of a bucket's line in the text format. A `bound` of `None` is the `+Inf` bucket.
 fn bucket_line(name: &str, labels: &[(&str, &str)], bound: Option<f64>) -> String {
     let mut line = format!("{name}_bucket{{");
     for (label, value) in labels {

@@ -1,4 +1,4 @@
-//! How the process tells about itself: logs, traces, metrics, build info. No product knowledge.
+//! The process's own telemetry: server logs, traces, metrics and build information. It knows nothing about profiles.
 
 mod build_info;
 mod config;

@@ -1,4 +1,5 @@
-//! Log lines as `ts=… level=info target=… msg="…" key=value`: one line each, greppable, no colours.
+//! Formats log messages as `ts=… level=info target=… msg="…" key=value`: one line each and without colours, so that they are easy to
+//! search.
 
 use std::fmt::{self, Write as _};
 
@@ -85,7 +86,7 @@ impl Visit for Line {
     }
 }
 
-/// Quoted if it would not read as one word.
+/// A value, which is quoted if it would not be parsed as one word.
 struct Value<'a>(&'a str);
 
 impl fmt::Display for Value<'_> {
@@ -106,9 +107,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Default)]
-    struct Lines(Arc<Mutex<Vec<u8>>>);
+    struct Output(Arc<Mutex<Vec<u8>>>);
 
-    impl io::Write for Lines {
+    impl io::Write for Output {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().extend_from_slice(bytes);
             Ok(bytes.len())
@@ -119,7 +120,7 @@ mod tests {
         }
     }
 
-    impl MakeWriter<'_> for Lines {
+    impl MakeWriter<'_> for Output {
         type Writer = Self;
 
         fn make_writer(&self) -> Self {
@@ -128,7 +129,7 @@ mod tests {
     }
 
     fn check(log: impl FnOnce(), expected: &str) {
-        let lines = Lines::default();
+        let lines = Output::default();
         let subscriber =
             tracing_subscriber::fmt().event_format(Logfmt).fmt_fields(LogfmtFields).with_writer(lines.clone()).finish();
         tracing::subscriber::with_default(subscriber, log);

@@ -1,4 +1,4 @@
-//! Structured logs on standard error, and own traces by OTLP when asked.
+//! Sets up structured logs on standard error and, if configured, the export of traces with OTLP.
 
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_otlp::tonic_types::transport::ClientTlsConfig;
@@ -15,37 +15,38 @@ use crate::{BuildInfo, SPAN, TelemetryConfig};
 /// Why logs or traces cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// `log.level` does not parse.
+    /// `log.level` cannot be parsed.
     #[error("log.level {level:?} is neither a level nor a list of module=level")]
     Level {
-        /// As given.
+        /// The configured value.
         level: String,
-        /// Why.
+        /// The parser's error.
         #[source]
         source: tracing_subscriber::filter::ParseError,
     },
     /// `log.format` is unknown.
     #[error("log.format {format:?} is unknown: use logfmt or json")]
     Format {
-        /// As given.
+        /// The configured value.
         format: String,
     },
     /// The OTLP exporter refused its endpoint.
     #[error("tracing.otlp-endpoint {endpoint:?} cannot be used")]
     Endpoint {
-        /// As given.
+        /// The configured value.
         endpoint: String,
-        /// Why.
+        /// The exporter's error.
         #[source]
         source: opentelemetry_otlp::ExporterBuildError,
     },
-    /// Somebody was first.
+    /// A global subscriber is already installed.
     #[error("logs are set up twice in one process")]
-    Twice,
+    AlreadyInitialised,
 }
 
-/// The filter takes a word that it does not know for the name of a module, and would write nothing at all.
-fn levels(text: &str) -> String {
+/// Translates level names of other programs, such as `warning`. The filter would treat an unknown word as a module name and log nothing at
+/// all.
+fn normalise_levels(text: &str) -> String {
     let level = |word: &str| match word.to_ascii_lowercase().as_str() {
         "warning" => "warn".to_owned(),
         "critical" | "fatal" => "error".to_owned(),
@@ -58,29 +59,29 @@ fn levels(text: &str) -> String {
     text.split(',').map(directive).collect::<Vec<_>>().join(",")
 }
 
-/// Sends what is left of the traces when dropped.
+/// Flushes the remaining traces when dropped.
 #[derive(Debug)]
 pub struct TelemetryGuard(Option<SdkTracerProvider>);
 
 impl Drop for TelemetryGuard {
     fn drop(&mut self) {
         if let Some(provider) = self.0.take() {
-            // The process ends: traces that cannot be sent any more are lost, and nobody is left to be told.
+            // The process is exiting, so a failure to send the last traces cannot be handled or reported.
             let _ = provider.shutdown();
         }
     }
 }
 
-/// Sets up logs and traces for the whole process, once. `about` are attributes of all its traces (OpenTelemetry's names). Needs a tokio runtime when
-/// traces are on.
-pub fn init(config: &TelemetryConfig, about: &[(&'static str, &str)]) -> Result<TelemetryGuard, TelemetryError> {
+/// Sets up logs and traces for the whole process. Call it once. `attributes` holds the OpenTelemetry resource attributes for all traces.
+/// Requires a tokio runtime if tracing is enabled.
+pub fn init(config: &TelemetryConfig, attributes: &[(&'static str, &str)]) -> Result<TelemetryGuard, TelemetryError> {
     let filter = filter(config)?;
     let lines = match is_json(config)? {
         false => fmt::layer().event_format(Logfmt).fmt_fields(LogfmtFields).with_writer(std::io::stderr).boxed(),
         true => fmt::layer().with_writer(std::io::stderr).json().flatten_event(true).boxed(),
     };
-    let provider = tracer_provider(config, about)?;
-    // Only what is made to be sent: spans of libraries are not, and lines of the log are no events of spans.
+    let provider = tracer_provider(config, attributes)?;
+    // Export only spans with the target `SPAN`: no spans of libraries, and no log messages as span events.
     let ours = filter_fn(|metadata| metadata.is_span() && metadata.target() == SPAN);
     let spans = provider.as_ref().map(|provider| {
         let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("flamelake"));
@@ -90,11 +91,11 @@ pub fn init(config: &TelemetryConfig, about: &[(&'static str, &str)]) -> Result<
         .with(lines.with_filter(filter))
         .with(spans)
         .try_init()
-        .map_err(|_| TelemetryError::Twice)?;
+        .map_err(|_| TelemetryError::AlreadyInitialised)?;
     Ok(TelemetryGuard(provider))
 }
 
-/// Refuses what [`init`] would refuse. It needs a runtime if traces are to be sent, and sends none.
+/// Validates the configuration as [`init`] would. Requires a runtime if tracing is enabled, but sends no traces.
 pub fn check(config: &TelemetryConfig) -> Result<(), TelemetryError> {
     filter(config)?;
     is_json(config)?;
@@ -102,7 +103,7 @@ pub fn check(config: &TelemetryConfig) -> Result<(), TelemetryError> {
 }
 
 fn filter(config: &TelemetryConfig) -> Result<EnvFilter, TelemetryError> {
-    EnvFilter::try_new(levels(&config.log_level))
+    EnvFilter::try_new(normalise_levels(&config.log_level))
         .map_err(|source| TelemetryError::Level { level: config.log_level.clone(), source })
 }
 
@@ -116,7 +117,7 @@ fn is_json(config: &TelemetryConfig) -> Result<bool, TelemetryError> {
 
 fn tracer_provider(
     config: &TelemetryConfig,
-    about: &[(&'static str, &str)],
+    attributes: &[(&'static str, &str)],
 ) -> Result<Option<SdkTracerProvider>, TelemetryError> {
     let endpoint = &config.otlp_endpoint;
     if endpoint.is_empty() {
@@ -131,7 +132,9 @@ fn tracer_provider(
     let resource = opentelemetry_sdk::Resource::builder()
         .with_service_name("flamelake")
         .with_attribute(opentelemetry::KeyValue::new("service.version", BuildInfo::current().version))
-        .with_attributes(about.iter().map(|(name, value)| opentelemetry::KeyValue::new(*name, (*value).to_owned())))
+        .with_attributes(
+            attributes.iter().map(|(name, value)| opentelemetry::KeyValue::new(*name, (*value).to_owned())),
+        )
         .build();
     let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(config.sampling_ratio)));
     Ok(Some(
@@ -143,7 +146,7 @@ fn tracer_provider(
     ))
 }
 
-/// `collector:4317` is plain text, as exporters of other programs take it.
+/// Defaults to `http://` for an endpoint such as `collector:4317`, as the exporters of other programs do.
 fn with_scheme(endpoint: &str) -> String {
     if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") }
 }
@@ -154,8 +157,8 @@ mod tests {
 
     #[test]
     fn levels_of_other_programs_are_understood() {
-        assert_eq!(levels("WARNING"), "warn");
-        assert_eq!(levels("fatal,flamelake_ring=warning,h2=debug"), "error,flamelake_ring=warn,h2=debug");
+        assert_eq!(normalise_levels("WARNING"), "warn");
+        assert_eq!(normalise_levels("fatal,flamelake_ring=warning,h2=debug"), "error,flamelake_ring=warn,h2=debug");
     }
 
     #[tokio::test]

@@ -1,11 +1,11 @@
-//! The registry that roles register their metrics on, and its text form.
+//! The registry for the metrics of all roles, and its text encoding.
 
 use prometheus::{Encoder, IntGaugeVec, Opts, Registry, TextEncoder};
 
 use crate::process::ProcessCollector;
 use crate::{BuildInfo, tenants};
 
-/// A registry with `flamelake_build_info` and the process' own metrics.
+/// Creates a registry with `flamelake_build_info` and the `process_*` metrics.
 pub fn new_registry() -> Result<Registry, prometheus::Error> {
     let registry = Registry::new();
     let build = BuildInfo::current();
@@ -17,12 +17,12 @@ pub fn new_registry() -> Result<Registry, prometheus::Error> {
     Ok(registry)
 }
 
-/// All metrics in the Prometheus text format.
+/// Encodes all metrics in the Prometheus text format.
 pub fn encode(registry: &Registry) -> Result<String, prometheus::Error> {
     encode_for(registry, &|_| true)
 }
 
-/// The same for a reader who may see only some tenants by name; the others are added up.
+/// Like [`encode`], for a reader that may see only some tenants by name. The other tenants are summed.
 pub fn encode_for(registry: &Registry, is_shown: &dyn Fn(&str) -> bool) -> Result<String, prometheus::Error> {
     let mut text = Vec::new();
     let mut families = registry.gather();

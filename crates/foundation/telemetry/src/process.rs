@@ -1,6 +1,6 @@
-//! Memory, CPU time, files and threads of this process, under the names that Prometheus clients agree on.
+//! Metrics for the memory, CPU time, files and threads of this process, under the standard names of Prometheus clients.
 //!
-//! Read from `/proc` when asked. What cannot be read is left out: other systems have no `/proc`.
+//! They are read from `/proc` at each scrape. Values that cannot be read are skipped, because other systems have no `/proc`.
 
 use std::fs;
 
@@ -8,10 +8,10 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Counter, Gauge};
 
-/// Ticks a second of the times in `/proc`: fixed for programs on Linux, whatever the kernel counts with.
-const TICKS_A_SECOND: f64 = 100.0;
+/// Clock ticks per second for the times in `/proc`. Linux fixes this for user space, whatever the kernel's own tick rate is.
+const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Asks the kernel at every scrape.
+/// Reads the values from the kernel at every scrape.
 pub(crate) struct ProcessCollector {
     cpu_seconds: Counter,
     resident_bytes: Gauge,
@@ -41,7 +41,7 @@ impl ProcessCollector {
 
     fn refresh(&self) {
         if let Some(seconds) = cpu_seconds() {
-            // Counters only go up: rounding must not take anything back.
+            // Counters can only increase, so ignore a negative difference caused by rounding.
             self.cpu_seconds.inc_by((seconds - self.cpu_seconds.get()).max(0.0));
         }
         if let Ok(status) = fs::read_to_string("/proc/self/status") {
@@ -78,13 +78,14 @@ fn set(gauge: &Gauge, value: Option<f64>) {
     }
 }
 
-/// The number after `name` in a table with a line for each thing.
+/// The number after `name` in a file with one entry per line.
 fn field(table: &str, name: &str) -> Option<f64> {
     let line = table.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// The fields of `/proc/self/stat` after the program's name, which may hold spaces: the first is field 3.
+/// Reads a field of `/proc/self/stat` by its number. Splitting starts after the program's name, at field 3, because the name can contain
+/// spaces.
 fn stat_field(number: usize) -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     let (_, fields) = stat.rsplit_once(") ")?;
@@ -92,10 +93,10 @@ fn stat_field(number: usize) -> Option<f64> {
 }
 
 fn cpu_seconds() -> Option<f64> {
-    Some((stat_field(14)? + stat_field(15)?) / TICKS_A_SECOND)
+    Some((stat_field(14)? + stat_field(15)?) / TICKS_PER_SECOND)
 }
 
 fn start_seconds() -> Option<f64> {
     let boot = field(&fs::read_to_string("/proc/stat").ok()?, "btime ")?;
-    Some(boot + stat_field(22)? / TICKS_A_SECOND)
+    Some(boot + stat_field(22)? / TICKS_PER_SECOND)
 }

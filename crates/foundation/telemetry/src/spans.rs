@@ -1,7 +1,7 @@
-//! Spans of own traces: from process to process by the W3C trace context in headers, and from a span to the ids that an exemplar names.
+//! Propagates the server's own traces between processes in W3C trace context headers, and gets a span's ids for exemplars.
 //!
-//! A span of ours is a `tracing` span with the target [`SPAN`] and the level TRACE. Where `tracing.otlp-endpoint` is empty nobody listens
-//! to that target: making one costs a comparison then, and nothing is written about it anywhere.
+//! Exported spans are `tracing` spans with the target [`SPAN`] and the level TRACE. If `tracing.otlp-endpoint` is empty, that target is
+//! disabled. Creating such a span then costs one comparison and produces no output.
 
 use opentelemetry::propagation::{Extractor, Injector, TextMapPropagator as _};
 use opentelemetry::trace::TraceContextExt as _;
@@ -9,22 +9,22 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
-/// Target of the spans that are sent. Where a crate cannot name this constant it writes the text.
+/// The target of exported spans. Crates that cannot depend on this constant use the same string literal.
 pub const SPAN: &str = "flamelake::span";
 
 const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
 
-/// Where a span stands, in hexadecimal digits.
+/// The ids of a span and its trace, in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceIds {
-    /// Of the trace.
+    /// The trace id.
     pub trace: String,
-    /// Of the span in it.
+    /// The span id.
     pub span: String,
 }
 
-/// Makes a new span the child of what the headers of a request name, if they name anything.
+/// Makes a new span the child of the span in the request's trace headers, if they name a valid one.
 pub fn continue_trace<'a>(span: &Span, header: impl Fn(&str) -> Option<&'a str>) {
     if span.is_disabled() {
         return;
@@ -33,12 +33,12 @@ pub fn continue_trace<'a>(span: &Span, header: impl Fn(&str) -> Option<&'a str>)
     let headers = Headers { traceparent: own(TRACEPARENT), tracestate: own(TRACESTATE) };
     let parent = TraceContextPropagator::new().extract(&headers);
     if parent.span().span_context().is_valid() {
-        // Refused only for a span that has begun, which a new one has not.
+        // This fails only for a span that has already started, and this span is new.
         let _ = span.set_parent(parent);
     }
 }
 
-/// Hands out the headers by which another process continues the trace of the current span; none if there is none.
+/// Calls `set` with each header that lets another process continue the current trace. Does nothing if there is no current span.
 pub fn trace_headers(set: impl FnMut(&str, String)) {
     let span = Span::current();
     if !span.is_disabled() {
@@ -46,7 +46,7 @@ pub fn trace_headers(set: impl FnMut(&str, String)) {
     }
 }
 
-/// Of a span that is sent; `None` if it is not.
+/// The ids of a span, or `None` if it is not exported.
 pub fn trace_of(span: &Span) -> Option<TraceIds> {
     if span.is_disabled() {
         return None;
@@ -56,7 +56,7 @@ pub fn trace_of(span: &Span) -> Option<TraceIds> {
     ids.is_sampled().then(|| TraceIds { trace: ids.trace_id().to_string(), span: ids.span_id().to_string() })
 }
 
-/// The two of the W3C recommendation.
+/// The two headers of the W3C trace context.
 struct Headers {
     traceparent: Option<String>,
     tracestate: Option<String>,

@@ -1,20 +1,21 @@
-//! Metrics without the names of tenants that their reader may not see: who pushes how much is nobody else's business. Sums stay right.
+//! Hides the names of tenants from readers of metrics that may not see them, because a tenant's volume is confidential. Totals stay
+//! correct.
 
 use prometheus::proto::{Bucket, Counter, Histogram, LabelPair, Metric, MetricFamily, MetricType};
 
-/// Name of the label.
+/// The label that holds the tenant.
 const TENANT: &str = "tenant";
-/// Stands for all tenants without a name of their own.
+/// The label value for all tenants that are not listed by name.
 pub const OTHER_TENANTS: &str = "other";
 
-/// Adds the counters and histograms of hidden tenants up, as one tenant [`OTHER_TENANTS`], and leaves their gauges out.
+/// Sums the counters and histograms of hidden tenants under the tenant [`OTHER_TENANTS`], and drops their gauges.
 pub(crate) fn hide(families: &mut Vec<MetricFamily>, is_shown: &dyn Fn(&str) -> bool) {
     for family in families.iter_mut() {
         let kind = family.get_field_type();
         let (hidden, mut kept): (Vec<Metric>, Vec<Metric>) =
             family.take_metric().into_iter().partition(|metric| tenant_of(metric).is_some_and(|name| !is_shown(name)));
         for mut metric in hidden {
-            let labels = metric.take_label().into_iter().map(anonymous).collect::<Vec<_>>();
+            let labels = metric.take_label().into_iter().map(anonymise).collect::<Vec<_>>();
             let same = kept.iter_mut().find(|kept| kept.get_label() == labels);
             match (kind, same) {
                 (MetricType::COUNTER, Some(sum)) => {
@@ -23,8 +24,8 @@ pub(crate) fn hide(families: &mut Vec<MetricFamily>, is_shown: &dyn Fn(&str) -> 
                     sum.set_counter(counter);
                 }
                 (MetricType::HISTOGRAM, Some(sum)) => {
-                    let added = added(sum.get_histogram(), metric.get_histogram());
-                    sum.set_histogram(added);
+                    let merged = add_histograms(sum.get_histogram(), metric.get_histogram());
+                    sum.set_histogram(merged);
                 }
                 (MetricType::COUNTER | MetricType::HISTOGRAM, None) => {
                     metric.set_label(labels);
@@ -42,15 +43,15 @@ fn tenant_of(metric: &Metric) -> Option<&str> {
     metric.get_label().iter().find(|label| label.name() == TENANT).map(LabelPair::value)
 }
 
-fn anonymous(mut label: LabelPair) -> LabelPair {
+fn anonymise(mut label: LabelPair) -> LabelPair {
     if label.name() == TENANT {
         label.set_value(OTHER_TENANTS.to_owned());
     }
     label
 }
 
-/// Histograms of one family have the same buckets.
-fn added(a: &Histogram, b: &Histogram) -> Histogram {
+/// Adds two histograms. Histograms of one family have the same buckets.
+fn add_histograms(a: &Histogram, b: &Histogram) -> Histogram {
     let buckets = a.get_bucket().iter().zip(b.get_bucket()).map(|(a, b)| {
         let mut bucket = Bucket::default();
         bucket.set_upper_bound(a.upper_bound());

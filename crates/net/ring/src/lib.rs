@@ -35,7 +35,7 @@ pub use member::{Alive, FORMAT, Member, MemberId, Role, State, TOKENS_MAX};
 pub use membership::{Instance, Membership};
 pub use memory::MemoryStore;
 pub use page::routes;
-pub use ring::{Forgotten, Ring, RingDeps, RingHandle};
+pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{Seen, Snapshot};
 pub use store::{Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Stored, Transaction, Write};
 pub use token_ring::TokenRing;

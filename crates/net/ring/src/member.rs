@@ -82,7 +82,7 @@ impl Role {
     }
 
     /// Whether work is assigned to members of this role by their tokens.
-    pub fn owns(self) -> bool {
+    pub fn has_tokens(self) -> bool {
         matches!(self, Self::Ingester | Self::StoreGateway | Self::Compactor)
     }
 }

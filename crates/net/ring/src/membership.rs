@@ -243,7 +243,7 @@ impl Registrar {
 
     /// Chooses this member's tokens, given those of all members with which it shares a token-based role.
     fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
-        let owning = |role: &&Role| role.owns();
+        let owning = |role: &&Role| role.has_tokens();
         let roles: Vec<Role> = own.instance.roles.iter().filter(owning).copied().collect();
         if roles.is_empty() {
             return Vec::new();

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use crate::error::RingError;
 use crate::member::{MemberId, Role};
-use crate::ring::{Forgotten, RingHandle};
+use crate::ring::{ForgetOutcome, RingHandle};
 
 /// The content security policy. The page has inline styles and a form, but no scripts.
 const POLICY: &str =
@@ -128,11 +128,13 @@ async fn forget(State(ring): State<RingHandle>, headers: HeaderMap, Form(form): 
     let from_page = headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     match outcome {
         Ok(_) if from_page => Redirect::to("../ring").into_response(),
-        Ok(Forgotten::Removed) => (StatusCode::OK, "removed\n").into_response(),
-        Ok(Forgotten::Marked) => {
+        Ok(ForgetOutcome::Removed) => (StatusCode::OK, "removed\n").into_response(),
+        Ok(ForgetOutcome::Marked) => {
             (StatusCode::ACCEPTED, "marked: a peer recovers its log and removes it\n").into_response()
         }
-        Ok(Forgotten::RemovedWithItsLog) => (StatusCode::OK, format!("removed {}: {LOST}\n", form.id)).into_response(),
+        Ok(ForgetOutcome::RemovedWithItsLog) => {
+            (StatusCode::OK, format!("removed {}: {LOST}\n", form.id)).into_response()
+        }
         Err(error) => (status(&error), format!("{error}\n")).into_response(),
     }
 }

@@ -157,7 +157,7 @@ impl RingHandle {
     ///
     /// # Errors
     /// Fails if the member is unknown or alive, if `accept_loss` is required and not set, or if the store is unavailable.
-    pub async fn forget(&self, id: &MemberId, accept_loss: bool) -> Result<Forgotten, RingError> {
+    pub async fn forget(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member has the id {id}")))?;
         let member = Arc::clone(&member.value);
@@ -174,14 +174,14 @@ impl RingHandle {
         if member.log_url.is_some() {
             let guards = vec![crate::store::Guard::Member(id.clone(), view.member_revision(id))];
             let marked = self.store.commit(Transaction { guards, writes: vec![Write::Forget(id.clone())] }).await?;
-            return audit_forget(marked, id, Forgotten::Marked);
+            return audit_forget(marked, id, ForgetOutcome::Marked);
         }
         let removed = self.store.commit(removal_transaction(&view, id, self.epoch())).await?;
-        audit_forget(removed, id, Forgotten::Removed)
+        audit_forget(removed, id, ForgetOutcome::Removed)
     }
 
     /// Removes a member whose log no peer can recover. The warning is the audit record of the accepted loss.
-    async fn abandon_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<Forgotten, RingError> {
+    async fn abandon_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<ForgetOutcome, RingError> {
         if !self.store.commit(removal_transaction(view, id, self.epoch())).await? {
             return Err(RingError::Contended);
         }
@@ -192,7 +192,7 @@ impl RingHandle {
             log_url,
             "an operator gave up a log on a lost disk: what its ingester had acknowledged and no block holds is lost"
         );
-        Ok(Forgotten::RemovedWithItsLog)
+        Ok(ForgetOutcome::RemovedWithItsLog)
     }
 
     /// Removes a member whose log has been recovered. Returns `false` if the member has registered again or is alive, or if the ring has
@@ -208,7 +208,7 @@ impl RingHandle {
 }
 
 /// Writes the audit record of the operator's action, or reports a conflict if the transaction did not commit.
-fn audit_forget(committed: bool, member: &MemberId, what: Forgotten) -> Result<Forgotten, RingError> {
+fn audit_forget(committed: bool, member: &MemberId, what: ForgetOutcome) -> Result<ForgetOutcome, RingError> {
     if !committed {
         return Err(RingError::Contended);
     }
@@ -226,7 +226,7 @@ fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
 
 /// The outcome of [`RingHandle::forget`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Forgotten {
+pub enum ForgetOutcome {
     /// The member was removed.
     Removed,
     /// A peer will recover the member's log and then remove the member.

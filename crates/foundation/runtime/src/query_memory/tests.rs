@@ -1,4 +1,4 @@
-//! Queries that grow by a mebibyte at a time, on a clock that moves by itself.
+//! Tests with queries that grow by one MiB at a time, on tokio's paused clock.
 
 use futures::future::join_all;
 

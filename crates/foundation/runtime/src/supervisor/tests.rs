@@ -1,4 +1,4 @@
-//! Supervision in virtual time.
+//! Tests of the supervisor in virtual time.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use crate::clock::SystemClock;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Default)]
-struct Diary(Arc<Mutex<Vec<&'static str>>>);
+struct EventLog(Arc<Mutex<Vec<&'static str>>>);
 
-impl Diary {
-    fn note(&self, what: &'static str) {
+impl EventLog {
+    fn record(&self, what: &'static str) {
         self.0.lock().push(what);
     }
 
@@ -24,14 +24,14 @@ impl Diary {
 }
 
 fn until_stopped(
-    diary: &Diary,
+    events: &EventLog,
     name: &'static str,
 ) -> impl FnOnce(CancellationToken) -> Pin<Box<dyn Future<Output = Result<(), Infallible>> + Send>> {
-    let diary = diary.clone();
+    let events = events.clone();
     move |stop| {
         Box::pin(async move {
             stop.cancelled().await;
-            diary.note(name);
+            events.record(name);
             Ok(())
         })
     }
@@ -39,26 +39,26 @@ fn until_stopped(
 
 #[tokio::test(start_paused = true)]
 async fn parts_stop_in_reverse_order() {
-    let (mut supervisor, diary) = (Supervisor::new(SystemClock::shared()), Diary::default());
-    supervisor.task("first", SECOND, until_stopped(&diary, "first"));
-    let hook = diary.clone();
-    supervisor.on_stop("second", SECOND, async move { hook.note("second") });
-    supervisor.task("third", SECOND, until_stopped(&diary, "third"));
+    let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+    supervisor.task("first", SECOND, until_stopped(&events, "first"));
+    let hook = events.clone();
+    supervisor.on_stop("second", SECOND, async move { hook.record("second") });
+    supervisor.task("third", SECOND, until_stopped(&events, "third"));
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
-    assert_eq!(diary.read(), ["third", "second", "first"]);
+    assert_eq!(events.read(), ["third", "second", "first"]);
 }
 
 #[tokio::test(start_paused = true)]
 #[expect(clippy::disallowed_methods, reason = "the paused clock of the test runtime")]
 async fn a_part_that_is_late_is_cut_off() {
-    let (mut supervisor, diary) = (Supervisor::new(SystemClock::shared()), Diary::default());
-    supervisor.task("first", SECOND, until_stopped(&diary, "first"));
+    let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+    supervisor.task("first", SECOND, until_stopped(&events, "first"));
     supervisor.task("stuck", SECOND, |_| async { std::future::pending::<Result<(), Infallible>>().await });
     supervisor.on_stop("stuck too", SECOND, std::future::pending());
     let started = tokio::time::Instant::now();
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
     assert_eq!(started.elapsed().as_secs(), 2);
-    assert_eq!(diary.read(), ["first"]);
+    assert_eq!(events.read(), ["first"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,11 +70,11 @@ async fn a_task_that_is_gone_ends_the_process() {
     async fn outcome<F: Future<Output = Result<(), DiskFull>> + Send + 'static>(
         task: F,
     ) -> (Vec<&'static str>, String) {
-        let (mut supervisor, diary) = (Supervisor::new(SystemClock::shared()), Diary::default());
-        supervisor.task("base", SECOND, until_stopped(&diary, "base"));
+        let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+        supervisor.task("base", SECOND, until_stopped(&events, "base"));
         supervisor.task("worker", SECOND, |_| task);
         let error = supervisor.run_until(std::future::pending()).await.unwrap_err();
-        (diary.read(), error.to_string())
+        (events.read(), error.to_string())
     }
     assert_eq!(outcome(async { Err(DiskFull) }).await, (vec!["base"], "worker failed: disk is full".to_owned()));
     assert_eq!(outcome(async { Ok(()) }).await, (vec!["base"], "worker ended by itself".to_owned()));
@@ -84,13 +84,13 @@ async fn a_task_that_is_gone_ends_the_process() {
 #[tokio::test(start_paused = true)]
 #[expect(clippy::disallowed_methods, reason = "the paused clock of the test runtime")]
 async fn parts_of_a_stage_stop_together() {
-    let (mut supervisor, diary) = (Supervisor::new(SystemClock::shared()), Diary::default());
+    let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
     for (stage, name) in [(2, "port"), (1, "worker"), (2, "other port")] {
-        let diary = diary.clone();
+        let events = events.clone();
         supervisor.stage(stage).task(name, SECOND * 9, move |stop| async move {
             stop.cancelled().await;
             tokio::time::sleep(SECOND).await;
-            diary.note(name);
+            events.record(name);
             Ok::<(), Infallible>(())
         });
     }
@@ -98,5 +98,5 @@ async fn parts_of_a_stage_stop_together() {
     assert_eq!(supervisor.unless_failed(async { 7 }).await, Ok(7));
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
     assert_eq!(started.elapsed().as_secs(), 2);
-    assert_eq!(diary.read()[2], "worker");
+    assert_eq!(events.read()[2], "worker");
 }

@@ -12,7 +12,7 @@ const RADIUS: f64 = 100.0;
 
 /// Draws the ring of the ingesters or, if there are no ingesters, of the next role that has tokens. Draws nothing if no member has tokens.
 pub(super) fn draw(text: &mut String, snapshot: &Snapshot) {
-    let owning = Role::ALL.into_iter().filter(|role| role.owns());
+    let owning = Role::ALL.into_iter().filter(|role| role.has_tokens());
     let Some((role, ranges)) = owning.map(|role| (role, snapshot.ranges(role))).find(|(_, ranges)| !ranges.is_empty())
     else {
         return;
