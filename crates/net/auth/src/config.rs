@@ -1,4 +1,4 @@
-//! The keys of single sign-on.
+//! The configuration keys of single sign-on.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ flamelake_config::section! {
 }
 
 impl SignOnConfig {
-    /// Whether the keys fit together; nothing is asked.
+    /// Checks that the keys are consistent, without contacting the provider. `has_tokens` says whether `auth.tokens-file` is set.
     pub fn check(&self, has_tokens: bool) -> anyhow::Result<()> {
         if self.issuer_url.is_empty() {
             return Ok(());

@@ -1,4 +1,5 @@
-//! The token of a request: `Authorization: Bearer TOKEN`, or `Basic` with the token as password, as agents send it.
+//! Reads the credentials of a request: `Authorization: Bearer TOKEN`, `Basic` with the token as password (as agents send it), or the
+//! session cookie.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -7,12 +8,12 @@ use http::{HeaderMap, HeaderValue, header};
 
 use crate::tenant::unauthenticated;
 
-/// Longer ones are none of ours. A session of a person is the longest.
+/// The maximum length of a token. A user's session, which can be sent as a token, is the longest kind.
 pub(crate) const TOKEN_BYTES_MAX: usize = 4096;
-/// Holds the session of a person, in a browser.
+/// The cookie that holds the session of a signed-in user.
 pub(crate) const SESSION_COOKIE: &str = "flamelake_session";
 
-/// The only token; the error tells what is missing and never what was sent.
+/// Returns the token of the request's single `Authorization` header. Errors never quote the header, because it may contain a secret.
 pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
     let value = values.next().ok_or_else(|| {
@@ -28,7 +29,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
     })
 }
 
-/// The session that a browser sends by itself.
+/// Returns the value of the session cookie.
 pub(crate) fn session(headers: &HeaderMap) -> Option<&str> {
     find_cookie(headers, SESSION_COOKIE)
 }
@@ -40,8 +41,8 @@ pub fn find_cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
-/// Leaves the browser's other cookies.
-pub(crate) fn hide_session(headers: &mut HeaderMap) {
+/// Removes the session cookie and keeps all other cookies.
+pub(crate) fn remove_session(headers: &mut HeaderMap) {
     if session(headers).is_none() {
         return;
     }
@@ -53,14 +54,14 @@ pub(crate) fn hide_session(headers: &mut HeaderMap) {
     headers.extend(others.map(|others| (header::COOKIE, others)));
 }
 
-/// `None` for anything that is no token of either kind.
+/// Extracts the token from a `Bearer` or `Basic` header value. Returns `None` if the value is malformed, or the token is empty or too long.
 pub(crate) fn parse(value: &[u8]) -> Option<Vec<u8>> {
     let space = value.iter().position(|byte| *byte == b' ')?;
     let (scheme, rest) = (&value[..space], value[space..].trim_ascii());
     let token = if scheme.eq_ignore_ascii_case(b"bearer") {
         rest.to_vec()
     } else if scheme.eq_ignore_ascii_case(b"basic") {
-        // User, colon, token: a third more as base64.
+        // The value is `user:token` in base64, which adds a third. Limit its size before decoding it.
         let pair = (rest.len() <= 4 * TOKEN_BYTES_MAX).then(|| STANDARD.decode(rest).ok()).flatten()?;
         let colon = pair.iter().position(|byte| *byte == b':')?;
         pair[colon + 1..].to_vec()
@@ -115,7 +116,7 @@ mod tests {
             headers.append(header::COOKIE, HeaderValue::from_static(cookies));
         }
         assert_eq!(session(&headers), Some("fls_x"));
-        hide_session(&mut headers);
+        remove_session(&mut headers);
         assert_eq!(headers[header::COOKIE], "a=1; b=2; c=3");
         assert_eq!(session(&headers), None);
     }

@@ -11,13 +11,13 @@ use prometheus::{IntCounterVec, Opts, Registry};
 
 use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
-use crate::tokens::Known;
-use crate::{Right, Seal, TENANT_HEADER, Tenancy, TenantsShown, TokenGrant, Tokens, credentials};
+use crate::tokens::Identity;
+use crate::{Right, SessionSealer, TENANT_HEADER, Tenancy, TokenGrant, Tokens, VisibleTenants, credentials};
 
-/// What a path wants of its caller.
+/// The credentials that a path requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Nothing: probes and scrapers.
+    /// No credentials are required. For probes and scrapers, for example.
     Open,
     /// Any valid token.
     AnyToken,
@@ -25,27 +25,27 @@ pub enum Access {
     Needs(Right),
 }
 
-/// Who may do what operators do (delete, flush, read the configuration) on a port that asks for no tokens.
+/// Who may use the operator functions (delete, flush, read the configuration) on a port that requires no tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operators {
-    /// Programs on this machine, which call by the loopback interface.
+    /// Only programs on this machine that connect through the loopback interface.
     Local,
     /// Everybody who reaches the port.
     Everybody,
 }
 
-/// Lets only those in who may. Cheap to clone.
+/// The access policy of a port. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Guard {
-    /// `None`: nobody needs one.
+    /// `None` if the port requires no tokens.
     tokens: Option<Arc<Tokens>>,
     access: fn(&str) -> Access,
     operators: Operators,
-    /// The port is for operators alone.
+    /// Whether this is the admin port, which only operators can reach.
     is_admin_port: bool,
     refused: IntCounterVec,
-    /// Opens the sessions of people who signed in; `None`: nobody can.
-    sign_on: Option<Arc<Seal>>,
+    /// Opens the sessions of signed-in users. `None` if single sign-on is disabled.
+    sign_on: Option<Arc<SessionSealer>>,
 }
 
 /// What the port knows about a request in addition to its path and headers.
@@ -67,44 +67,45 @@ pub struct Admission {
     /// The name of the token or of the signed-in user. `None` if the request has no valid credentials.
     pub caller_name: Option<Arc<str>>,
     /// The tenants whose metrics this caller may see.
-    pub visible_tenants: TenantsShown,
+    pub visible_tenants: VisibleTenants,
 }
 
-/// As whom a request goes on.
+/// The tenants and the identity with which a request proceeds.
 #[derive(Debug)]
 struct Admitted {
-    /// The tenant header from here on.
+    /// The tenant header that handlers will see.
     tenants: Option<HeaderValue>,
-    /// What was known of the token, if there is one.
-    token: Option<Known>,
+    /// The identity behind the token or session, if the request has a valid one.
+    token: Option<Identity>,
 }
 
 impl Guard {
-    /// Asks for tokens. `access` says what each path wants; it should want the most of paths that it does not know.
+    /// Creates a guard that requires tokens. `access` returns what a path requires. For unknown paths it should return the strictest
+    /// access.
     ///
     /// # Errors
-    /// If its metric is registered already.
+    /// If the guard's metric is already registered.
     pub fn new(
         tokens: Arc<Tokens>,
         access: fn(&str) -> Access,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        Self::of(Some(tokens), access, Operators::Local, registry)
+        Self::build(Some(tokens), access, Operators::Local, registry)
     }
 
-    /// Asks for no tokens: everybody may push and query, and these may do the rest.
+    /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
     ///
     /// # Errors
-    /// If its metric is registered already.
+    /// If the guard's metric is already registered.
     pub fn without_tokens(
         operators: Operators,
         access: fn(&str) -> Access,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        Self::of(None, access, operators, registry)
+        Self::build(None, access, operators, registry)
     }
 
-    fn of(
+    fn build(
         tokens: Option<Arc<Tokens>>,
         access: fn(&str) -> Access,
         operators: Operators,
@@ -117,12 +118,12 @@ impl Guard {
         Ok(Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None })
     }
 
-    /// People may sign in too, besides tokens.
-    pub fn with_sign_on(self, seal: Option<Arc<Seal>>) -> Self {
+    /// Also accepts the sessions that `seal` can open, if it is given.
+    pub fn with_sign_on(self, seal: Option<Arc<SessionSealer>>) -> Self {
         Self { sign_on: seal, ..self }
     }
 
-    /// The same for the port that only operators reach.
+    /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
     pub fn for_admin_port(self) -> Self {
         Self { operators: Operators::Everybody, is_admin_port: true, ..self }
     }
@@ -139,15 +140,15 @@ impl Guard {
         request: &Request<B>,
         port: &impl PortChecks,
     ) -> Result<Admission, StatusError> {
-        let wants = (self.access)(request.uri().path());
+        let required = (self.access)(request.uri().path());
         let admitted = match self.tokens {
-            Some(_) => self.admit_by_token(tenancy, wants, request.headers()),
-            None => self.admit_without_token(wants, request.headers(), port),
+            Some(_) => self.admit_by_token(tenancy, required, request.headers()),
+            None => self.admit_without_token(required, request.headers(), port),
         };
         let Admitted { tenants, token } =
             admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
-        let visible_tenants = self.shown(port, token.as_ref());
-        Ok(Admission { access: wants, tenants, caller_name: token.map(|token| token.name), visible_tenants })
+        let visible_tenants = self.visible_tenants(port, token.as_ref());
+        Ok(Admission { access: required, tenants, caller_name: token.map(|token| token.name), visible_tenants })
     }
 
     /// Removes the token and the session from an admitted request, so that no handler can log them. A server without tokens leaves the
@@ -155,67 +156,67 @@ impl Guard {
     pub fn strip_credentials(&self, headers: &mut HeaderMap) {
         if self.tokens.is_some() {
             headers.remove(header::AUTHORIZATION);
-            credentials::hide_session(headers);
+            credentials::remove_session(headers);
         }
     }
 
-    /// By its token.
-    fn admit_by_token(&self, tenancy: Tenancy, wants: Access, headers: &HeaderMap) -> Result<Admitted, StatusError> {
-        let known = self.identify(headers, wants);
-        if wants == Access::Open {
-            // It may still tell more to those whom it knows.
-            return Ok(Admitted { tenants: headers.get(TENANT_HEADER).cloned(), token: known.ok() });
+    /// Checks the rights and the tenants of the request's token or session.
+    fn admit_by_token(&self, tenancy: Tenancy, required: Access, headers: &HeaderMap) -> Result<Admitted, StatusError> {
+        let identity = self.identify(headers, required);
+        if required == Access::Open {
+            // Credentials are optional here, but a valid token can reveal more, such as the metrics of its tenants.
+            return Ok(Admitted { tenants: headers.get(TENANT_HEADER).cloned(), token: identity.ok() });
         }
-        let known = known?;
-        if let Access::Needs(right) = wants
-            && !known.has(right)
+        let identity = identity?;
+        if let Access::Needs(right) = required
+            && !identity.has(right)
         {
             return Err(denied(format!("this token lacks the right {}", right.name())));
         }
         let tenants = match tenancy {
-            Tenancy::Single => only_tenant(&known, wants),
-            Tenancy::Multi => tenant_header(&known.grant, headers),
+            Tenancy::Single => check_single_tenant(&identity, required),
+            Tenancy::Multi => tenant_header(&identity.grant, headers),
         };
-        Ok(Admitted { tenants: tenants?, token: Some(known) })
+        Ok(Admitted { tenants: tenants?, token: Some(identity) })
     }
 
-    /// Who sends the request: by a token, or by a session in place of one or in a cookie.
-    fn identify(&self, headers: &HeaderMap, wants: Access) -> Result<Known, StatusError> {
+    /// Identifies the caller by the `Authorization` header, which holds a token or a session, or else by the session cookie.
+    fn identify(&self, headers: &HeaderMap, required: Access) -> Result<Identity, StatusError> {
         let unknown = || unauthenticated("the token is not known here");
         let expired = || unauthenticated("the session has expired: sign in again");
         let tokens = self.tokens.as_ref().ok_or_else(unknown)?;
-        let person = |text: &str| self.sign_on.as_ref().and_then(|seal| seal.person(text));
-        let person = match credentials::session(headers).filter(|_| !headers.contains_key(header::AUTHORIZATION)) {
-            Some(session) => person(session).ok_or_else(expired)?,
+        let user = |text: &str| self.sign_on.as_ref().and_then(|seal| seal.open_session(text));
+        let user = match credentials::session(headers).filter(|_| !headers.contains_key(header::AUTHORIZATION)) {
+            Some(session) => user(session).ok_or_else(expired)?,
             None => {
                 let token = credentials::token(headers)?;
-                match std::str::from_utf8(&token).ok().and_then(person) {
-                    Some(person) => person,
+                match std::str::from_utf8(&token).ok().and_then(user) {
+                    Some(user) => user,
                     None if token.starts_with(SESSION_PREFIX.as_bytes()) => return Err(expired()),
                     None => return tokens.find(&token).ok_or_else(unknown),
                 }
             }
         };
-        let needed = match wants {
+        let needed = match required {
             Access::Needs(right) => Some(right),
             Access::AnyToken | Access::Open => None,
         };
-        let none = || denied(format!("none of the groups of {} may do anything here", person.name));
-        tokens.of_person(&person, needed).ok_or_else(none)
+        let none = || denied(format!("none of the groups of {} may do anything here", user.name));
+        tokens.identify_user(&user, needed).ok_or_else(none)
     }
 
-    /// By where it comes from.
+    /// Admits every request, except that only operators may use the operator functions.
     fn admit_without_token(
         &self,
-        wants: Access,
+        required: Access,
         headers: &HeaderMap,
         port: &impl PortChecks,
     ) -> Result<Admitted, StatusError> {
-        let is_for_operators = match wants {
-            Access::Needs(right) => right.is_of_operators(),
+        let is_for_operators = match required {
+            Access::Needs(right) => right.is_operator_only(),
             Access::Open | Access::AnyToken => false,
         };
-        // Behind an unknown path is nothing to guard: it gets its 404.
+        // An unknown path has no handler to protect, so let the router answer 404.
         if is_for_operators && port.is_routed() {
             self.check_operator(port).map_err(|reason| {
                 denied(format!(
@@ -227,7 +228,7 @@ impl Guard {
         Ok(Admitted { tenants: headers.get(TENANT_HEADER).cloned(), token: None })
     }
 
-    /// The error says why it is none, where no tokens are asked for.
+    /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
     fn check_operator(&self, port: &impl PortChecks) -> Result<(), &'static str> {
         match self.operators {
             Operators::Everybody => Ok(()),
@@ -235,27 +236,29 @@ impl Guard {
         }
     }
 
-    /// Whose figures the metrics show to this caller.
-    fn shown(&self, port: &impl PortChecks, token: Option<&Known>) -> TenantsShown {
+    /// Returns the tenants whose metrics this caller may see.
+    fn visible_tenants(&self, port: &impl PortChecks, token: Option<&Identity>) -> VisibleTenants {
         match (&self.tokens, token) {
-            _ if self.is_admin_port => TenantsShown::All,
-            (Some(_), Some(known)) if known.has(Right::Admin) => TenantsShown::All,
-            (Some(_), Some(known)) if known.has(Right::Query) => TenantsShown::Of(known.grant.tenants.clone()),
-            (None, _) if self.check_operator(port).is_ok() => TenantsShown::All,
-            _ => TenantsShown::None,
+            _ if self.is_admin_port => VisibleTenants::All,
+            (Some(_), Some(identity)) if identity.has(Right::Admin) => VisibleTenants::All,
+            (Some(_), Some(identity)) if identity.has(Right::Query) => {
+                VisibleTenants::Scope(identity.grant.tenants.clone())
+            }
+            (None, _) if self.check_operator(port).is_ok() => VisibleTenants::All,
+            _ => VisibleTenants::None,
         }
     }
 }
 
-/// Without tenants everything belongs to one, whom the token must name.
-fn only_tenant(known: &Known, wants: Access) -> Result<Option<HeaderValue>, StatusError> {
-    let about_data = match wants {
+/// With multi-tenancy disabled, all data belongs to `anonymous`, so a request for data requires a token that allows that tenant.
+fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<HeaderValue>, StatusError> {
+    let about_data = match required {
         Access::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
-        // Older lines may delete because they may operate the process, whatever tenants they name.
-        Access::Needs(Right::Delete) => known.grant.rights.has(Right::Delete),
+        // A legacy line can derive `delete` from `admin`, which applies to the whole process. The tenants of such a line do not matter.
+        Access::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
         Access::Needs(Right::Admin) | Access::AnyToken | Access::Open => false,
     };
-    if about_data && !known.grant.tenants.allows(&TenantId::anonymous()) {
+    if about_data && !identity.grant.tenants.allows(&TenantId::anonymous()) {
         return Err(denied(
             "this token is for other tenants than anonymous, the only one while auth.multitenancy-enabled is off"
                 .to_owned(),
@@ -264,7 +267,8 @@ fn only_tenant(known: &Known, wants: Access) -> Result<Option<HeaderValue>, Stat
     Ok(None)
 }
 
-/// What the request names, if the token allows it; else the only tenant of the token.
+/// Returns the tenants that the request names, if the token allows them all. If it names no tenant, returns the token's default tenant, if
+/// any.
 fn tenant_header(grant: &TokenGrant, headers: &HeaderMap) -> Result<Option<HeaderValue>, StatusError> {
     let text = match headers.get(TENANT_HEADER).filter(|value| !value.is_empty()) {
         None => grant.tenants.only().map(|tenant| tenant.as_str().to_owned()),

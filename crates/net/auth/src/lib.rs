@@ -5,8 +5,8 @@
 
 mod tenant;
 mod rights;
-mod view;
-mod proof;
+mod visible_tenants;
+mod pkce;
 mod cipher;
 mod session;
 mod credentials;
@@ -19,10 +19,10 @@ pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
 pub use credentials::find_cookie;
 pub use guard::{Access, Admission, Guard, Operators, PortChecks};
-pub use proof::{challenge_of, random_text};
+pub use pkce::{challenge_of, random_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};
-pub use session::{Person, Seal};
+pub use session::{SessionSealer, User};
 pub use sign_on::{CallbackParams, LoginParams, SignOn, TokenRequest};
 pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
-pub use tokens::{Drawn, Tokens, TokensError, draw};
-pub use view::TenantsShown;
+pub use tokens::{NewToken, Tokens, TokensError, draw};
+pub use visible_tenants::VisibleTenants;

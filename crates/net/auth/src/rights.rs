@@ -9,9 +9,9 @@ use flamelake_model::TenantId;
 pub enum Right {
     /// Store profiles.
     Push,
-    /// Ask for them.
+    /// Query profiles.
     Query,
-    /// See and change the process itself: its configuration, the ring, flushes.
+    /// Inspect and operate the process itself: its configuration, the ring, flushes.
     Admin,
     /// Delete data.
     Delete,
@@ -22,7 +22,7 @@ pub enum Right {
 impl Right {
     const ALL: [Self; 5] = [Self::Push, Self::Query, Self::Admin, Self::Delete, Self::WriteSettings];
 
-    /// As the file has it.
+    /// The name of the right in the tokens file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Push => "push",
@@ -33,18 +33,18 @@ impl Right {
         }
     }
 
-    /// Where no tokens are asked for, only operators have it.
-    pub(crate) fn is_of_operators(self) -> bool {
+    /// Whether only operators have this right on a port that requires no tokens.
+    pub(crate) fn is_operator_only(self) -> bool {
         matches!(self, Self::Admin | Self::Delete)
     }
 }
 
-/// A set of rights; prints as the file has it.
+/// A set of rights. It is displayed in the syntax of the tokens file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rights(u8);
 
 impl Rights {
-    /// Names with commas: `push,query`. The error says what is wrong.
+    /// Parses comma-separated names, such as `push,query`. The error is a message for the user.
     pub fn parse(text: &str) -> Result<Self, String> {
         text.split(',').try_fold(Self::default(), |Self(rights), name| {
             let right = Right::ALL.into_iter().find(|right| right.name().eq_ignore_ascii_case(name));
@@ -54,7 +54,7 @@ impl Rights {
         })
     }
 
-    /// Is it one of them?
+    /// Whether the set contains `right`.
     pub fn has(self, right: Right) -> bool {
         self.0 & (1 << right as u8) != 0
     }
@@ -67,17 +67,17 @@ impl fmt::Display for Rights {
     }
 }
 
-/// For whom a token may act; prints as the file has it.
+/// The tenants for which a token may act. It is displayed in the syntax of the tokens file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TenantScope {
-    /// `*`.
+    /// Every tenant, written as `*`.
     All,
-    /// These.
+    /// Only the listed tenants.
     Some(Vec<TenantId>),
 }
 
 impl TenantScope {
-    /// `*`, or tenants with commas. The error says what is wrong.
+    /// Parses `*` or comma-separated tenant IDs. The error is a message for the user.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text == "*" {
             return Ok(Self::All);
@@ -86,7 +86,7 @@ impl TenantScope {
         tenants.map(Self::Some).map_err(|error| format!("tenants {text:?}: {error}; use ids with commas, or *"))
     }
 
-    /// May it act for this one?
+    /// Whether the scope includes `tenant`.
     pub fn allows(&self, tenant: &TenantId) -> bool {
         match self {
             Self::All => true,
@@ -94,7 +94,7 @@ impl TenantScope {
         }
     }
 
-    /// The tenant of a request that names none.
+    /// Returns the tenant if the scope lists exactly one. It is the default for requests without a tenant header.
     pub fn only(&self) -> Option<&TenantId> {
         match self {
             Self::Some(tenants) => tenants.first().filter(|_| tenants.len() == 1),
@@ -115,15 +115,15 @@ impl fmt::Display for TenantScope {
 /// What one token allows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenGrant {
-    /// For whom.
+    /// The tenants for which the token may act.
     pub tenants: TenantScope,
-    /// What.
+    /// What the token may do for those tenants.
     pub rights: Rights,
 }
 
 impl TokenGrant {
-    /// The tenants and the rights of both.
-    pub(crate) fn and(self, other: Self) -> Self {
+    /// Returns the union of the tenants and of the rights of both grants.
+    pub(crate) fn union(self, other: Self) -> Self {
         let tenants = match (self.tenants, other.tenants) {
             (TenantScope::Some(mut tenants), TenantScope::Some(more)) => {
                 tenants.extend(more);

@@ -12,28 +12,28 @@ use serde::{Deserialize, Serialize};
 use crate::CookieCipher;
 
 const KEY_SALT: &[u8] = b"flamelake sign-on 1";
-/// Begins a session, so that it is known from a request token.
+/// Distinguishes a session from a request token.
 pub(crate) const SESSION_PREFIX: &str = "fls_";
-const SESSION: &str = "session";
+const SESSION_PURPOSE: &str = "session";
 
-/// Somebody who signed in.
+/// A user who has signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Person {
-    /// For audit lines and for the page.
+pub struct User {
+    /// The name shown in audit logs and in the web UI.
     pub name: String,
-    /// As the provider calls them; the tokens file says what each may do.
+    /// The user's groups, as the provider names them. The tokens file defines the rights of each group.
     pub groups: Vec<String>,
 }
 
-/// Seals and opens.
+/// Seals values with a lifetime, and opens them until they expire.
 #[derive(Debug)]
-pub struct Seal {
+pub struct SessionSealer {
     cipher: CookieCipher,
     clock: SharedClock,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Sealed<T> {
+struct Expiring<T> {
     /// Unix milliseconds.
     #[serde(rename = "e")]
     expires_at_ms: i64,
@@ -41,8 +41,8 @@ struct Sealed<T> {
     value: T,
 }
 
-impl Seal {
-    /// The error says what is wrong with the secret.
+impl SessionSealer {
+    /// Derives the key from `secret`. The error describes what is wrong with the secret.
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
         let min = CookieCipher::SECRET_CHARS_MIN;
         if secret.expose().chars().count() < min {
@@ -56,25 +56,25 @@ impl Seal {
         self.clock.unix_nanos() / 1_000_000
     }
 
-    /// `None` if the cipher refuses, which it does not.
+    /// Seals `value` for one `purpose`. Returns `None` only if serialisation or encryption fails, which is not expected.
     pub fn seal<T: Serialize>(&self, purpose: &str, value: &T, lifetime: Duration) -> Option<String> {
         let expires_at_ms = self.now_ms().saturating_add(i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
-        self.cipher.seal(purpose.as_bytes(), &Sealed { expires_at_ms, value })
+        self.cipher.seal(purpose.as_bytes(), &Expiring { expires_at_ms, value })
     }
 
-    /// `None`: sealed by nobody, for something else, with another secret, or too long ago.
+    /// Returns `None` if the text is invalid, has expired, or was sealed with another secret or for another purpose.
     pub fn open<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
-        let Sealed { expires_at_ms, value } = self.cipher.open(purpose.as_bytes(), text)?;
+        let Expiring { expires_at_ms, value } = self.cipher.open(purpose.as_bytes(), text)?;
         (self.now_ms() < expires_at_ms).then_some(value)
     }
 
-    /// What the person sends with each request, as a cookie or in place of a request token.
-    pub fn session(&self, person: &Person, lifetime: Duration) -> Option<String> {
-        Some(format!("{SESSION_PREFIX}{}", self.seal(SESSION, person, lifetime)?))
+    /// Issues a session. The user sends it with each request, as a cookie or in place of a request token.
+    pub fn issue_session(&self, user: &User, lifetime: Duration) -> Option<String> {
+        Some(format!("{SESSION_PREFIX}{}", self.seal(SESSION_PURPOSE, user, lifetime)?))
     }
 
-    pub(crate) fn person(&self, session: &str) -> Option<Person> {
-        self.open(SESSION, session.strip_prefix(SESSION_PREFIX)?)
+    pub(crate) fn open_session(&self, session: &str) -> Option<User> {
+        self.open(SESSION_PURPOSE, session.strip_prefix(SESSION_PREFIX)?)
     }
 }
 
@@ -87,20 +87,20 @@ mod tests {
     #[test]
     fn a_text_opens_for_its_purpose_until_it_expires() {
         let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-        let seal = |secret: &str| Seal::new(&Secret::new(secret), clock.shared());
+        let seal = |secret: &str| SessionSealer::new(&Secret::new(secret), clock.shared());
         let (ours, other) = (seal(&"a".repeat(32)).unwrap(), seal(&"b".repeat(32)).unwrap());
         assert!(seal("short").unwrap_err().contains("at least 32 characters"));
-        let person = Person { name: "ann".to_owned(), groups: vec!["team a".to_owned()] };
-        let session = ours.session(&person, Duration::from_secs(60)).unwrap();
-        assert_eq!(ours.person(&session), Some(person));
-        assert_eq!(other.person(&session), None);
-        assert_eq!(ours.open::<Person>("login", &session[4..]), None);
-        assert_eq!(ours.person(&session.replace("fls_", "")), None);
+        let user = User { name: "ann".to_owned(), groups: vec!["team a".to_owned()] };
+        let session = ours.issue_session(&user, Duration::from_secs(60)).unwrap();
+        assert_eq!(ours.open_session(&session), Some(user));
+        assert_eq!(other.open_session(&session), None);
+        assert_eq!(ours.open::<User>("login", &session[4..]), None);
+        assert_eq!(ours.open_session(&session.replace("fls_", "")), None);
         let mut changed = session.clone().into_bytes();
         changed[20] ^= 1;
-        assert_eq!(ours.person(&String::from_utf8_lossy(&changed)), None);
+        assert_eq!(ours.open_session(&String::from_utf8_lossy(&changed)), None);
         clock.advance(Duration::from_secs(60));
-        assert_eq!(ours.person(&session), None);
+        assert_eq!(ours.open_session(&session), None);
     }
 
     /// The cookie was recorded from a running server. Users stay signed in across an upgrade only if it still opens.
@@ -109,9 +109,9 @@ mod tests {
         const COOKIE: &str = "fls_AVH6kTd_jA83ncgIs4rMyf8jqYAkHCrtm-UESFmPn6ElEzqz3Vg_U1_qE1QdIOM_blybuXxGvfFwpT2H5j6y-QGL5JNDLUi_02qWvg6RsY\
         ZviwQQDZFl";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = Seal::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
-        assert_eq!(seal.person(COOKIE), Some(Person { name: "ann".to_owned(), groups: vec!["team a".to_owned()] }));
+        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
+        assert_eq!(seal.open_session(COOKIE), Some(User { name: "ann".to_owned(), groups: vec!["team a".to_owned()] }));
         clock.advance(Duration::from_secs(12 * 3600));
-        assert_eq!(seal.person(COOKIE), None);
+        assert_eq!(seal.open_session(COOKIE), None);
     }
 }

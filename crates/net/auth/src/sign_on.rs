@@ -1,5 +1,7 @@
-//! Single sign-on: people sign in at an OpenID Connect provider, by an authorization code with PKCE, and get a session for the web UI (a cookie)
-//! or for the command line (in place of a request token). Nothing is kept here: what must be remembered on the way, the browser carries sealed.
+//! Single sign-on through an OpenID Connect provider, using the authorization code flow with PKCE.
+//!
+//! The user gets a session, either as a cookie for the web UI or in place of a request token for the command line. The server keeps no
+//! state between the steps: the browser carries it in sealed form.
 
 mod id_token;
 mod provider;
@@ -16,57 +18,57 @@ use serde_json::{Map, Value, json};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, find_cookie};
-use crate::{Person, Seal, SignOnConfig, Tokens, challenge_of, random_text};
-use provider::{Provider, Request};
+use crate::{SessionSealer, SignOnConfig, Tokens, User, challenge_of, random_text};
+use provider::{AuthorizationRequest, Provider};
 
-/// How long somebody may take to sign in.
-const SIGN_IN: Duration = Duration::from_secs(15 * 60);
+/// How long a user may take to sign in at the provider.
+const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// How long the command line may take to fetch its session.
-const FETCH: Duration = Duration::from_secs(60);
-/// What a sign-in is about, until the person is back.
+const CODE_LIFETIME: Duration = Duration::from_secs(60);
+/// Holds the sealed [`PendingSignIn`] until the user returns from the provider.
 const SIGN_IN_COOKIE: &str = "flamelake_sign_in";
-/// The name of who signed in, which the page may read.
-const PERSON_COOKIE: &str = "flamelake_person";
-/// The purposes for which [`SignIn`] and [`Fetched`] are sealed.
+/// Holds the user's name. Unlike the other cookies, the scripts of the web UI may read it.
+const USER_COOKIE: &str = "flamelake_person";
+/// The purposes for which [`PendingSignIn`] and [`SessionCode`] are sealed.
 const SIGN_IN_PURPOSE: &str = "sign-in";
 const FETCH_PURPOSE: &str = "fetch";
-/// Browsers keep 4096 bytes of a cookie.
+/// Browsers limit a cookie to 4096 bytes. This leaves room for its name and attributes.
 const SESSION_BYTES_MAX: usize = 3800;
 
-/// The routes' state.
+/// The steps of single sign-on, with one method per route below `/auth`. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SignOn {
     provider: Arc<Provider>,
-    seal: Arc<Seal>,
+    sealer: Arc<SessionSealer>,
     tokens: Arc<Tokens>,
     session_lifetime: Duration,
-    /// The page is on HTTPS.
+    /// Whether browsers reach the server over HTTPS, so that cookies are marked `Secure`.
     is_secure: bool,
-    /// Path below which browsers see the server, without a slash at its end.
+    /// The path prefix under which browsers see the server, without a trailing slash.
     path: String,
 }
 
-/// What the browser carries to the provider and back.
+/// The state of a sign-in while the user is at the provider.
 #[derive(Serialize, Deserialize)]
-struct SignIn {
+struct PendingSignIn {
     state: String,
     nonce: String,
     verifier: String,
-    /// Page to go on with.
+    /// The page to open after signing in.
     to: String,
-    command: Option<Command>,
+    command: Option<WaitingCommand>,
 }
 
-/// A command line that waits on this machine's port for who proves to have begun.
+/// A `flamelake login` command that waits on a loopback port of the user's machine. Its PKCE challenge identifies it later.
 #[derive(Clone, Serialize, Deserialize)]
-struct Command {
+struct WaitingCommand {
     port: u16,
     challenge: String,
 }
 
-/// What the command line gets by way of the browser: of no use without its verifier.
+/// The content of the code that the browser passes to `flamelake login`. The code can be redeemed only with the command's verifier.
 #[derive(Serialize, Deserialize)]
-struct Fetched {
+struct SessionCode {
     session: String,
     challenge: String,
 }
@@ -117,7 +119,7 @@ impl fmt::Debug for TokenRequest {
 }
 
 impl SignOn {
-    /// `None`: it is not configured.
+    /// Checks the configuration. Returns `None` if single sign-on is disabled.
     pub fn new(
         config: &SignOnConfig,
         tokens: Option<&Arc<Tokens>>,
@@ -125,10 +127,10 @@ impl SignOn {
     ) -> anyhow::Result<Option<Self>> {
         config.check(tokens.is_some())?;
         let Some(tokens) = tokens.filter(|_| !config.issuer_url.is_empty()) else { return Ok(None) };
-        let seal = Seal::new(&config.session_secret, Arc::clone(clock));
+        let seal = SessionSealer::new(&config.session_secret, Arc::clone(clock));
         Ok(Some(Self {
             provider: Arc::new(Provider::new(config.clone(), Arc::clone(clock))?),
-            seal: Arc::new(seal.map_err(|problem| anyhow::anyhow!("auth.oidc.session-secret {problem}"))?),
+            sealer: Arc::new(seal.map_err(|problem| anyhow::anyhow!("auth.oidc.session-secret {problem}"))?),
             tokens: Arc::clone(tokens),
             session_lifetime: config.session_lifetime,
             is_secure: config.external_url.starts_with("https://"),
@@ -136,37 +138,43 @@ impl SignOn {
         }))
     }
 
-    /// Opens sessions.
-    pub fn seal(&self) -> Arc<Seal> {
-        Arc::clone(&self.seal)
+    /// The sealer with which the guard opens sessions.
+    pub fn sealer(&self) -> Arc<SessionSealer> {
+        Arc::clone(&self.sealer)
     }
 
-    /// Sends the browser to the provider.
+    /// Starts a sign-in by redirecting the browser to the provider.
     pub async fn login(&self, params: LoginParams) -> Result<Response<()>, StatusError> {
-        // A page of ours, whatever a link says.
+        // Accept only a path on this server, so that a crafted link cannot redirect the user to another site.
         let is_own =
             params.to.starts_with('/') && !params.to.starts_with("//") && !params.to.contains(['\\', '\r', '\n', '\t']);
-        let command = params.port.zip(params.challenge).map(|(port, challenge)| Command { port, challenge });
+        let command = params.port.zip(params.challenge).map(|(port, challenge)| WaitingCommand { port, challenge });
         let new = || random_text().map_err(|error| StatusError::internal(error.to_string()));
         let (state, nonce, verifier) = (new()?, new()?, new()?);
         let to = if is_own { params.to } else { format!("{}/", self.path) };
-        let sign_in = SignIn { state, nonce, verifier, to, command };
-        let request =
-            Request { state: &sign_in.state, nonce: &sign_in.nonce, challenge: &challenge_of(&sign_in.verifier) };
-        let address = self.provider.address(&request).await.map_err(|error| {
+        let sign_in = PendingSignIn { state, nonce, verifier, to, command };
+        let request = AuthorizationRequest {
+            state: &sign_in.state,
+            nonce: &sign_in.nonce,
+            challenge: &challenge_of(&sign_in.verifier),
+        };
+        let address = self.provider.authorization_url(&request).await.map_err(|error| {
             warn!(error = format!("{error:#}"), "single sign-on does not work");
             StatusError::new(ErrorCode::Unavailable, format!("single sign-on does not work: {error:#}"))
         })?;
         let sealed = self
             .seal
-            .seal(SIGN_IN_PURPOSE, &sign_in, SIGN_IN)
+            .seal(SIGN_IN_PURPOSE, &sign_in, SIGN_IN_LIFETIME)
             .ok_or_else(|| StatusError::internal("seal a sign-in"))?;
         let mut response = redirect(&address)?;
-        response.headers_mut().append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, &sealed, "/auth", SIGN_IN));
+        response
+            .headers_mut()
+            .append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, &sealed, "/auth", SIGN_IN_LIFETIME));
         Ok(response)
     }
 
-    /// The person is back.
+    /// Completes a sign-in when the provider redirects back. Sets the session cookie, or redirects to the waiting command with a code for
+    /// the session.
     pub async fn callback(&self, params: CallbackParams, headers: &HeaderMap) -> Result<Response<()>, StatusError> {
         let again = || {
             StatusError::new(
@@ -174,74 +182,75 @@ impl SignOn {
                 "this sign-in is over or was begun in another browser: open /auth/login",
             )
         };
-        let sign_in =
-            find_cookie(headers, SIGN_IN_COOKIE).and_then(|sealed| self.seal.open::<SignIn>(SIGN_IN_PURPOSE, sealed));
+        let sign_in = find_cookie(headers, SIGN_IN_COOKIE)
+            .and_then(|sealed| self.sealer.open::<PendingSignIn>(SIGN_IN_PURPOSE, sealed));
         let sign_in = sign_in.filter(|sign_in| sign_in.state == params.state).ok_or_else(again)?;
         let Some(code) = params.code else {
             let why = format!("the provider did not sign you in: {} {}", params.error, params.error_description);
             return Err(StatusError::new(ErrorCode::PermissionDenied, why.trim_end()));
         };
-        let claims = self.provider.claims(&code, &sign_in.verifier, &sign_in.nonce).await.map_err(|error| {
+        let claims = self.provider.fetch_claims(&code, &sign_in.verifier, &sign_in.nonce).await.map_err(|error| {
             warn!(error = format!("{error:#}"), "a sign-in failed");
             StatusError::new(ErrorCode::PermissionDenied, format!("the sign-in failed: {error:#}"))
         })?;
-        let person = self.person(self.provider.groups_claim(), &claims);
+        let person = self.user_from_claims(self.provider.groups_claim(), &claims);
         info!(audit = "sign-in", person = person.name, groups = person.groups.join(","), "a person signed in");
         if person.groups.is_empty() {
             let why = format!("{} is signed in, but none of their groups has a line in auth.tokens-file", person.name);
             return Err(StatusError::new(ErrorCode::PermissionDenied, why));
         }
-        let session = self.seal.session(&person, self.session_lifetime).filter(|text| text.len() <= SESSION_BYTES_MAX);
+        let session =
+            self.sealer.issue_session(&person, self.session_lifetime).filter(|text| text.len() <= SESSION_BYTES_MAX);
         let session = session.ok_or_else(|| StatusError::internal("this person has too many groups for a cookie"))?;
         let mut response = match sign_in.command {
-            Some(Command { port, challenge }) => {
-                let sealed = self.seal.seal(FETCH_PURPOSE, &Fetched { session, challenge }, FETCH);
+            Some(WaitingCommand { port, challenge }) => {
+                let sealed = self.sealer.seal(FETCH_PURPOSE, &SessionCode { session, challenge }, CODE_LIFETIME);
                 let sealed = sealed.ok_or_else(|| StatusError::internal("seal a session"))?;
                 redirect(&format!("http://127.0.0.1:{port}/?code={sealed}"))?
             }
             None => {
                 let mut response = redirect(&sign_in.to)?;
                 let name: String = url::form_urlencoded::byte_serialize(person.name.as_bytes()).collect();
-                for (cookie, value) in [(SESSION_COOKIE, &session), (PERSON_COOKIE, &name)] {
+                for (cookie, value) in [(SESSION_COOKIE, &session), (USER_COOKIE, &name)] {
                     let cookie = self.cookie(cookie, value, "/", self.session_lifetime);
                     response.headers_mut().append(header::SET_COOKIE, cookie);
                 }
                 response
             }
         };
-        response.headers_mut().append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, "", "/auth", SIGN_IN));
+        response.headers_mut().append(header::SET_COOKIE, self.cookie(SIGN_IN_COOKIE, "", "/auth", SIGN_IN_LIFETIME));
         Ok(response)
     }
 
-    /// The command line fetches its session.
+    /// Redeems the code of `flamelake login`, and returns the JSON body that contains its session.
     pub fn token(&self, request: &TokenRequest) -> Result<Value, StatusError> {
-        let fetched = self.seal.open::<Fetched>(FETCH_PURPOSE, &request.code);
+        let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == challenge_of(&request.verifier));
         let fetched = fetched
             .ok_or_else(|| StatusError::new(ErrorCode::PermissionDenied, "this code is over, or of another command"))?;
         Ok(json!({ "token": fetched.session, "expires_in": self.session_lifetime.as_secs() }))
     }
 
-    /// Forgets the session in this browser.
+    /// Deletes the session cookies from this browser.
     pub fn logout(&self) -> Response<()> {
         let mut response = empty_response(StatusCode::NO_CONTENT);
-        for name in [SESSION_COOKIE, PERSON_COOKIE] {
+        for name in [SESSION_COOKIE, USER_COOKIE] {
             response.headers_mut().append(header::SET_COOKIE, self.cookie(name, "", "/", Duration::ZERO));
         }
         response
     }
 
-    /// A cookie for our own pages; an empty value deletes it.
+    /// Builds a `Set-Cookie` value for `path` below the server's prefix. An empty value deletes the cookie.
     fn cookie(&self, name: &str, value: &str, path: &str, lifetime: Duration) -> HeaderValue {
         let seconds = if value.is_empty() { 0 } else { lifetime.as_secs() };
-        // `Lax`: the provider sends people back by a link.
-        let hidden = if name == PERSON_COOKIE { "" } else { "; HttpOnly" };
+        // `SameSite` is `Lax` because users return from the provider by a cross-site navigation, on which `Strict` cookies are not sent.
+        let hidden = if name == USER_COOKIE { "" } else { "; HttpOnly" };
         let secure = if self.is_secure { "; Secure" } else { "" };
         let text = format!("{name}={value}; Path={}{path}; Max-Age={seconds}; SameSite=Lax{hidden}{secure}", self.path);
         HeaderValue::from_str(&text).unwrap_or_else(|_| HeaderValue::from_static(""))
     }
 
-    fn person(&self, config_claim: &str, claims: &Map<String, Value>) -> Person {
+    fn user_from_claims(&self, config_claim: &str, claims: &Map<String, Value>) -> User {
         let text = |name: &str| claims.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
         let name = ["preferred_username", "email", "name", "sub"].into_iter().find_map(text).unwrap_or("somebody");
         let groups = match claims.get(config_claim) {
@@ -250,7 +259,7 @@ impl SignOn {
             _ => Vec::new(),
         };
         let name = name.chars().filter(|char| !char.is_control()).take(100).collect();
-        Person { name, groups: self.tokens.known_groups(groups) }
+        User { name, groups: self.tokens.known_groups(groups) }
     }
 }
 
@@ -286,11 +295,11 @@ mod tests {
         5gaKMEItxmtDKHxmJXBLjSQaWUpXMRbyFMY_4u4G53rye1pFgQmSYEA2bssf6KS2kRNrIqZzlMlTIa5tDjXwfxMwtxYa3qrFZVzTW5RiwI6JzJ\
         0mn4rOIQdCMj8XHY_2epLAuPey3JC58HXRXVClopXtxaPQnWF95jQhGEeMAP1BvmF_VK8inw_aAaWk3CZh2Gr-J9FvActLC2yXEWk51Z0YQ";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = Seal::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
-        let sign_in: SignIn = seal.open(SIGN_IN_PURPOSE, COOKIE).unwrap();
+        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
+        let sign_in: PendingSignIn = seal.open(SIGN_IN_PURPOSE, COOKIE).unwrap();
         assert_eq!(sign_in.to, "/explore");
         assert_eq!(challenge_of(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");
-        let fetched: Fetched = seal.open(FETCH_PURPOSE, CODE).unwrap();
-        assert_eq!(seal.person(&fetched.session).unwrap().name, "ann");
+        let fetched: SessionCode = seal.open(FETCH_PURPOSE, CODE).unwrap();
+        assert_eq!(seal.open_session(&fetched.session).unwrap().name, "ann");
     }
 }

@@ -1,23 +1,23 @@
-//! Whose request it is: the tenant header, read once at the door (docs/compatibility/wire.md#tenants).
+//! Reads the tenants of a request from its tenant header (docs/compatibility/wire.md#tenants).
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderName};
 
-/// Names one tenant, or on reads several joined by `|`.
+/// The header that names the tenant. Queries may name several, separated by `|`.
 pub const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
 
-/// Whether the tenant header is read at all.
+/// Whether requests name their tenant in a header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tenancy {
     /// Every request belongs to the tenant `anonymous`; the header is ignored.
     #[default]
     Single,
-    /// The header is wanted.
+    /// Every request must have the header.
     Multi,
 }
 
 impl Tenancy {
-    /// The tenants of a request; `unauthenticated` without a valid header.
+    /// Returns the tenants of a request. Fails with `unauthenticated` if a valid header is required and missing.
     pub fn tenants(self, headers: &HeaderMap) -> Result<Tenants, StatusError> {
         match self {
             Self::Single => Ok(Tenants(vec![TenantId::anonymous()])),
@@ -26,17 +26,17 @@ impl Tenancy {
     }
 }
 
-/// The tenants of a request: sorted and unique; at least one, except on methods that want no tenant.
+/// The tenants of a request, sorted and unique. Empty only for methods that require no tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenants(Vec<TenantId>);
 
 impl Tenants {
-    /// One tenant.
+    /// A list with a single tenant.
     pub fn one(tenant: TenantId) -> Self {
         Self(vec![tenant])
     }
 
-    /// Of a method that wants no tenant.
+    /// The empty list, for a method that requires no tenant.
     pub fn none() -> Self {
         Self(Vec::new())
     }
@@ -48,7 +48,7 @@ impl Tenants {
         TenantId::parse_list(ids).map(Self).map_err(|error| StatusError::from_coded(&error))
     }
 
-    /// The only tenant: writes take no more. `unauthenticated` otherwise, as the reference answers.
+    /// Returns the single tenant of a write. Fails with `unauthenticated` for any other number, as Grafana Pyroscope does.
     pub fn single(&self) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [] => Err(unauthenticated("no org id")),
@@ -57,7 +57,8 @@ impl Tenants {
         }
     }
 
-    /// The only tenant, for reads that cannot merge tenants; `what` names them. `invalid_argument` otherwise.
+    /// Returns the single tenant of a read that cannot merge tenants. Otherwise fails with an `invalid_argument` error that names the read
+    /// as `what`.
     pub fn exactly_one(&self, what: &str) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
@@ -68,12 +69,12 @@ impl Tenants {
         }
     }
 
-    /// In order.
+    /// The tenants, sorted.
     pub fn as_slice(&self) -> &[TenantId] {
         &self.0
     }
 
-    /// In order.
+    /// Iterates over the tenants in sorted order.
     pub fn iter(&self) -> std::slice::Iter<'_, TenantId> {
         self.0.iter()
     }

@@ -1,5 +1,7 @@
-//! The file of tokens: lines `sha256:HASH TENANTS RIGHTS [NAME]`. Only hashes are stored, and a token is found by its hash: how long that takes
-//! tells nothing about a token that is almost right. Lines `group:NAME TENANTS RIGHTS` say what people may do who signed in.
+//! The tokens file. A line `sha256:HASH TENANTS RIGHTS [NAME]` defines a token, and a line `group:NAME TENANTS RIGHTS` defines the rights
+//! of a group of signed-in users.
+//!
+//! Only hashes are stored, and tokens are looked up by hash. The duration of a lookup therefore does not reveal how close a guess was.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -12,58 +14,59 @@ use flamelake_config::{Secret, read_text};
 use flamelake_model::{Coded, ErrorCode};
 use parking_lot::RwLock;
 
-use crate::{Person, Right, Rights, TenantScope, TokenGrant};
+use crate::{Right, Rights, TenantScope, TokenGrant, User};
 
-/// Larger files are refused unread: a hundred thousand tokens fit.
+/// Larger files are refused without being read. This is enough for 100,000 tokens.
 const FILE_BYTES_MAX: u64 = 16 << 20;
-/// So that a token is known as one, e.g. by scanners of repositories.
+/// Makes tokens recognisable, for example to secret scanners.
 const PREFIX: &str = "flk_";
-const DRAWN_BYTES: usize = 32;
-/// Begins a line whose rights are exactly those that it names. Lines without it are older than some rights, which they keep by others.
-const EXACT: &str = "sha256:";
+const TOKEN_RANDOM_BYTES: usize = 32;
+/// Starts a line that grants exactly the rights that it names. A legacy line without this prefix predates `write-settings` and `delete`, so
+/// its `query` implies `write-settings` and its `admin` implies `delete`.
+const EXACT_PREFIX: &str = "sha256:";
 
 type Hash = [u8; 32];
 
-/// Begins a line for people of a group.
-const GROUP: &str = "group:";
+/// Starts a line that defines the rights of a group.
+const GROUP_PREFIX: &str = "group:";
 
-/// Whom a line is for.
+/// The token or group to which a line applies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Holder {
     Token(Hash),
     Group(String),
 }
 
-/// Why a file of tokens is not taken. Lines are told by number, never by what they hold.
+/// Why a tokens file is rejected. An error identifies a line by its number and never quotes the token or hash.
 #[derive(Debug, thiserror::Error)]
 pub enum TokensError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("read auth.tokens-file {path}")]
     Read {
-        /// Which.
+        /// The tokens file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// It is too large to be one.
+    /// The file exceeds the size limit.
     #[error("auth.tokens-file {path} is larger than {FILE_BYTES_MAX} bytes")]
     TooLarge {
-        /// Which.
+        /// The tokens file.
         path: PathBuf,
     },
-    /// It has become blank.
+    /// The file had entries before and is now blank.
     #[error("auth.tokens-file {path} is empty: to revoke all tokens, leave a comment in it")]
     Empty {
-        /// The file.
+        /// The tokens file.
         path: PathBuf,
     },
-    /// A line is no token's.
+    /// A line is invalid.
     #[error("auth.tokens-file line {line}: {problem}")]
     Line {
-        /// From 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong.
+        /// What is wrong with the line.
         problem: String,
     },
 }
@@ -74,28 +77,28 @@ impl Coded for TokensError {
     }
 }
 
-/// What the file says of a token.
+/// The name and the permissions of a token, a group or a signed-in user.
 #[derive(Clone, Debug)]
-pub(crate) struct Known {
+pub(crate) struct Identity {
     pub(crate) grant: TokenGrant,
-    /// For people.
+    /// The name shown in audit logs.
     pub(crate) name: Arc<str>,
     is_exact: bool,
 }
 
-impl Known {
-    /// May it do this?
+impl Identity {
+    /// Whether the identity has `right`, directly or implied by a legacy line.
     pub(crate) fn has(&self, right: Right) -> bool {
-        let older = match right {
+        let implied_by = match right {
             Right::WriteSettings => Right::Query,
             Right::Delete => Right::Admin,
             Right::Push | Right::Query | Right::Admin => right,
         };
-        self.grant.rights.has(right) || (!self.is_exact && self.grant.rights.has(older))
+        self.grant.rights.has(right) || (!self.is_exact && self.grant.rights.has(implied_by))
     }
 }
 
-/// The tokens of a file, which may change while we run.
+/// The tokens and groups of a file that can be reloaded while the server runs.
 pub struct Tokens {
     path: PathBuf,
     state: RwLock<State>,
@@ -103,20 +106,20 @@ pub struct Tokens {
 
 #[derive(Default)]
 struct State {
-    /// The text that the grants come from.
+    /// The file content from which `grants` was parsed, kept to detect changes.
     text: String,
-    grants: Arc<HashMap<Holder, Known>>,
+    grants: Arc<HashMap<Holder, Identity>>,
 }
 
 impl Tokens {
-    /// Reads the file; a bad one is an error here, at start.
+    /// Reads the file at startup. Fails if it is invalid.
     pub fn open(path: &Path) -> Result<Self, TokensError> {
         let tokens = Self { path: path.to_owned(), state: RwLock::default() };
         tokens.reload()?;
         Ok(tokens)
     }
 
-    /// Reads the file again: `true` = other tokens hold from now on. On an error the last good ones stay.
+    /// Reloads the file and returns whether it has changed. On an error, the last valid version stays in use.
     pub fn reload(&self) -> Result<bool, TokensError> {
         let read = |source| TokensError::Read { path: self.path.clone(), source };
         if std::fs::metadata(&self.path).map_err(read)?.len() > FILE_BYTES_MAX {
@@ -126,7 +129,7 @@ impl Tokens {
         if self.state.read().text == text {
             return Ok(false);
         }
-        // A file is blank while a tool rewrites it. A comment says that no token is left on purpose.
+        // A file can be blank for a moment while a tool rewrites it. To revoke all tokens on purpose, the operator leaves a comment in it.
         if text.trim().is_empty() && self.count() > 0 {
             return Err(TokensError::Empty { path: self.path.clone() });
         }
@@ -135,32 +138,33 @@ impl Tokens {
         Ok(true)
     }
 
-    /// How many there are.
+    /// The number of tokens and groups in the file.
     pub fn count(&self) -> usize {
         self.state.read().grants.len()
     }
 
-    pub(crate) fn find(&self, token: &[u8]) -> Option<Known> {
+    pub(crate) fn find(&self, token: &[u8]) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         grants.get(&Holder::Token(hash(token))).cloned()
     }
 
-    /// Of these, the groups that have a line: what else a person belongs to is none of our business.
+    /// Keeps only the groups that have a line in the file. The user's other groups are irrelevant to this server.
     pub fn known_groups(&self, groups: Vec<String>) -> Vec<String> {
         let grants = Arc::clone(&self.state.read().grants);
         groups.into_iter().filter(|group| grants.contains_key(&Holder::Group(group.clone()))).collect()
     }
 
-    /// What a person may do by all their groups together. `needed`: only the tenants of groups with this right count.
-    pub(crate) fn of_person(&self, person: &Person, needed: Option<Right>) -> Option<Known> {
+    /// Combines the grants of all the user's groups. If some of them have the `needed` right, only those count, so that one group's right
+    /// does not extend to another group's tenants.
+    pub(crate) fn identify_user(&self, user: &User, needed: Option<Right>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
-        let mut groups: Vec<&Known> = person.groups.iter().filter_map(of_group).collect();
-        if groups.iter().any(|known| needed.is_some_and(|right| known.has(right))) {
-            groups.retain(|known| needed.is_none_or(|right| known.has(right)));
+        let mut groups: Vec<&Identity> = user.groups.iter().filter_map(of_group).collect();
+        if groups.iter().any(|identity| needed.is_some_and(|right| identity.has(right))) {
+            groups.retain(|identity| needed.is_none_or(|right| identity.has(right)));
         }
-        let all = groups.iter().map(|known| known.grant.clone()).reduce(TokenGrant::and)?;
-        Some(Known { grant: all, name: person.name.as_str().into(), is_exact: true })
+        let all = groups.iter().map(|identity| identity.grant.clone()).reduce(TokenGrant::union)?;
+        Some(Identity { grant: all, name: user.name.as_str().into(), is_exact: true })
     }
 }
 
@@ -176,7 +180,7 @@ fn hash(token: &[u8]) -> Hash {
     hash
 }
 
-fn parse(text: &str) -> Result<HashMap<Holder, Known>, TokensError> {
+fn parse(text: &str) -> Result<HashMap<Holder, Identity>, TokensError> {
     let mut grants = HashMap::new();
     for (at, line) in text.lines().enumerate() {
         let line = line.trim();
@@ -184,55 +188,56 @@ fn parse(text: &str) -> Result<HashMap<Holder, Known>, TokensError> {
             continue;
         }
         let wrong = |problem: String| TokensError::Line { line: at + 1, problem };
-        let (holder, known) = parse_line(line).map_err(wrong)?;
-        if grants.insert(holder, known).is_some() {
+        let (holder, identity) = parse_line(line).map_err(wrong)?;
+        if grants.insert(holder, identity).is_some() {
             return Err(wrong("this token has a line above already: give it all tenants and rights in one".to_owned()));
         }
     }
     Ok(grants)
 }
 
-fn parse_line(line: &str) -> Result<(Holder, Known), String> {
+fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
     let mut words = line.split_ascii_whitespace();
     let (Some(digits), Some(tenants), Some(rights)) = (words.next(), words.next(), words.next()) else {
         return Err("wants SHA-256, tenants and rights: flamelake token writes such lines".to_owned());
     };
-    let known = |is_exact, words: std::str::SplitAsciiWhitespace<'_>| {
+    let identity = |is_exact, words: std::str::SplitAsciiWhitespace<'_>| {
         let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: Rights::parse(rights)? };
-        Ok::<_, String>(Known { grant, name: words.collect::<Vec<_>>().join(" ").into(), is_exact })
+        Ok::<_, String>(Identity { grant, name: words.collect::<Vec<_>>().join(" ").into(), is_exact })
     };
-    if let Some(group) = digits.strip_prefix(GROUP) {
-        // A name with spaces would be several words.
+    if let Some(group) = digits.strip_prefix(GROUP_PREFIX) {
+        // Spaces separate the fields of a line, so a group name writes them as `%20`.
         let group = group.replace("%20", " ").replace("%25", "%");
-        return Ok((Holder::Group(group), known(true, words)?));
+        return Ok((Holder::Group(group), identity(true, words)?));
     }
     let mut hash = [0; 32];
-    let exact = digits.strip_prefix(EXACT);
+    let exact = digits.strip_prefix(EXACT_PREFIX);
     hex::decode_to_slice(exact.unwrap_or(digits), &mut hash).map_err(|_| {
         "the first word is not a SHA-256 in 64 hexadecimal digits; never put the token itself here".to_owned()
     })?;
-    Ok((Holder::Token(hash), known(exact.is_some(), words)?))
+    Ok((Holder::Token(hash), identity(exact.is_some(), words)?))
 }
 
-/// A new token.
+/// A newly generated token.
 #[derive(Debug)]
-pub struct Drawn {
-    /// For the one who sends it.
+pub struct NewToken {
+    /// The token itself, to be given to the client.
     pub token: Secret,
-    /// For the file.
+    /// The line to add to the tokens file.
     pub line: String,
 }
 
-/// Draws a token of 256 random bits. The error says what is wrong.
-pub fn draw(grant: &TokenGrant, name: &str) -> Result<Drawn, String> {
+/// Generates a token of 256 random bits. The error is a message for the user.
+pub fn draw(grant: &TokenGrant, name: &str) -> Result<NewToken, String> {
     if name.contains(|char: char| char.is_control()) {
         return Err(format!("the name {name:?} holds line breaks or the like"));
     }
-    let mut bytes = [0; DRAWN_BYTES];
+    let mut bytes = [0; TOKEN_RANDOM_BYTES];
     SystemRandom::new().fill(&mut bytes).map_err(|_| "the machine has no random numbers".to_owned())?;
     let token = format!("{PREFIX}{}", hex::encode(bytes));
-    let line = format!("{EXACT}{} {} {} {name}", hex::encode(hash(token.as_bytes())), grant.tenants, grant.rights);
-    Ok(Drawn { token: Secret::new(token), line: line.trim_end().to_owned() })
+    let line =
+        format!("{EXACT_PREFIX}{} {} {} {name}", hex::encode(hash(token.as_bytes())), grant.tenants, grant.rights);
+    Ok(NewToken { token: Secret::new(token), line: line.trim_end().to_owned() })
 }
 
 #[cfg(test)]
@@ -248,9 +253,9 @@ mod tests {
     fn a_file_is_lines() {
         let text = format!("# tokens\n\n{ABC} team-a,team-b push,query the agents of a and b\n");
         let grants = parse(&text).unwrap();
-        let known = &grants[&Holder::Token(hash(b"abc"))];
-        let grant = &known.grant;
-        assert_eq!(&*known.name, "the agents of a and b");
+        let identity = &grants[&Holder::Token(hash(b"abc"))];
+        let grant = &identity.grant;
+        assert_eq!(&*identity.name, "the agents of a and b");
         assert_eq!(
             (grant.tenants.to_string().as_str(), grant.rights.to_string().as_str()),
             ("team-a,team-b", "push,query")
@@ -285,11 +290,11 @@ mod tests {
         let groups = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         assert_eq!(tokens.known_groups(groups(&["team a", "x", "/b"])), groups(&["team a", "/b"]));
         let may = |names: &[&str], needed| {
-            let known = tokens.of_person(&Person { name: "ann".to_owned(), groups: groups(names) }, needed)?;
-            Some(format!("{} {}", known.grant.tenants, known.grant.rights))
+            let identity = tokens.identify_user(&User { name: "ann".to_owned(), groups: groups(names) }, needed)?;
+            Some(format!("{} {}", identity.grant.tenants, identity.grant.rights))
         };
         assert_eq!(may(&["team a", "/b"], Some(Right::Query)).unwrap(), "a,b,c query,delete");
-        // Deletes within b and c only.
+        // The user may delete only in the tenants b and c.
         assert_eq!(may(&["team a", "/b"], Some(Right::Delete)).unwrap(), "b,c query,delete");
         assert_eq!(may(&["team a", "ops"], Some(Right::Query)).unwrap(), "a query");
         assert_eq!(may(&["team a", "ops"], None).unwrap(), "* query,admin");
@@ -308,13 +313,13 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(",")
         };
-        for (given, older, exact) in [
+        for (given, implied_by, exact) in [
             ("push", "push", "push"),
             ("query", "query,write-settings", "query"),
             ("admin", "admin,delete", "admin"),
             ("delete,write-settings", "delete,write-settings", "delete,write-settings"),
         ] {
-            assert_eq!(rights(&format!("{ABC} a {given}")), older);
+            assert_eq!(rights(&format!("{ABC} a {given}")), implied_by);
             assert_eq!(rights(&format!("sha256:{ABC} a {given}")), exact);
         }
     }

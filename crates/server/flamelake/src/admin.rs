@@ -10,7 +10,7 @@ use axum::{Extension, Json, Router};
 use flamelake_api::google::api::HttpBody;
 use flamelake_api::roles::IngesterApi;
 use flamelake_api::status::v1 as status;
-use flamelake_auth::TenantsShown;
+use flamelake_auth::VisibleTenants;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::{App, HttpError, Idempotent, RpcRouter};
 use flamelake_runtime::Readiness;
@@ -122,7 +122,7 @@ async fn ready(State(admin): State<Admin>) -> Response {
 /// Prometheus text; OpenMetrics where it says more, and is taken. Tenants by name only for those who may see them.
 async fn metrics(
     State(admin): State<Admin>,
-    shown: Option<Extension<TenantsShown>>,
+    shown: Option<Extension<VisibleTenants>>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let shown = shown.map(|Extension(shown)| shown).unwrap_or_default();

@@ -28,7 +28,7 @@ pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result
         Some(tokens) => Guard::new(tokens, access, registry)?,
         None => Guard::without_tokens(operators, access, registry)?,
     };
-    let guard = guard.with_sign_on(sign_on.as_ref().map(SignOn::seal));
+    let guard = guard.with_sign_on(sign_on.as_ref().map(SignOn::sealer));
     let public = sign_on.map_or_else(App::new, |sign_on| App::new().plain(sign_on::routes(sign_on)));
     Ok((guard, Contribution { public, ..Contribution::default() }))
 }

@@ -1,4 +1,4 @@
-//! What the guard lets in, as whom.
+//! Tests of which requests the guard admits, and for which tenants.
 
 use super::*;
 use crate::{Rights, TenantScope, draw};
@@ -15,7 +15,7 @@ fn access(path: &str) -> Access {
     }
 }
 
-/// The file, and what it calls its tokens: `TENANTS RIGHTS` each.
+/// Builds a guard with one new token for each `TENANTS RIGHTS` line, and returns it with the tokens.
 fn guard(lines: &[&str]) -> (Guard, Vec<String>) {
     let mut text = String::new();
     let mut tokens = Vec::new();

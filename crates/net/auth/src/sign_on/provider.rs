@@ -1,4 +1,4 @@
-//! The OpenID Connect provider: where it is asked, what it says of a person, and whether it was it that said so.
+//! The client of the OpenID Connect provider. It discovers the endpoints and keys, and exchanges an authorization code for verified claims.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,26 +17,26 @@ use super::id_token::{ExpectedClaims, KeySet};
 use crate::config::SignOnConfig;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Providers change their keys every few weeks, and name the new ones some time before.
-const KEEP: Duration = Duration::from_secs(3600);
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// How long the metadata and keys are cached. Providers rotate their keys every few weeks, and publish new ones in advance.
+const CACHE_LIFETIME: Duration = Duration::from_secs(3600);
 #[derive(Debug)]
 pub(super) struct Provider {
     http: reqwest::Client,
     config: SignOnConfig,
     clock: SharedClock,
-    known: Mutex<Option<(Duration, Arc<Known>)>>,
+    cache: Mutex<Option<(Duration, Arc<ProviderInfo>)>>,
 }
 
-/// What the provider says of itself.
+/// The provider's discovery document and signing keys.
 #[derive(Debug)]
-struct Known {
-    about: About,
+struct ProviderInfo {
+    metadata: Metadata,
     keys: KeySet,
 }
 
 #[derive(Debug, Deserialize)]
-struct About {
+struct Metadata {
     issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
@@ -47,24 +47,24 @@ struct About {
 }
 
 #[derive(Deserialize)]
-struct Tokens {
+struct TokenResponse {
     id_token: String,
     #[serde(default)]
     access_token: String,
 }
 
-/// What a sign-in is bound to.
-pub(super) struct Request<'a> {
+/// The values that tie the provider's response to one sign-in.
+pub(super) struct AuthorizationRequest<'a> {
     pub(super) state: &'a str,
     pub(super) nonce: &'a str,
-    /// SHA-256 of the verifier, in base64 (PKCE).
+    /// The PKCE challenge: the SHA-256 of the verifier, in base64.
     pub(super) challenge: &'a str,
 }
 
 impl Provider {
     pub(super) fn new(config: SignOnConfig, clock: SharedClock) -> anyhow::Result<Self> {
         let http = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none()).build()?;
-        Ok(Self { http, config, clock, known: Mutex::default() })
+        Ok(Self { http, config, clock, cache: Mutex::default() })
     }
 
     pub(super) fn groups_claim(&self) -> &str {
@@ -75,11 +75,11 @@ impl Provider {
         format!("{}/auth/callback", self.config.external_url.trim_end_matches('/'))
     }
 
-    /// Where the browser goes to sign in.
-    pub(super) async fn address(&self, request: &Request<'_>) -> anyhow::Result<String> {
-        let known = self.known(false).await?;
+    /// Returns the provider's URL to which the browser is redirected to sign in.
+    pub(super) async fn authorization_url(&self, request: &AuthorizationRequest<'_>) -> anyhow::Result<String> {
+        let info = self.discover(false).await?;
         let mut url =
-            Url::parse(&known.about.authorization_endpoint).context("authorization_endpoint of the provider")?;
+            Url::parse(&info.metadata.authorization_endpoint).context("authorization_endpoint of the provider")?;
         url.query_pairs_mut()
             .append_pair("response_type", "code")
             .append_pair("client_id", &self.config.client_id)
@@ -92,38 +92,44 @@ impl Provider {
         Ok(url.into())
     }
 
-    /// What the provider says of the person who came back with this code.
-    pub(super) async fn claims(&self, code: &str, verifier: &str, nonce: &str) -> anyhow::Result<Map<String, Value>> {
-        let known = self.known(false).await?;
-        let tokens = self.exchange(&known.about, code, verifier).await?;
-        let mut claims = self.verified(&tokens.id_token, nonce).await?;
-        // Many providers say only there what a person belongs to.
+    /// Redeems the authorization code and returns the verified claims about the user.
+    pub(super) async fn fetch_claims(
+        &self,
+        code: &str,
+        verifier: &str,
+        nonce: &str,
+    ) -> anyhow::Result<Map<String, Value>> {
+        let info = self.discover(false).await?;
+        let tokens = self.exchange(&info.metadata, code, verifier).await?;
+        let mut claims = self.verify_id_token(&tokens.id_token, nonce).await?;
+        // Many providers return the groups only from the userinfo endpoint.
         if !claims.contains_key(&self.config.groups_claim)
-            && let Some(url) = known.about.userinfo_endpoint.as_ref().filter(|_| !tokens.access_token.is_empty())
+            && let Some(url) = info.metadata.userinfo_endpoint.as_ref().filter(|_| !tokens.access_token.is_empty())
         {
-            let more: Map<String, Value> = self.json(self.http.get(url).bearer_auth(&tokens.access_token)).await?;
+            let more: Map<String, Value> =
+                self.fetch_json(self.http.get(url).bearer_auth(&tokens.access_token)).await?;
             ensure!(more.get("sub") == claims.get("sub"), "the provider returned the information of another user");
             claims.extend(more);
         }
         Ok(claims)
     }
 
-    async fn exchange(&self, about: &About, code: &str, verifier: &str) -> anyhow::Result<Tokens> {
+    async fn exchange(&self, metadata: &Metadata, code: &str, verifier: &str) -> anyhow::Result<TokenResponse> {
         let secret = self.config.client_secret.expose();
-        let methods = &about.token_endpoint_auth_methods_supported;
+        let methods = &metadata.token_endpoint_auth_methods_supported;
         let by_header = methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic");
         let by_header = by_header && !secret.is_empty();
-        let mut request = self.http.post(&about.token_endpoint);
+        let mut request = self.http.post(&metadata.token_endpoint);
         if by_header {
             let encoded = |text: &str| url::form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
             request = request.basic_auth(encoded(&self.config.client_id), Some(encoded(secret)));
         }
-        let form = self.form(code, verifier, !by_header);
+        let form = self.token_form(code, verifier, !by_header);
         let request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form);
-        self.json(request).await.context("exchange the code for an ID token")
+        self.fetch_json(request).await.context("exchange the code for an ID token")
     }
 
-    fn form(&self, code: &str, verifier: &str, with_client: bool) -> String {
+    fn token_form(&self, code: &str, verifier: &str, with_client: bool) -> String {
         let mut form = Serializer::new(String::new());
         form.append_pair("grant_type", "authorization_code")
             .append_pair("code", code)
@@ -139,61 +145,65 @@ impl Provider {
         form.finish()
     }
 
-    async fn verified(&self, token: &str, nonce: &str) -> anyhow::Result<Map<String, Value>> {
-        let mut known = self.known(false).await?;
-        if !known.keys.has_key_for(token) {
-            // It may be new.
-            known = self.known(true).await?;
+    async fn verify_id_token(&self, token: &str, nonce: &str) -> anyhow::Result<Map<String, Value>> {
+        let mut info = self.discover(false).await?;
+        if !info.keys.has_key_for(token) {
+            // The provider may have rotated its keys since they were cached.
+            info = self.discover(true).await?;
         }
         let expected = ExpectedClaims {
-            issuer: &known.about.issuer,
+            issuer: &info.metadata.issuer,
             client_id: &self.config.client_id,
             nonce,
             unix_seconds: self.clock.unix_nanos() / 1_000_000_000,
         };
-        known.keys.verify(token, expected).context("the provider's ID token is not accepted")
+        info.keys.verify(token, expected).context("the provider's ID token is not accepted")
     }
 
-    /// From memory for an hour, or for a minute where something `is_missing`.
-    async fn known(&self, is_missing: bool) -> anyhow::Result<Arc<Known>> {
+    /// Returns the cached metadata and keys. They are fetched again after an hour, or after a minute if `is_key_missing` is set.
+    async fn discover(&self, is_key_missing: bool) -> anyhow::Result<Arc<ProviderInfo>> {
         let now = self.clock.monotonic();
-        let keep = if is_missing { KEEP / 60 } else { KEEP };
-        if let Some((at, known)) = &*self.known.lock()
+        let keep = if is_key_missing { CACHE_LIFETIME / 60 } else { CACHE_LIFETIME };
+        if let Some((at, info)) = &*self.cache.lock()
             && now.saturating_sub(*at) < keep
         {
-            return Ok(Arc::clone(known));
+            return Ok(Arc::clone(info));
         }
         let issuer = self.config.issuer_url.trim_end_matches('/');
-        let about: About = self.json(self.http.get(format!("{issuer}/.well-known/openid-configuration"))).await?;
+        let metadata: Metadata =
+            self.fetch_json(self.http.get(format!("{issuer}/.well-known/openid-configuration"))).await?;
         ensure!(
-            about.issuer.trim_end_matches('/') == issuer,
+            metadata.issuer.trim_end_matches('/') == issuer,
             "the provider calls itself {}, and auth.oidc.issuer-url is {issuer}",
-            about.issuer
+            metadata.issuer
         );
-        let keys = self.json(self.http.get(&about.jwks_uri)).await?;
-        let known = Arc::new(Known { about, keys });
-        *self.known.lock() = Some((now, Arc::clone(&known)));
-        Ok(known)
+        let keys = self.fetch_json(self.http.get(&metadata.jwks_uri)).await?;
+        let info = Arc::new(ProviderInfo { metadata, keys });
+        *self.cache.lock() = Some((now, Arc::clone(&info)));
+        Ok(info)
     }
 
-    async fn json<T: DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> anyhow::Result<T> {
+    async fn fetch_json<T: DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> anyhow::Result<T> {
         let request = request.header(header::ACCEPT, "application/json");
         let answer = request.send().await.map_err(reqwest::Error::without_url);
         let mut answer = answer.context("the OpenID Connect provider cannot be reached")?;
         let (status, mut body) = (answer.status(), Vec::new());
         while let Some(chunk) = answer.chunk().await.map_err(reqwest::Error::without_url)? {
             body.extend_from_slice(&chunk);
-            ensure!(body.len() <= ANSWER_BYTES_MAX, "the provider's answer is larger than {ANSWER_BYTES_MAX} bytes");
+            ensure!(
+                body.len() <= RESPONSE_BYTES_MAX,
+                "the provider's answer is larger than {RESPONSE_BYTES_MAX} bytes"
+            );
         }
         if !status.is_success() {
             #[derive(Deserialize)]
-            struct Refusal {
+            struct ErrorResponse {
                 error: String,
                 #[serde(default)]
                 error_description: String,
             }
-            match serde_json::from_slice::<Refusal>(&body) {
-                Ok(Refusal { error, error_description }) => {
+            match serde_json::from_slice::<ErrorResponse>(&body) {
+                Ok(ErrorResponse { error, error_description }) => {
                     bail!("the provider answers {status}: {error} {error_description}")
                 }
                 Err(_) => bail!("the provider answers {status}"),

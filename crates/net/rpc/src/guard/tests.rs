@@ -1,6 +1,6 @@
 //! Tests of the responses to refused requests, and of who may operate a server that requires no tokens.
 
-use flamelake_auth::{Access, Operators, Right, TenantsShown};
+use flamelake_auth::{Access, Operators, Right, VisibleTenants};
 use prometheus::Registry;
 
 use super::*;
@@ -42,8 +42,8 @@ async fn without_tokens(
     use axum::routing::any;
     use tower::ServiceExt as _;
 
-    let show = async |request: Request<Body>| match request.extensions().get::<TenantsShown>() {
-        Some(TenantsShown::All) => "all",
+    let show = async |request: Request<Body>| match request.extensions().get::<VisibleTenants>() {
+        Some(VisibleTenants::All) => "all",
         _ => "none",
     };
     let routes = ["/open", "/push", "/query", "/settings", "/delete", "/admin"].into_iter();

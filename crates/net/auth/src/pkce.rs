@@ -1,5 +1,5 @@
-//! Proof that whoever fetches a result is who asked for it (PKCE, RFC 7636): the request carries a challenge, and only its sender knows the
-//! verifier that fits.
+//! Proof Key for Code Exchange (PKCE, RFC 7636). A sign-in starts with a challenge, and only the client that started it knows the matching
+//! verifier, which is required to redeem the code.
 
 use std::io;
 
@@ -8,14 +8,14 @@ use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-/// 256 random bits as text that fits into a URL: a verifier, or another value that nobody can guess.
+/// Returns 256 random bits as URL-safe text, for a verifier or another value that must be unguessable.
 pub fn random_text() -> io::Result<String> {
     let mut bytes = [0; 32];
     SystemRandom::new().fill(&mut bytes).map_err(|_| io::Error::other("the machine has no random numbers"))?;
     Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
-/// The challenge of a verifier (method S256). It does not reveal the verifier.
+/// Returns the challenge for a verifier (method S256). The verifier cannot be derived from it.
 pub fn challenge_of(verifier: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest::digest(&digest::SHA256, verifier.as_bytes()))
 }
