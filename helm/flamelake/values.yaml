@@ -83,7 +83,7 @@ flamelake:
   # A disk. With storage.backend: filesystem, it holds all data. Otherwise it holds the log of the ingesters, which is then not in the bucket.
   persistence:
     enabled: true
-    # Size of new volumes. To make an existing one larger, see docs/operations/runbooks/disk-full.md.
+    # Size of new volumes. To make an existing one larger, see docs/runbooks/storage.md#flamelakediskfilling.
     size: 50Gi
     accessModes: [ReadWriteOnce]
     storageClassName: ""

@@ -424,7 +424,15 @@ def rendered_twice_is_the_same(shipped):
 def examples_are_in_the_documentation():
     page = (ROOT / "docs/operations/kubernetes.md").read_text()
     for path in ENVIRONMENTS:
-        assert (CHART / path).read_text() in page, f"docs/operations/kubernetes.md has another {path}"
+        assert f"(../../{(CHART / path).resolve().relative_to(ROOT)})" in page, f"docs/operations/kubernetes.md does not link to {path}"
+
+
+def runbooks_of_your_own_are_named_after_the_alerts():
+    objects = render(values={"prometheusRule": {"enabled": True, "runbookUrl": "https://wiki.example/flamelake/"}})
+    alerts = [rule for group in of(objects, "PrometheusRule")[0]["spec"]["groups"] for rule in group["rules"] if "alert" in rule]
+    assert alerts
+    for rule in alerts:
+        assert rule["annotations"]["runbook_url"] == f"https://wiki.example/flamelake/{rule['alert']}.md"
 
 
 def all_without_a_disk():
@@ -737,7 +745,8 @@ def main():
                  selectors_find_pods, probes_speak_tls_where_the_port_does, secrets_make_ports_speak_tls, a_network_policy_stands_in_for_certificates_of_members, names_fit, what_users_add_is_there, identity_instead_of_keys, monitoring_is_whole,
                  zones_are_rolled_one_after_the_other, the_admin_port_stays_inside, both_spellings, the_bucket_of_structured_config_is_the_bucket,
                  roles_restart_for_their_own_keys, images_are_where_releases_are, a_network_policy_knows_what_is_configured, an_etcd_with_certificates,
-                 values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation):
+                 values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation,
+                 runbooks_of_your_own_are_named_after_the_alerts):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})

@@ -14,9 +14,9 @@ import yaml
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
+import runbooks
 
 FOLDER = exercised.ROOT / "deploy/alerts"
-RUNBOOKS = exercised.ROOT / "docs/operations/runbooks"
 # What Prometheus itself adds.
 OF_PROMETHEUS = {"up"}
 
@@ -41,10 +41,13 @@ def faults(rules: list[dict[str, Any]], cases: dict[str, Any]) -> Iterator[str]:
         name = rule["alert"]
         if rule.get("labels", {}).get("severity") not in ("critical", "warning", "info"):
             yield f"{name}: severity must be critical, warning or info"
-        if not rule["annotations"]["runbook_url"].endswith(f"/docs/operations/runbooks/{name}.md"):
-            yield f"{name}: runbook_url must end with its name"
-        if not (RUNBOOKS / f"{name}.md").exists():
-            yield f"{name}: docs/operations/runbooks/{name}.md is missing"
+        section = runbooks.of_alert(name)
+        if section is None:
+            yield f"{name}: no page of docs/runbooks has a section with this name"
+        elif not rule["annotations"]["runbook_url"].endswith(link := f"/docs/runbooks/{section.page}#{name.lower()}"):
+            yield f"{name}: runbook_url must end with {link}"
+        elif not any(step == "How to tell" for step, _ in runbooks.commands(name)):
+            yield f"{name}: its runbook needs a command below **How to tell.**, which scripts/drill/alerts-drill.py runs"
         case = cases.get(name, {})
         if not case.get("fires") or not case.get("silent"):
             yield f"{name}: needs a case that fires it and one that does not in tests/cases.yaml"

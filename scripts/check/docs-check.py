@@ -22,7 +22,7 @@ import drills
 import exercised
 
 ROOT = exercised.ROOT
-RUNBOOKS = ROOT / "docs/operations/runbooks"
+RUNBOOKS = ROOT / "docs/runbooks"
 # Names of other machines in examples.
 HOSTS = "127.0.0.1 localhost flamelake pyroscope shop querier collector\n"
 IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs every `sh` block of every runbook against a fresh server with a little data: a command that does not exist or fails, fails.
+"""Runs every `sh` block of the runbooks, each section against a fresh server with a little data. Arguments select pages or sections by name.
 Blocks marked `sh,norun` need kubectl and the like and are not run. Names of metrics in the pages must exist too. FLAMELAKE_BIN: the server."""
 import concurrent.futures
 import os
@@ -12,14 +12,10 @@ from collections.abc import Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
+import runbooks
 
-FOLDER = exercised.ROOT / "docs/operations/runbooks"
 # What a counter with labels shows only once it counts, or only a cluster has.
 FOREIGN = {"flamelake_querier_replans_total"}
-
-
-def blocks(text: str) -> list[str]:
-    return re.findall(r"^```sh\n(.*?)^```", text, re.S | re.M)
 
 
 def metric_faults(text: str, known: set[str]) -> Iterator[str]:
@@ -32,10 +28,9 @@ def metric_faults(text: str, known: set[str]) -> Iterator[str]:
             yield f"no metric is called {name}"
 
 
-def run(path: pathlib.Path, known: set[str]) -> list[str]:
-    text = path.read_text()
+def run(text: str, known: set[str]) -> list[str]:
     faults = list(metric_faults(text, known))
-    if not blocks(text):
+    if not runbooks.blocks(text):
         return faults
     with tempfile.TemporaryDirectory() as bin_folder, exercised.server("--compactor.cleanup-interval=1s") as url:
         os.symlink(exercised.binary(), pathlib.Path(bin_folder, "flamelake"))
@@ -43,7 +38,7 @@ def run(path: pathlib.Path, known: set[str]) -> list[str]:
         data = re.findall(r"dir: (.*)", exercised.ask(url + "/config")[1])[0].strip()
         env = os.environ | {"PATH": f"{bin_folder}:{os.environ['PATH']}", "URL": url, "ADMIN": url, "TENANT": "anonymous", "PROFILE": str(exercised.PROFILE),
                             "STORE": f"--storage.filesystem.dir={data}", "STORE_OFFLINE": f"--storage.filesystem.dir={data}"}
-        for block in blocks(text):
+        for block in runbooks.blocks(text):
             # curl's own success is not enough: an unknown route must fail.
             script = "set -eo pipefail\ncurl() { command curl --fail-with-body \"$@\"; }\n" + block
             done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=env, timeout=60)
@@ -54,16 +49,17 @@ def run(path: pathlib.Path, known: set[str]) -> list[str]:
 
 def main() -> None:
     known = exercised.series_names(exercised.exercised_scrape())
-    paths = sorted(path for path in FOLDER.glob("*.md") if not sys.argv[1:] or path.stem in sys.argv[1:])
+    wanted = set(sys.argv[1:])
+    sections = [each for each in runbooks.sections() if not wanted or wanted & {each.page.removesuffix(".md"), each.title}]
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        results = list(pool.map(lambda path: run(path, known), paths))
+        results = list(pool.map(lambda section: run(section.text, known), sections))
     failed = 0
-    for path, faults in zip(paths, results):
+    for section, faults in zip(sections, results):
         failed += bool(faults)
         for fault in faults:
-            print(f"runbooks: {path.name}: {fault}")
-    count = sum(len(blocks(path.read_text())) for path in paths)
-    print(f"runbooks: {len(paths)} pages, {count} blocks run, {failed} pages failed")
+            print(f"runbooks: {section.page}: {section.title}: {fault}")
+    count = sum(len(runbooks.blocks(section.text)) for section in sections)
+    print(f"runbooks: {len(sections)} sections, {count} blocks run, {failed} sections failed")
     sys.exit(bool(failed))
 
 

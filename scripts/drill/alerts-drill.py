@@ -29,9 +29,9 @@ from typing import Any, Self
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import drills
 import exercised
+import runbooks
 from cluster import Cluster
 
-RUNBOOKS = exercised.ROOT / "docs/operations/runbooks"
 FACTOR, FACTOR_OF_HOURS = 20, 240
 # Queries of half a minute do not end often enough for a twentieth.
 FACTORS = {"FlamelakeQuerySlow": 5}
@@ -78,26 +78,11 @@ class Watch:
         return {each["labels"]["alertname"]: each["labels"]["severity"] for each in alerts if each["state"] == "firing"}
 
 
-def sections_of(page: str) -> Iterator[tuple[str, str]]:
-    """(title, text) of each section of a runbook."""
-    for section in re.split(r"^## ", (RUNBOOKS / f"{page}.md").read_text(), flags=re.M)[1:]:
-        yield section.split("\n", 1)[0], section
-
-
-def blocks_of(text: str) -> list[str]:
-    return re.findall(r"^```sh\n(.*?)^```", text, re.S | re.M)
-
-
 class Runbook:
-    """The code blocks of an alert's page that a machine can run, by the section they stand in. Where it says to follow another page, that
-    page's blocks belong to what is to be done."""
+    """The commands of an alert's runbook that a machine can run, by their step."""
 
     def __init__(self, alert: str, environment: dict[str, str]) -> None:
-        self.alert, self.environment, self.blocks = alert, environment, []
-        for title, text in sections_of(alert):
-            self.blocks += [(title, block) for block in blocks_of(text)]
-            for page in re.findall(r"^Follow \[[^\]]*\]\(([\w-]+)\.md\)", text, re.M):
-                self.blocks += [(title, block) for _, followed in sections_of(page) for block in blocks_of(followed)]
+        self.alert, self.environment, self.blocks = alert, environment, list(runbooks.commands(alert))
 
     def run(self, sections: Collection[str], may_fail: bool = False) -> tuple[int, str, list[str]]:
         """(how many ran, what they said, faults)."""

@@ -26,7 +26,7 @@ Names are stable: a metric that will be removed is announced in the release note
 - `outcome` and `status_code` have a fixed set of values.
 - A histogram `x` has the series `x_bucket`, `x_sum` and `x_count`.
 
-[Runbooks](operations/runbooks/README.md) lists the alerts that use these metrics.
+[Runbooks](runbooks/README.md) lists the alerts that use these metrics.
 """
 
 

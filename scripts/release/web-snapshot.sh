@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Copies the built web UI to crates/services/web/page: what a build without Node puts into the binary, such as `cargo install --git`. Run it for a release, not for
-# each change, because every copy stays in the history (docs/decisions/0008). With --check it only compares, as the release does.
+# each change, because every copy stays in the history (docs/decisions.md#8-the-web-ui-of-each-release-is-in-git). With --check it only compares, as the release does.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 scripts/generate/build-web.sh

@@ -169,7 +169,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name (.Chart.Version | replace "+" "_") 
 {{- if and .Values.canary.enabled .Values.tokens.existingSecret.name (not .Values.canary.token.existingSecret.name) }}{{ fail "the canary needs a token that may push and query: set canary.token.existingSecret.name" }}{{ end -}}
 {{- if and .Values.canary.enabled .Values.tls.public.existingSecret (eq .Values.tls.public.clientAuth "require") (not .Values.canary.clientCertificate.existingSecret.name) }}{{ fail "the canary needs a certificate: set canary.clientCertificate.existingSecret.name" }}{{ end -}}
 {{- range $name, $w := fromYaml (include "flamelake.workloads" .) -}}
-{{- if and $w.autoscaling.enabled (or (hasPrefix "ingester" $name) (eq $name "write") (eq $name "all")) }}{{ fail (printf "%s must not be scaled by an autoscaler: taking an ingester away has an order (docs/operations/runbooks/scale.md)" $name) }}{{ end -}}
+{{- if and $w.autoscaling.enabled (or (hasPrefix "ingester" $name) (eq $name "write") (eq $name "all")) }}{{ fail (printf "%s must not be scaled by an autoscaler: taking an ingester away has an order (docs/operations/cluster.md#scaling)" $name) }}{{ end -}}
 {{- if and $w.persistence.enabled (ne $w.kind "StatefulSet") }}{{ fail (printf "%s has a disk (persistence.enabled), so its kind must be StatefulSet" $name) }}{{ end -}}
 {{- end -}}
 {{- range $path := list "storage.s3.secret-access-key" "storage.gcs.service-account" "storage.azure.account-key" "ring.etcd.password" -}}

@@ -64,8 +64,14 @@ spec:
 {{- range $path, $_ := .Files.Glob "files/alerts/*.yaml" }}
 {{- $groups = concat $groups (fromYaml ($root.Files.Get $path)).groups }}
 {{- end }}
+{{- with $base := .Values.prometheusRule.runbookUrl }}
+{{- range $group := $groups }}
+{{- range $rule := $group.rules }}
+{{- if $rule.alert }}{{ $_ := set $rule.annotations "runbook_url" (printf "%s/%s.md" (trimSuffix "/" $base) $rule.alert) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $text := toYaml $groups }}
-{{- with .Values.prometheusRule.runbookUrl }}{{ $text = regexReplaceAll "https://[^ ]*/docs/operations/runbooks/" $text (printf "%s/" (trimSuffix "/" .)) }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

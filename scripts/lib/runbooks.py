@@ -1,0 +1,47 @@
+"""Reads the runbooks in docs/runbooks: their sections, and the commands that a script can run."""
+import pathlib
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+FOLDER = pathlib.Path(__file__).resolve().parents[2] / "docs/runbooks"
+STEP = re.compile(r"^\*\*(How to tell|What to do|It is over when)", re.M)
+
+
+def blocks(text: str) -> list[str]:
+    """The code blocks that are marked `sh`. Those marked `sh,norun` need something that only the reader has."""
+    return re.findall(r"^```sh\n(.*?)^```", text, re.S | re.M)
+
+
+class Section(NamedTuple):
+    """One alert or situation: a heading of the second level with its text."""
+    page: str
+    title: str
+    text: str
+
+    def steps(self) -> Iterator[tuple[str, str]]:
+        """The name and the text of each step, such as `How to tell`."""
+        parts = STEP.split(self.text)
+        yield from zip(parts[1::2], parts[2::2])
+
+
+def sections() -> Iterator[Section]:
+    """All sections. The text before the first one of a page has an empty title."""
+    for path in sorted(FOLDER.glob("*.md")):
+        parts = ["", *re.split(r"^## (.*)\n", path.read_text(), flags=re.M)]
+        yield from (Section(path.name, title, text) for title, text in zip(parts[::2], parts[1::2]))
+
+
+def of_alert(alert: str) -> Section | None:
+    return next((section for section in sections() if section.title == alert), None)
+
+
+def commands(alert: str) -> Iterator[tuple[str, str]]:
+    """Each block of an alert with its step. If a step says `Follow [AnotherAlert]`, all blocks of that alert belong to the step too."""
+    section = of_alert(alert)
+    if section is None:
+        raise LookupError(f"{alert} has no section in {FOLDER}")
+    for step, text in section.steps():
+        yield from ((step, block) for block in blocks(text))
+        for followed in re.findall(r"\bFollow \[(Flamelake\w+)\]", text):
+            yield from ((step, block) for _, block in commands(followed))
