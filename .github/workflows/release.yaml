@@ -45,11 +45,11 @@ jobs:
       - uses: azure/setup-helm@v4
       - uses: actions/download-artifact@v4
         with: {path: assets, merge-multiple: true}
-      - name: The notes of this version are written (scripts/release/release-notes.py)
-        run: test -f "changes/${GITHUB_REF_NAME#v}.md" && test -z "$(ls changes/unreleased)"
+      - name: The notes of this version are in CHANGELOG.md
+        run: python3 scripts/release/release-notes.py "${GITHUB_REF_NAME#v}" > notes.md
       - run: helm package helm/flamelake --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME" --destination assets
       - run: cd assets && sha256sum -- * > SHA256SUMS
       - uses: sigstore/cosign-installer@v3
       - run: cd assets && cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
       - env: {GH_TOKEN: "${{ github.token }}"}
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file "changes/${GITHUB_REF_NAME#v}.md" assets/*
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file notes.md assets/*

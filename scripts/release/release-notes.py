@@ -1,53 +1,37 @@
 #!/usr/bin/env python3
-"""Makes changes/VERSION.md of the files in changes/unreleased, and deletes these. --check looks only whether they are as changes/README.md says."""
+"""Prints the section of CHANGELOG.md for a version, which is the text of its release. Usage: release-notes.py VERSION
+
+Fails if the section is missing or empty, or if notes are left under `Unreleased`. With --check, it checks only the headings."""
 import pathlib
 import re
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-UNRELEASED = ROOT / "changes/unreleased"
-KINDS = ["Security", "Removed", "Changed", "Added", "Fixed"]
+CHANGELOG = pathlib.Path(__file__).resolve().parents[2] / "CHANGELOG.md"
+REPOSITORY = "https://github.com/flamelake/flamelake/blob"
+# A version, or the commit of a release that has no tag.
+RELEASE = re.compile(r"\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?|[0-9a-f]{7}")
 
 
-def notes() -> tuple[list[tuple[str, str]], list[str]]:
-    """(kind, text) of every list item, and what is wrong."""
-    found, faults = [], []
-    for path in sorted(UNRELEASED.iterdir()):
-        lines = path.read_text().splitlines()
-        name = path.relative_to(ROOT)
-        if path.suffix != ".md" or not 1 <= len(lines) <= 10:
-            faults.append(f"{name}: one to ten lines of Markdown, please")
-        for line in lines:
-            item = re.fullmatch(r"- (?:(\w+): )?(.+)", line)
-            if item and (item[1] is None or item[1] in KINDS):
-                found.append((item[1] or "Changed", item[2]))
-            elif line.startswith("  ") and found:
-                found[-1] = (found[-1][0], f"{found[-1][1]}\n{line}")
-            else:
-                faults.append(f"{name}: {line!r} is no list item ({', '.join(KINDS)}, or none of these, before a colon)")
-    return found, faults
+def sections() -> dict[str, str]:
+    """The text below each heading of the second level, newest first."""
+    parts = re.split(r"^## (.*)\n", CHANGELOG.read_text(), flags=re.M)
+    titles = parts[1::2]
+    if titles[:1] != ["Unreleased"] or len(set(titles)) != len(titles) or not all(RELEASE.fullmatch(title) for title in titles[1:]):
+        sys.exit(f"release-notes: the headings of CHANGELOG.md must be `Unreleased`, then each version once; they are {titles}")
+    return {title: text.strip() for title, text in zip(titles, parts[2::2])}
 
 
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
-    found, faults = notes()
-    for fault in faults:
-        print(f"release-notes: {fault}")
-    if sys.argv[1] == "--check" or faults:
-        print(f"release-notes: {len(found)} notes, {len(faults)} faults")
-        sys.exit(bool(faults))
-    version = sys.argv[1]
-    if not re.fullmatch(r"\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?", version):
-        sys.exit(f"{version} is no version")
-    text = f"# Flamelake {version}\n"
-    for kind in KINDS:
-        items = [f"- {words}" for item, words in found if item == kind]
-        text += f"\n## {kind}\n\n" + "\n".join(items) + "\n" if items else ""
-    (ROOT / f"changes/{version}.md").write_text(text)
-    for path in UNRELEASED.iterdir():
-        path.unlink()
-    print(f"changes/{version}.md: {len(found)} notes")
+    notes, version = sections(), sys.argv[1]
+    if version == "--check":
+        print(f"release-notes: {len(notes) - 1} releases")
+    elif notes["Unreleased"] or not notes.get(version):
+        sys.exit(f"release-notes: in CHANGELOG.md, move the notes of `Unreleased` below the heading `## {version}`")
+    else:
+        # Relative links do not work on the page of a release.
+        print(re.sub(r"\]\((?![a-z]+:|#)", f"]({REPOSITORY}/v{version}/", notes[version]))
 
 
 if __name__ == "__main__":
