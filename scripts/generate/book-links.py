@@ -16,7 +16,10 @@ def rewrite(chapter: dict[str, Any]) -> None:
         text, target = found.groups()
         at = posixpath.normpath(posixpath.join(folder, target))
         outside = not re.match(r"[a-z]+:|#", target) and not at.startswith("docs/")
-        return f"[{text}]({REPOSITORY}{at})" if outside else found[0]
+        if outside:
+            return f"[{text}]({REPOSITORY}{at})"
+        # mdBook turns README.md into index.html, but does not adjust the links to it.
+        return found[0] if "://" in target else f"[{text}]({target.replace('README.md', 'index.md')})"
     chapter["content"] = re.sub(r"\[([^\]]*)\]\(([^)\s]+)\)", link, chapter["content"])
 
 
