@@ -23,7 +23,7 @@ import threading
 import time
 import urllib.parse
 import uuid
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from typing import Any, Self
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -91,7 +91,8 @@ class Runbook:
         for title, block in self.blocks:
             if title not in sections:
                 continue
-            script = "set -eo pipefail\ncurl() { command curl --fail-with-body --max-time 60 \"$@\"; }\n" + block
+            # Where a command may fail, the later ones of its block must still run.
+            script = ("" if may_fail else "set -eo pipefail\n") + "curl() { command curl --fail-with-body --max-time 60 \"$@\"; }\n" + block
             try:
                 done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=self.environment, timeout=150)
                 code, text = str(done.returncode), done.stdout + done.stderr
