@@ -1,5 +1,5 @@
-//! PromQL as a tree. A tree from [`parse()`](crate::parse()) is sound: arguments have the kinds that their function wants, modifiers stand where
-//! they may, and neither its depth nor its number of nodes is unbounded.
+//! The syntax tree of PromQL. A tree from [`parse()`](crate::parse()) is valid: arguments have the types that their function requires,
+//! modifiers appear only where they are allowed, and its depth and number of nodes are bounded.
 
 use std::fmt::{self, Write as _};
 
@@ -10,7 +10,7 @@ use flamelake_model::selector::{MatchOp, Matcher, quote};
 use crate::functions::Function;
 use crate::kind::Kind;
 
-/// Units of durations in milliseconds, the longest first.
+/// The duration units with their lengths in milliseconds, longest first.
 pub(crate) const UNITS: [(&str, i64); 7] = [
     ("y", 365 * 86_400_000),
     ("w", 7 * 86_400_000),
@@ -25,27 +25,27 @@ pub(crate) const UNITS: [(&str, i64); 7] = [
 #[derive(Clone, Debug)]
 pub struct Query {
     pub(crate) root: Expr,
-    /// Numbers of selectors are below this.
+    /// The number of selectors. Their ids count up from 0.
     pub(crate) selectors: usize,
-    /// Numbers of subqueries are below this.
+    /// The number of subqueries. Their ids count up from 0.
     pub(crate) subqueries: usize,
 }
 
-/// A node.
+/// A node of the syntax tree.
 #[derive(Clone, Debug)]
 pub(crate) enum Expr {
     Number(f64),
     Text(String),
-    /// The newest sample of each series.
+    /// An instant selector, which returns the newest sample of each series.
     Instant(VectorSelector),
-    /// The samples of the last so many milliseconds.
+    /// A range selector, with its range in milliseconds.
     Range(VectorSelector, i64),
     Subquery(Box<Subquery>),
     Call(Call),
     Aggregate(Box<Aggregate>),
     Binary(Box<Binary>),
     Negated(Box<Expr>),
-    /// In parentheses.
+    /// An expression in parentheses.
     Group(Box<Expr>),
 }
 
@@ -56,7 +56,7 @@ impl Expr {
             Self::Text(_) => Kind::Text,
             Self::Instant(_) | Self::Aggregate(_) => Kind::Vector,
             Self::Range(..) | Self::Subquery(_) => Kind::Range,
-            Self::Call(call) => call.function.gives,
+            Self::Call(call) => call.function.returns,
             Self::Binary(binary) => match (binary.left.kind(), binary.right.kind()) {
                 (Kind::Scalar, Kind::Scalar) => Kind::Scalar,
                 _ => Kind::Vector,
@@ -65,36 +65,36 @@ impl Expr {
         }
     }
 
-    /// Without parentheses around it.
-    pub(crate) fn bare(&self) -> &Self {
+    /// The expression without any enclosing parentheses.
+    pub(crate) fn without_parens(&self) -> &Self {
         match self {
-            Self::Group(inner) => inner.bare(),
+            Self::Group(inner) => inner.without_parens(),
             other => other,
         }
     }
 }
 
-/// Which series.
+/// Selects series by name and labels.
 #[derive(Clone, Debug)]
 pub(crate) struct VectorSelector {
-    /// Of this selector in its query.
+    /// Identifies this selector within its query.
     pub(crate) id: usize,
-    /// The metric's name where it stands before the braces.
+    /// The metric name, if it is written before the braces.
     pub(crate) name: Option<String>,
-    /// That name is among them.
+    /// All matchers, including one for `name`.
     pub(crate) matchers: Vec<Matcher>,
     pub(crate) shift: Shift,
 }
 
-/// At which moment, seen from the one that is evaluated.
+/// The `offset` and `@` modifiers, which move the time at which an expression is evaluated.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Shift {
-    /// Milliseconds back.
+    /// How far to go back, in milliseconds.
     pub(crate) offset_ms: Option<i64>,
     pub(crate) at: Option<At>,
 }
 
-/// `@`
+/// The argument of the `@` modifier.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum At {
     Start,
@@ -103,10 +103,10 @@ pub(crate) enum At {
     Time(i64),
 }
 
-/// `expr[1h:1m]`
+/// A subquery, such as `expr[1h:1m]`.
 #[derive(Clone, Debug)]
 pub(crate) struct Subquery {
-    /// Of this subquery in its query.
+    /// Identifies this subquery within its query.
     pub(crate) id: usize,
     pub(crate) expr: Expr,
     pub(crate) range_ms: i64,
@@ -114,24 +114,24 @@ pub(crate) struct Subquery {
     pub(crate) shift: Shift,
 }
 
-/// `rate(…)`
+/// A function call, such as `rate(…)`.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub(crate) function: &'static Function,
     pub(crate) arguments: Vec<Expr>,
 }
 
-/// `sum by (…) (…)`
+/// An aggregation, such as `sum by (…) (…)`.
 #[derive(Clone, Debug)]
 pub(crate) struct Aggregate {
     pub(crate) op: Aggregator,
     pub(crate) grouping: Grouping,
-    /// Of `topk` and its like.
+    /// The first argument of `topk`, `bottomk`, `quantile` and `count_values`.
     pub(crate) parameter: Option<Expr>,
     pub(crate) expr: Expr,
 }
 
-/// What an aggregation does.
+/// An aggregation operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aggregator {
     Sum,
@@ -164,7 +164,7 @@ impl Aggregator {
         ("count_values", Self::CountValues),
     ];
 
-    /// In any case of letters.
+    /// Finds an operator by name, ignoring case.
     pub(crate) fn by_name(name: &str) -> Option<Self> {
         Self::NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, op)| *op)
     }
@@ -173,7 +173,7 @@ impl Aggregator {
         Self::NAMES.iter().find(|(_, op)| *op == self).map_or("", |(name, _)| name)
     }
 
-    /// What stands before the expression.
+    /// The type of the parameter that precedes the expression, if the operator has one.
     pub(crate) fn parameter(self) -> Option<Kind> {
         match self {
             Self::TopK | Self::BottomK | Self::Quantile => Some(Kind::Scalar),
@@ -183,33 +183,33 @@ impl Aggregator {
     }
 }
 
-/// Which labels tell groups apart.
+/// The labels that distinguish the groups of an aggregation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Grouping {
     By(Vec<String>),
     Without(Vec<String>),
 }
 
-/// `a + b`
+/// A binary operation, such as `a + b`.
 #[derive(Clone, Debug)]
 pub(crate) struct Binary {
     pub(crate) op: BinaryOp,
     pub(crate) left: Expr,
     pub(crate) right: Expr,
-    /// A comparison gives 0 or 1 and does not filter.
+    /// The `bool` modifier: a comparison returns 0 or 1 instead of filtering.
     pub(crate) bool: bool,
-    /// Which elements of two vectors meet.
+    /// How the elements of two vectors are paired.
     pub(crate) matching: Matching,
 }
 
-/// Which elements of two vectors meet; the default is that all their labels are equal.
+/// The rules of vector matching. By default, two elements match if all their labels are equal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Matching {
     pub(crate) labels: MatchingLabels,
-    pub(crate) many: Option<Many>,
+    pub(crate) many: Option<GroupModifier>,
 }
 
-/// `on` and `ignoring`.
+/// The `on` or `ignoring` clause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MatchingLabels {
     On(Vec<String>),
@@ -222,14 +222,14 @@ impl Default for MatchingLabels {
     }
 }
 
-/// `group_left` and `group_right`, with the labels that come from the other side.
+/// The `group_left` or `group_right` clause, with the labels to copy from the other side.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Many {
+pub(crate) struct GroupModifier {
     pub(crate) side: Side,
     pub(crate) include: Vec<String>,
 }
 
-/// The side that may have several elements for one of the other.
+/// The side on which several elements may match one element of the other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Left,
@@ -258,7 +258,7 @@ pub(crate) enum BinaryOp {
 }
 
 impl BinaryOp {
-    /// The longer of two that begin alike first.
+    /// An operator is listed before any shorter one that is its prefix.
     const NAMES: [(&str, Self); 16] = [
         ("or", Self::Or),
         ("and", Self::And),
@@ -278,7 +278,7 @@ impl BinaryOp {
         ("^", Self::Power),
     ];
 
-    /// Words in any case of letters.
+    /// Finds an operator by its symbol or keyword, ignoring case.
     pub(crate) fn by_name(name: &str) -> Option<Self> {
         Self::NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, op)| *op)
     }
@@ -315,7 +315,7 @@ impl fmt::Display for Query {
 }
 
 impl fmt::Display for Expr {
-    /// In one line; parses back to the same tree.
+    /// Writes the expression on one line, in a form that parses back to the same tree.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(number) => write!(f, "{}", crate::document::Value(*number)),
@@ -349,7 +349,7 @@ impl fmt::Display for Expr {
 }
 
 impl fmt::Display for VectorSelector {
-    /// Without its shift.
+    /// Writes the selector without its `offset` and `@` modifiers.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_name = |matcher: &Matcher| {
             matcher.name() == label_name::NAME
@@ -384,7 +384,7 @@ impl fmt::Display for Shift {
     }
 }
 
-/// What stands behind an operator.
+/// Formats the modifiers that follow a binary operator.
 struct Modifiers<'a>(&'a Binary);
 
 impl fmt::Display for Modifiers<'_> {
@@ -399,8 +399,8 @@ impl fmt::Display for Modifiers<'_> {
         }
         match &self.0.matching.many {
             None => Ok(()),
-            Some(Many { side: Side::Left, include }) => write!(f, " group_left ({})", Names(include)),
-            Some(Many { side: Side::Right, include }) => write!(f, " group_right ({})", Names(include)),
+            Some(GroupModifier { side: Side::Left, include }) => write!(f, " group_left ({})", Names(include)),
+            Some(GroupModifier { side: Side::Right, include }) => write!(f, " group_right ({})", Names(include)),
         }
     }
 }
@@ -414,7 +414,7 @@ impl fmt::Display for Names<'_> {
     }
 }
 
-/// A label's name, quoted where it must be.
+/// Formats a label name, with quotes if it needs them.
 pub(crate) struct Name<'a>(pub(crate) &'a str);
 
 impl fmt::Display for Name<'_> {
@@ -423,7 +423,7 @@ impl fmt::Display for Name<'_> {
     }
 }
 
-/// Milliseconds as `1h30m`.
+/// Formats a number of milliseconds as a duration such as `1h30m`.
 #[derive(Clone, Copy, Debug)]
 pub struct Span(pub i64);
 

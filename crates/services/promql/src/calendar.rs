@@ -1,8 +1,8 @@
-//! Parts of a date in UTC.
+//! The date functions of PromQL, in UTC.
 
 use chrono::{DateTime, Datelike as _, Timelike as _, Utc};
 
-/// The date of a number of seconds since the epoch; `None` beyond all calendars.
+/// Converts Unix seconds to a date. Returns `None` if the value is not finite or out of range.
 pub(crate) fn date(seconds: f64) -> Option<DateTime<Utc>> {
     if !seconds.is_finite() {
         return None;
@@ -39,7 +39,7 @@ pub(crate) fn month(at: &DateTime<Utc>) -> u32 {
     at.month()
 }
 
-/// Of our era.
+/// Negative years are returned as 0.
 pub(crate) fn year(at: &DateTime<Utc>) -> u32 {
     u32::try_from(at.year()).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Answers as Prometheus' HTTP API writes them. Written by hand: values are strings in Go's notation, and there may be millions.
+//! Writes results in the JSON format of Prometheus' HTTP API. It does not use serde, because values are strings in Go's notation and there
+//! may be millions of them.
 
 use std::fmt::{self, Write as _};
 
@@ -6,11 +7,11 @@ use flamelake_model::label_name;
 
 use crate::values::{RangeSeries, Series, Steps, Vector};
 
-/// A number in Go's shortest notation, with an exponent where it is very large or small.
+/// Formats a number in Go's shortest notation, with an exponent if it is very large or very small.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Value(pub(crate) f64);
 
-/// The same without exponents, as `count_values` has it.
+/// Formats a number in Go's shortest notation without an exponent, as `count_values` does.
 #[derive(Clone, Copy, Debug)]
 pub struct Plain(pub f64);
 
@@ -38,7 +39,7 @@ impl fmt::Display for Plain {
     }
 }
 
-/// Milliseconds as seconds.
+/// Formats a time in milliseconds as seconds.
 struct Time(i64);
 
 impl fmt::Display for Time {
@@ -49,7 +50,7 @@ impl fmt::Display for Time {
     }
 }
 
-/// The text in quotes.
+/// Encodes text as a JSON string.
 pub fn json_text(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
@@ -63,22 +64,22 @@ pub struct Document {
     pub is_cut: bool,
 }
 
-/// What a query came to.
+/// The result of a query.
 #[derive(Debug)]
-pub(crate) enum Evaluated {
-    /// At one moment.
+pub(crate) enum QueryResult {
+    /// The scalar result of an instant query, with its time.
     Scalar(i64, f64),
     Text(i64, String),
     Vector(i64, Vector),
-    /// At several.
+    /// The vector result of a range query.
     Matrix(Steps, Vector),
-    /// At several.
+    /// The scalar result of a range query, with one value per step.
     Numbers(Steps, Vec<f64>),
-    /// Samples as they lie.
+    /// The raw samples of a range vector.
     Samples(Vec<RangeSeries>),
 }
 
-impl Evaluated {
+impl QueryResult {
     /// Writes at most `limit` series.
     pub(crate) fn document(&self, limit: usize) -> Document {
         let mut data = String::new();
@@ -140,12 +141,12 @@ fn list<T>(
     Ok(cut)
 }
 
-/// `"metric":{…}`
+/// Writes the field `"metric":{…}`.
 fn write_metric(out: &mut String, name: Option<&str>, labels: &flamelake_model::Labels) -> fmt::Result {
     write!(out, r#""metric":{}"#, metric(name, labels))
 }
 
-/// Name and labels as one object, sorted.
+/// Encodes the name and labels as one JSON object with sorted keys.
 pub fn metric(name: Option<&str>, labels: &flamelake_model::Labels) -> String {
     let mut pairs: Vec<(&str, &str)> = labels.iter().map(|label| (&*label.name, &*label.value)).collect();
     pairs.extend(name.map(|name| (label_name::NAME, name)));

@@ -1,4 +1,5 @@
-//! A checked tree and its samples to values, at all moments of the query at once. Takes CPU: call it off the async threads.
+//! Evaluates a validated syntax tree on its samples, for all steps of the query at once. This is CPU-bound, so do not call it on the async
+//! threads.
 
 mod aggregate;
 mod binary;
@@ -11,13 +12,13 @@ use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
 use crate::values::{Budget, RangeSeries, Series, Steps, Value, Vector};
 
-/// The samples of each selector of a query, by its number.
+/// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
 pub(crate) struct Data {
     pub(crate) selectors: Vec<Vec<RangeSeries>>,
 }
 
-/// Walks a tree.
+/// Evaluates expressions by walking the syntax tree.
 #[derive(Debug)]
 pub(crate) struct Evaluator<'a> {
     pub(crate) plan: &'a Plan,
@@ -25,23 +26,23 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) budget: &'a Budget,
 }
 
-/// What is read of a series' newest sample.
+/// Which part of a series' newest sample to return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Newest {
+pub(crate) enum SamplePart {
     Value,
-    /// In seconds.
+    /// The timestamp in seconds.
     Time,
 }
 
 impl Evaluator<'_> {
-    /// The value of an expression that is no range.
+    /// Evaluates an expression that is not a range vector.
     pub(crate) fn evaluate(&self, expr: &Expr, steps: Steps) -> Result<Value, StatusError> {
         self.budget.check()?;
         match expr {
             Expr::Number(number) => Ok(Value::Scalar(vec![*number; steps.count])),
             Expr::Text(text) => Ok(Value::Text(text.clone())),
             Expr::Group(inner) => self.evaluate(inner, steps),
-            Expr::Instant(selector) => self.newest(selector, steps, Newest::Value).map(Value::Vector),
+            Expr::Instant(selector) => self.newest(selector, steps, SamplePart::Value).map(Value::Vector),
             Expr::Negated(inner) => self.negated(self.evaluate(inner, steps)?),
             Expr::Call(call) => call::call(self, call, steps),
             Expr::Aggregate(aggregate) => aggregate::aggregate(self, aggregate, steps).map(Value::Vector),
@@ -66,12 +67,12 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Each series' newest sample within the look-back.
+    /// Each series' newest sample within the lookback window, at each step.
     pub(crate) fn newest(
         &self,
         selector: &VectorSelector,
         steps: Steps,
-        newest: Newest,
+        newest: SamplePart,
     ) -> Result<Vector, StatusError> {
         let (Some(plan), Some(data)) = (self.plan.selectors.get(selector.id), self.data.selectors.get(selector.id))
         else {
@@ -79,8 +80,8 @@ impl Evaluator<'_> {
         };
         let read = |points: &[(i64, f64)]| {
             points.last().map(|(at, value)| match newest {
-                Newest::Value => *value,
-                Newest::Time => *at as f64 / 1000.0,
+                SamplePart::Value => *value,
+                SamplePart::Time => *at as f64 / 1000.0,
             })
         };
         let mut all = Vec::with_capacity(data.len());
@@ -99,7 +100,7 @@ impl Evaluator<'_> {
 
     /// The samples of a range selector or a subquery.
     pub(crate) fn windows(&self, expr: &Expr) -> Result<Windows, StatusError> {
-        match expr.bare() {
+        match expr.without_parens() {
             Expr::Range(selector, range_ms) => {
                 let (Some(plan), Some(data)) =
                     (self.plan.selectors.get(selector.id), self.data.selectors.get(selector.id))
@@ -123,18 +124,18 @@ impl Evaluator<'_> {
     fn negated(&self, value: Value) -> Result<Value, StatusError> {
         match value {
             Value::Scalar(values) => Ok(Value::Scalar(values.into_iter().map(|value| -value).collect())),
-            Value::Vector(vector) => self.mapped(vector, |value| -value).map(Value::Vector),
+            Value::Vector(vector) => self.map(vector, |value| -value).map(Value::Vector),
             Value::Text(_) => Err(StatusError::internal("a number was checked for")),
         }
     }
 
-    /// Every value by itself; names go.
-    pub(crate) fn mapped(&self, vector: Vector, change: impl Fn(f64) -> f64) -> Result<Vector, StatusError> {
-        self.mapped_at(vector, |_, value| Some(change(value)))
+    /// Applies `change` to every value and drops the metric names.
+    pub(crate) fn map(&self, vector: Vector, change: impl Fn(f64) -> f64) -> Result<Vector, StatusError> {
+        self.map_with_step(vector, |_, value| Some(change(value)))
     }
 
-    /// The same by the number of the moment too.
-    pub(crate) fn mapped_at(
+    /// Like `map`, but `change` also gets the index of the step, and may drop the value.
+    pub(crate) fn map_with_step(
         &self,
         vector: Vector,
         change: impl Fn(usize, f64) -> Option<f64>,
@@ -150,7 +151,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// A column as samples.
+/// Converts a series with one value per step to timestamped samples.
 fn points(series: &Series, steps: Steps) -> RangeSeries {
     let points = steps.iter().zip(&series.values).filter_map(|(at, value)| Some((at, (*value)?)));
     RangeSeries { name: series.name.clone(), labels: series.labels.clone(), points: points.collect() }

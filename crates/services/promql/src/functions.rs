@@ -1,5 +1,5 @@
-//! The functions by name: what they take and give, and which part of the evaluator does them. What Prometheus knows and this does not is
-//! refused by name, with what to write instead.
+//! The table of functions: their names, argument and return types, and implementations. Prometheus functions that are not supported get an
+//! error that says what to use instead.
 
 use chrono::{DateTime, Utc};
 
@@ -8,27 +8,27 @@ use crate::kind::Kind;
 use crate::kind::Kind::{Range, Scalar, Text, Vector};
 use crate::over_time::OverTime;
 
-/// A function.
+/// The signature and implementation of a PromQL function.
 #[derive(Debug)]
 pub(crate) struct Function {
     pub(crate) name: &'static str,
-    pub(crate) takes: &'static [Kind],
-    /// So many of the last ones may be left out.
+    pub(crate) parameters: &'static [Kind],
+    /// The number of trailing arguments that may be omitted.
     pub(crate) optional: usize,
-    /// The last one may come any number of times.
+    /// Whether the last argument may be repeated.
     pub(crate) repeats_last: bool,
-    pub(crate) gives: Kind,
+    pub(crate) returns: Kind,
     pub(crate) body: Body,
 }
 
-/// Who does it.
+/// Selects the implementation of a function.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Body {
-    /// Each value by itself.
+    /// Applied to each value separately.
     Math(fn(f64) -> f64),
-    /// Each value, which is seconds since the epoch; the evaluated moment where no vector is given.
+    /// Applied to each value, read as Unix seconds. Without an argument, it uses the evaluation time.
     Calendar(fn(&DateTime<Utc>) -> u32),
-    /// The samples of a window.
+    /// Applied to the samples of each window.
     OverTime(OverTime),
     QuantileOverTime,
     AbsentOverTime,
@@ -48,8 +48,8 @@ pub(crate) enum Body {
     LabelJoin,
 }
 
-const fn function(name: &'static str, takes: &'static [Kind], gives: Kind, body: Body) -> Function {
-    Function { name, takes, optional: 0, repeats_last: false, gives, body }
+const fn function(name: &'static str, parameters: &'static [Kind], returns: Kind, body: Body) -> Function {
+    Function { name, parameters, optional: 0, repeats_last: false, returns, body }
 }
 
 const fn math(name: &'static str, body: fn(f64) -> f64) -> Function {
@@ -130,7 +130,7 @@ static FUNCTIONS: [Function; 58] = [
     calendar("year", calendar::year),
 ];
 
-/// What Prometheus has besides, and why it is not here.
+/// Prometheus functions that are not supported, with the reason or an alternative.
 const REFUSED: [(&[&str], &str); 5] = [
     (
         &["irate", "idelta", "delta", "deriv", "predict_linear", "double_exponential_smoothing", "holt_winters"],
@@ -180,7 +180,7 @@ pub(crate) fn is_refused_aggregation(name: &str) -> bool {
     ["limitk", "limit_ratio"].contains(&name)
 }
 
-/// A function, or why there is none of that name.
+/// Finds a function by name. The error says whether it is unknown or unsupported.
 pub(crate) fn find(name: &str) -> Result<&'static Function, String> {
     if let Some(function) = FUNCTIONS.iter().find(|function| function.name == name) {
         return Ok(function);

@@ -1,6 +1,6 @@
-//! Kinds of values in PromQL.
+//! The types of PromQL values.
 
-/// What an expression gives.
+/// The type of an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Scalar,
@@ -12,7 +12,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// As error texts have it.
+    /// The name used in error messages.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Scalar => "scalar",

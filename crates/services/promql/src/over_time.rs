@@ -1,13 +1,14 @@
-//! Functions of the samples of a window, `(end - range, end]`.
+//! Functions over the samples in a window `(end - range, end]`.
 //!
-//! `rate` and `increase` are not those of Prometheus' counters: a profile's value is the amount of its own time, so what a window
-//! holds is their sum, and a rate is that sum by the seconds of the window. Nothing is extrapolated.
+//! `rate` and `increase` differ from Prometheus, because profiles are not cumulative counters. Each value covers only the duration of its
+//! own profile. The increase is therefore the sum of the window's values, and the rate is that sum divided by the window's length in
+//! seconds. Nothing is extrapolated.
 
 use flamelake_model::StatusError;
 
 use crate::values::{Budget, Point, RangeSeries, Series, Steps, Vector};
 
-/// What is made of a window's samples; there is at least one.
+/// A function that reduces the samples of a non-empty window to one value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OverTime {
     Sum,
@@ -19,30 +20,30 @@ pub(crate) enum OverTime {
     Present,
     StdDev,
     StdVar,
-    /// The sum by the seconds of the window.
+    /// The sum divided by the window's length in seconds.
     Rate,
 }
 
 impl OverTime {
-    /// Is the answer the same from sums of parts of the window?
-    pub(crate) fn is_of_sums(self) -> bool {
+    /// Whether the result stays the same if samples are first summed into buckets of time.
+    pub(crate) fn allows_bucket_sums(self) -> bool {
         matches!(self, Self::Sum | Self::Rate | Self::Present)
     }
 
-    /// And also from sums over series?
+    /// Whether summing series before the function gives the same result as summing them afterwards.
     pub(crate) fn is_linear(self) -> bool {
         matches!(self, Self::Sum | Self::Rate)
     }
 
-    fn of(self, points: &[Point], range_ms: i64) -> Option<f64> {
+    fn apply(self, points: &[Point], range_ms: i64) -> Option<f64> {
         let last = points.last()?.1;
         let values = || points.iter().map(|(_, value)| *value);
         Some(match self {
             Self::Sum => sum(values()),
             Self::Rate => sum(values()) / (range_ms as f64 / 1000.0),
             Self::Avg => mean(values(), points.len()),
-            Self::Min => values().fold(f64::NAN, least),
-            Self::Max => values().fold(f64::NAN, greatest),
+            Self::Min => values().fold(f64::NAN, min_ignoring_nan),
+            Self::Max => values().fold(f64::NAN, max_ignoring_nan),
             Self::Count => points.len() as f64,
             Self::Last => last,
             Self::Present => 1.0,
@@ -52,24 +53,24 @@ impl OverTime {
     }
 }
 
-/// Series with their samples, and the ends of the windows to look at.
+/// A range vector: series with their samples, and the windows to evaluate.
 #[derive(Debug)]
 pub(crate) struct Windows {
     pub(crate) series: Vec<RangeSeries>,
-    /// As many as moments are evaluated, or one for all of them.
+    /// The end of each step's window, or a single end that applies to all steps.
     pub(crate) ends: Steps,
     pub(crate) range_ms: i64,
 }
 
 impl Windows {
-    /// A value for each series and window.
+    /// Computes one value per series and window.
     pub(crate) fn over_time(&self, what: OverTime, steps: Steps, budget: &Budget) -> Result<Vector, StatusError> {
-        let series = self.columns(steps, budget, |_, points| what.of(points, self.range_ms))?;
-        // The newest sample is one of the series itself; anything else is not.
+        let series = self.columns(steps, budget, |_, points| what.apply(points, self.range_ms))?;
+        // `last_over_time` returns an actual sample, so it keeps the metric name. All other functions drop it.
         if what == OverTime::Last { Vector::new(series, budget) } else { Vector::nameless(series, budget) }
     }
 
-    /// The quantile of each window; `quantiles` has one a moment.
+    /// The quantile of each window. `quantiles` has one entry per step.
     pub(crate) fn quantile(&self, quantiles: &[f64], steps: Steps, budget: &Budget) -> Result<Vector, StatusError> {
         let series = self.columns(steps, budget, |at, points| {
             let mut values: Vec<f64> = points.iter().map(|(_, value)| *value).collect();
@@ -78,7 +79,7 @@ impl Windows {
         Vector::nameless(series, budget)
     }
 
-    /// Which moments have a sample of any series.
+    /// For each step, whether any series has a sample in its window.
     pub(crate) fn any(&self, steps: Steps, budget: &Budget) -> Result<Vec<bool>, StatusError> {
         let mut any = vec![false; steps.count];
         for series in &self.columns(steps, budget, |_, points| points.last().map(|_| 1.0))? {
@@ -87,7 +88,7 @@ impl Windows {
         Ok(any)
     }
 
-    /// The samples of the only window.
+    /// The samples in the last window. An instant query has only that one.
     pub(crate) fn last(&self) -> Vec<RangeSeries> {
         let within = |series: &RangeSeries| {
             let points = Window::new(&series.points, self.range_ms).at(self.ends.last());
@@ -137,7 +138,7 @@ impl<'a> Window<'a> {
         Self { points, range_ms, from: 0, to: 0 }
     }
 
-    /// The samples in `(end - range, end]`; ends may only grow.
+    /// The samples in `(end - range, end]`. `end` must not decrease from one call to the next.
     pub(crate) fn at(&mut self, end: i64) -> &'a [Point] {
         let ahead = |from: usize, until: i64| {
             let rest = self.points.get(from..).unwrap_or_default();
@@ -149,7 +150,7 @@ impl<'a> Window<'a> {
     }
 }
 
-/// With the error of each addition carried along: whole numbers below 2^53 are exact in any order.
+/// A compensated sum, which carries the rounding error of each addition along. Whole numbers below 2^53 sum exactly in any order.
 pub(crate) fn sum(values: impl Iterator<Item = f64>) -> f64 {
     let (sum, error) = values.fold((0.0_f64, 0.0_f64), |(sum, error), value| {
         let next = sum + value;
@@ -163,7 +164,7 @@ pub(crate) fn sum(values: impl Iterator<Item = f64>) -> f64 {
     if sum.is_infinite() { sum } else { sum + error }
 }
 
-/// The mean; sums that overflow are scaled first.
+/// The mean. If the sum overflows, the values are divided before they are added.
 pub(crate) fn mean(values: impl Iterator<Item = f64> + Clone, count: usize) -> f64 {
     let all = sum(values.clone());
     if all.is_infinite() && values.clone().all(f64::is_finite) {
@@ -172,7 +173,7 @@ pub(crate) fn mean(values: impl Iterator<Item = f64> + Clone, count: usize) -> f
     all / count as f64
 }
 
-/// The population's variance, by Welford.
+/// The population variance, by Welford's algorithm.
 pub(crate) fn variance(values: impl Iterator<Item = f64>, count: usize) -> f64 {
     let (_, _, squares) = values.fold((0.0, 0.0, 0.0), |(seen, mean, squares), value| {
         let (seen, delta) = (seen + 1.0, value - mean);
@@ -182,17 +183,17 @@ pub(crate) fn variance(values: impl Iterator<Item = f64>, count: usize) -> f64 {
     squares / count as f64
 }
 
-/// The smaller one; what is no number loses.
-pub(crate) fn least(one: f64, other: f64) -> f64 {
+/// The smaller value, ignoring NaN.
+pub(crate) fn min_ignoring_nan(one: f64, other: f64) -> f64 {
     if one.is_nan() || other < one { other } else { one }
 }
 
-/// The larger one; what is no number loses.
-pub(crate) fn greatest(one: f64, other: f64) -> f64 {
+/// The larger value, ignoring NaN.
+pub(crate) fn max_ignoring_nan(one: f64, other: f64) -> f64 {
     if one.is_nan() || other > one { other } else { one }
 }
 
-/// Between the two values that are nearest; `values` is sorted here.
+/// Interpolates linearly between the two nearest values. Sorts `values` in place.
 pub(crate) fn quantile(quantile: f64, values: &mut [f64]) -> f64 {
     if quantile.is_nan() || values.is_empty() {
         return f64::NAN;

@@ -1,8 +1,10 @@
-//! Text to tree: Prometheus' grammar (its documentation, "Querying Prometheus" and "Operators") by precedence climbing.
+//! A precedence-climbing parser for PromQL, written from Prometheus' documentation ("Querying Prometheus" and "Operators").
 //!
-//! A parser of our own: the one on crates.io brings twenty crates, grammar tables that are decoded at each query, and compiles every regular
-//! expression that a text names before anybody could count them. Invariants: the depth of a tree and the number of its nodes and of its
-//! regular expressions are bounded before they are built, so neither dropping nor evaluating it can run out of stack.
+//! The parser on crates.io is not used. It brings twenty crates, decodes its grammar tables for each query, and compiles all regular
+//! expressions before they could be counted.
+//!
+//! The depth of a tree and its numbers of nodes and regular expressions are checked while it is built. Dropping or evaluating a tree
+//! therefore cannot overflow the stack.
 
 mod lex;
 mod selector;
@@ -12,26 +14,27 @@ use flamelake_model::selector::Matcher;
 
 use self::lex::{Token, lex};
 use crate::ast::{
-    Aggregate, Aggregator, At, Binary, BinaryOp, Call, Expr, Grouping, Many, Matching, MatchingLabels, Query, Shift,
-    Side, Subquery,
+    Aggregate, Aggregator, At, Binary, BinaryOp, Call, Expr, GroupModifier, Grouping, Matching, MatchingLabels, Query,
+    Shift, Side, Subquery,
 };
 use crate::functions;
 use crate::kind::Kind;
 
-/// Longest duration and latest moment: doubles count so far, and sums of some of them cannot overflow.
+/// The maximum duration and timestamp, in milliseconds. Doubles are exact up to this value, and a sum of a few such values cannot overflow.
 pub const SPAN_MS_MAX: i64 = 1 << 53;
-/// Longest query.
+/// Maximum length of a query.
 const TEXT_BYTES_MAX: usize = 256 * 1024;
-/// Most nodes between the root and a leaf.
+/// Maximum depth of the syntax tree.
 const DEPTH_MAX: usize = 100;
-/// Most nodes.
+/// Maximum number of nodes in the syntax tree.
 const NODES_MAX: usize = 2_000;
-/// Most regular expressions of one query: each may cost megabytes.
+/// Maximum number of regular expressions per query. Each one can take megabytes.
 const REGEXES_MAX: usize = 64;
-/// Precedence of a sign, which binds as tight as a multiplication: `-a ^ b` is `-(a ^ b)`, `-a * b` is `(-a) * b`.
+/// The minimum precedence within the operand of a sign. A sign binds as tightly as multiplication: `-a ^ b` is `-(a ^ b)`, and `-a * b` is
+/// `(-a) * b`.
 const SIGN_OPERAND: u8 = 6;
 
-/// A query from its text; `invalid_argument` with the position when it is none, or says what is not supported.
+/// Parses a query. Invalid or unsupported syntax fails with `invalid_argument` and the position of the error.
 pub fn parse(text: &str) -> Result<Query, StatusError> {
     let mut parser = Parser::new(text)?;
     let node = parser.expression(0)?;
@@ -47,7 +50,7 @@ pub fn parse_selector(text: &str) -> Result<Vec<Matcher>, StatusError> {
     }
 }
 
-/// A duration alone, in milliseconds, as the parameter `step` has it.
+/// Parses a single duration, such as the parameter `step`, and returns milliseconds.
 pub fn parse_duration(text: &str) -> Option<i64> {
     match lex(text).ok()?.as_slice() {
         [(Token::Duration(ms), _), (Token::End, _)] => Some(*ms),
@@ -55,11 +58,11 @@ pub fn parse_duration(text: &str) -> Option<i64> {
     }
 }
 
-/// A tree and the longest way down in it.
+/// A parsed expression and the depth of its tree.
 struct Node {
     expr: Expr,
     depth: usize,
-    /// Where it begins.
+    /// The byte offset at which the expression starts.
     at: usize,
 }
 
@@ -67,7 +70,7 @@ struct Parser<'a> {
     text: &'a str,
     tokens: Vec<(Token, usize)>,
     next: usize,
-    /// Open calls of [`Parser::expression`].
+    /// The current recursion depth of [`Parser::expression`].
     nesting: usize,
     nodes: usize,
     regexes: usize,
@@ -100,17 +103,17 @@ impl<'a> Parser<'a> {
         self.next += 1;
     }
 
-    fn take(&mut self, mark: &str) -> bool {
-        let found = matches!(self.peek(), Token::Mark(next) if *next == mark);
+    fn take(&mut self, punct: &str) -> bool {
+        let found = matches!(self.peek(), Token::Punct(next) if *next == punct);
         self.next += usize::from(found);
         found
     }
 
-    fn want(&mut self, mark: &str, context: &str) -> Result<(), StatusError> {
-        if self.take(mark) { Ok(()) } else { Err(self.unexpected(context, &format!("{mark:?}"))) }
+    fn expect(&mut self, punct: &str, context: &str) -> Result<(), StatusError> {
+        if self.take(punct) { Ok(()) } else { Err(self.unexpected(context, &format!("{punct:?}"))) }
     }
 
-    /// A keyword, in any case of letters.
+    /// Consumes the keyword if it comes next, ignoring case.
     fn take_word(&mut self, word: &str) -> bool {
         let found = self.is_word(word);
         self.next += usize::from(found);
@@ -131,7 +134,7 @@ impl<'a> Parser<'a> {
             Token::Name(name) => format!("{name:?}"),
             Token::Number(_) | Token::Duration(_) => "number".to_owned(),
             Token::Text(text) => format!("string {text:?}"),
-            Token::Mark(mark) => format!("{mark:?}"),
+            Token::Punct(punct) => format!("{punct:?}"),
         };
         self.error(self.position(), &format!("unexpected {found} in {context}, expected {expected}"))
     }
@@ -140,7 +143,7 @@ impl<'a> Parser<'a> {
         if *self.peek() == Token::End { Ok(()) } else { Err(self.unexpected("query", "an operator or the end")) }
     }
 
-    /// Checks the bounds of a tree one level higher than its parts.
+    /// Creates a node, and enforces the limits on depth and number of nodes.
     fn node(&mut self, expr: Expr, depth: usize, at: usize) -> Result<Node, StatusError> {
         self.nodes += 1;
         if depth > DEPTH_MAX || self.nodes > NODES_MAX {
@@ -150,7 +153,7 @@ impl<'a> Parser<'a> {
         Ok(Node { expr, depth, at })
     }
 
-    /// Operators that bind at least as tight as `weakest`, and their operands.
+    /// Parses an expression whose operators have at least the precedence `weakest`.
     fn expression(&mut self, weakest: u8) -> Result<Node, StatusError> {
         self.nesting += 1;
         if self.nesting > DEPTH_MAX {
@@ -168,7 +171,7 @@ impl<'a> Parser<'a> {
 
     fn operator(&self) -> Option<BinaryOp> {
         match self.peek() {
-            Token::Mark(mark) => BinaryOp::by_name(mark),
+            Token::Punct(punct) => BinaryOp::by_name(punct),
             Token::Name(name) => BinaryOp::by_name(name),
             _ => None,
         }
@@ -225,7 +228,7 @@ impl<'a> Parser<'a> {
             None
         };
         let Some(side) = side else { return Ok(Some(Matching { labels, many: None })) };
-        let has_list = matches!(self.peek(), Token::Mark("("));
+        let has_list = matches!(self.peek(), Token::Punct("("));
         let include = if has_list { self.names("grouping")? } else { Vec::new() };
         if let MatchingLabels::On(on) = &labels
             && let Some(both) = include.iter().find(|name| on.contains(name))
@@ -233,12 +236,12 @@ impl<'a> Parser<'a> {
             let what = format!("label {both:?} must not occur in ON and GROUP clause at once");
             return Err(self.error(self.position(), &what));
         }
-        Ok(Some(Matching { labels, many: Some(Many { side, include }) }))
+        Ok(Some(Matching { labels, many: Some(GroupModifier { side, include }) }))
     }
 
-    /// `(a, "b.c")`
+    /// Parses a list of label names, such as `(a, "b.c")`.
     fn names(&mut self, context: &str) -> Result<Vec<String>, StatusError> {
-        self.want("(", context)?;
+        self.expect("(", context)?;
         let mut names = Vec::new();
         while !self.take(")") {
             match self.peek() {
@@ -246,7 +249,7 @@ impl<'a> Parser<'a> {
                 _ => return Err(self.unexpected(context, "label")),
             }
             self.advance();
-            if !self.take(",") && !matches!(self.peek(), Token::Mark(")")) {
+            if !self.take(",") && !matches!(self.peek(), Token::Punct(")")) {
                 return Err(self.unexpected(context, "\",\" or \")\""));
             }
         }
@@ -268,21 +271,21 @@ impl<'a> Parser<'a> {
                 self.advance();
                 self.node(Expr::Text(text), 1, at)
             }
-            Token::Mark("(") => {
+            Token::Punct("(") => {
                 self.advance();
                 let Node { expr, depth, .. } = self.expression(0)?;
-                self.want(")", "paren expression")?;
+                self.expect(")", "paren expression")?;
                 self.node(Expr::Group(Box::new(expr)), depth + 1, at)
             }
-            Token::Mark("{") => self.instant(None, at),
+            Token::Punct("{") => self.instant(None, at),
             Token::Name(name) => self.named(name, at),
             _ => Err(self.unexpected("query", "an expression")),
         }
     }
 
-    /// What begins with a name: an aggregation, a function or a metric.
+    /// Parses an expression that starts with a name: an aggregation, a function call or a metric.
     fn named(&mut self, name: String, at: usize) -> Result<Node, StatusError> {
-        let called = matches!(self.peek_second(), Token::Mark("("));
+        let called = matches!(self.peek_second(), Token::Punct("("));
         let grouped = matches!(self.peek_second(), Token::Name(word) if ["by", "without"].contains(&word.to_ascii_lowercase().as_str()));
         self.advance();
         match Aggregator::by_name(&name) {
@@ -313,10 +316,10 @@ impl<'a> Parser<'a> {
         }
         let context = format!("aggregation {}", op.name());
         let Some(expr) = arguments.pop() else { return Err(self.unexpected(&context, "an expression")) };
-        self.want_kind(&expr, Kind::Vector, &context)?;
+        self.expect_kind(&expr, Kind::Vector, &context)?;
         let parameter = arguments.pop();
         if let (Some(parameter), Some(kind)) = (&parameter, op.parameter()) {
-            self.want_kind(parameter, kind, &context)?;
+            self.expect_kind(parameter, kind, &context)?;
         }
         let grouping = before.or(after).unwrap_or(Grouping::By(Vec::new()));
         let aggregate = Aggregate { op, grouping, parameter: parameter.map(|node| node.expr), expr: expr.expr };
@@ -336,7 +339,7 @@ impl<'a> Parser<'a> {
     fn call(&mut self, name: &str, at: usize) -> Result<Node, StatusError> {
         let function = functions::find(name).map_err(|what| self.error(at, &what))?;
         let (arguments, depth) = self.arguments(&format!("call of {name}()"))?;
-        let (least, most) = (function.takes.len() - function.optional, function.takes.len());
+        let (least, most) = (function.parameters.len() - function.optional, function.parameters.len());
         let most = if function.repeats_last { usize::MAX } else { most };
         if !(least..=most).contains(&arguments.len()) {
             let what = format!(
@@ -346,30 +349,31 @@ impl<'a> Parser<'a> {
             );
             return Err(self.error(at, &what));
         }
-        let kinds = function.takes.iter().chain(std::iter::repeat(function.takes.last().unwrap_or(&Kind::Scalar)));
+        let kinds =
+            function.parameters.iter().chain(std::iter::repeat(function.parameters.last().unwrap_or(&Kind::Scalar)));
         for (argument, kind) in arguments.iter().zip(kinds) {
-            self.want_kind(argument, *kind, &format!("call to function {name:?}"))?;
+            self.expect_kind(argument, *kind, &format!("call to function {name:?}"))?;
         }
         let arguments = arguments.into_iter().map(|node| node.expr).collect();
         self.node(Expr::Call(Call { function, arguments }), depth + 1, at)
     }
 
-    /// `(a, b)`, and the deepest of them.
+    /// Parses an argument list such as `(a, b)`. Also returns the depth of the deepest argument.
     fn arguments(&mut self, context: &str) -> Result<(Vec<Node>, usize), StatusError> {
-        self.want("(", context)?;
+        self.expect("(", context)?;
         let (mut arguments, mut depth) = (Vec::new(), 0);
         while !self.take(")") {
             let argument = self.expression(0)?;
             depth = depth.max(argument.depth);
             arguments.push(argument);
-            if !self.take(",") && !matches!(self.peek(), Token::Mark(")")) {
+            if !self.take(",") && !matches!(self.peek(), Token::Punct(")")) {
                 return Err(self.unexpected(context, "\",\" or \")\""));
             }
         }
         Ok((arguments, depth))
     }
 
-    fn want_kind(&self, node: &Node, kind: Kind, context: &str) -> Result<(), StatusError> {
+    fn expect_kind(&self, node: &Node, kind: Kind, context: &str) -> Result<(), StatusError> {
         let found = node.expr.kind();
         if found == kind {
             return Ok(());
@@ -379,7 +383,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// What an operator wants of its operands.
+/// Checks that the operand types and modifiers are valid for the operator.
 fn check_binary(binary: &Binary, has_matching: bool) -> Result<(), String> {
     let (left, right) = (binary.left.kind(), binary.right.kind());
     if [left, right].iter().any(|kind| !matches!(kind, Kind::Scalar | Kind::Vector)) {

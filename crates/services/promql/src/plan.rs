@@ -1,9 +1,13 @@
-//! What a query reads: for each selector the moments at which it is looked at, how far back, how finely, and which labels matter.
+//! Plans what a query reads. For each selector, the plan gives the evaluation times, the window, the resolution and the labels that matter.
 //!
-//! Two things make long ranges cheap, and neither changes an answer. Sums over windows need no single profiles: sums of buckets do, if
-//! each window is made of whole buckets, so the buckets are as wide as the greatest common divisor of step and range. And where such sums are
-//! summed over series at once, `sum by (a) (rate(x[5m]))`, only the labels of the groups are read. (Sums below 2^53 are exact; above, and in
-//! the division of `rate`, the last bits may differ.) An instant selector takes the newest profile of each series, so it is read in full.
+//! Two push-down optimisations make long ranges cheap without changing the result:
+//!
+//! - A sum over a window can be computed from sums of buckets instead of single profiles, if every window consists of whole buckets. The
+//!   bucket width is therefore the greatest common divisor of step and range.
+//! - If such sums are directly summed over series, as in `sum by (a) (rate(x[5m]))`, only the grouping labels are read.
+//!
+//! Sums below 2^53 are exact. Above that, and in the division of `rate`, the last bits may differ. An instant selector needs the newest
+//! profile of each series, so it is read in full.
 
 use flamelake_model::StatusError;
 
@@ -12,50 +16,51 @@ use crate::functions::Body;
 use crate::over_time::OverTime;
 use crate::values::Steps;
 
-/// How far back a series' newest sample may lie, unless the request says otherwise.
+/// The maximum age of a series' newest sample, unless the request sets another.
 pub const LOOKBACK_MS: i64 = 300_000;
-/// Step of a subquery that gives none.
+/// The default step of a subquery.
 const SUBQUERY_STEP_MS: i64 = 60_000;
-/// Most moments of a subquery.
+/// Maximum number of steps in a subquery.
 const SUBQUERY_STEPS_MAX: i64 = 110_000;
-/// A grid begins one bucket early, which is thrown away: it is not to be half of what is read.
+/// The minimum number of buckets to aim for. The source reads one extra bucket at the start and discards it, so with very few buckets up to
+/// half of the read would be wasted.
 const BUCKETS_MIN: i64 = 8;
-/// Parts that a bucket is cut into for that.
+/// Maximum number of parts into which a bucket is split to reach [`BUCKETS_MIN`].
 const BUCKET_PARTS_MAX: i64 = 16;
 
-/// Of a query at its moments.
+/// What a query must read for its steps.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    /// By number.
+    /// Indexed by the selector's id.
     pub(crate) selectors: Vec<SelectorPlan>,
-    /// By number.
+    /// Indexed by the subquery's id.
     pub(crate) subqueries: Vec<SubqueryPlan>,
 }
 
-/// Of a selector.
+/// What one selector must read.
 #[derive(Clone, Debug)]
 pub(crate) struct SelectorPlan {
     pub(crate) selector: VectorSelector,
-    /// When it is looked at: `offset` and `@` are in here. One moment stands for all.
+    /// The evaluation times, with `offset` and `@` applied. A single time applies to all steps.
     pub(crate) times: Steps,
-    /// How far back from each: samples in `(time - window, time]`.
+    /// The window before each time: the selector reads the samples in `(time - window, time]`.
     pub(crate) window_ms: i64,
-    /// Each sample by itself, or sums of buckets of so many milliseconds that end at `times.last()`.
+    /// The width of the buckets into which samples are summed, or `None` for single samples. The last bucket ends at `times.last()`.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: Wanted,
 }
 
-/// Of a subquery.
+/// The evaluation times of one subquery.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SubqueryPlan {
-    /// When the inner expression is evaluated.
+    /// The steps at which the inner expression is evaluated.
     pub(crate) inner: Steps,
-    /// Where its windows end: one moment stands for all.
+    /// The ends of its windows. A single end applies to all steps.
     pub(crate) ends: Steps,
     pub(crate) range_ms: i64,
 }
 
-/// Labels that tell series apart.
+/// The labels that a query needs in order to distinguish series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// All labels.
@@ -66,17 +71,17 @@ pub enum Wanted {
     AllBut(Vec<String>),
 }
 
-/// What is the same for the whole query.
+/// Settings that apply to the whole query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scope {
     pub(crate) steps: Steps,
     pub(crate) lookback_ms: i64,
-    /// Off: every sample with every label is read. The answer is the same.
+    /// If false, every sample is read with all its labels. The result is the same.
     pub(crate) push_down: bool,
 }
 
 impl Plan {
-    /// `invalid_argument` where a subquery has too many moments.
+    /// Fails with `invalid_argument` if a subquery has too many steps.
     pub(crate) fn new(query: &Query, scope: Scope) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
@@ -109,7 +114,7 @@ impl Planner {
                 Ok(())
             }
             Expr::Subquery(subquery) => self.subquery(subquery, steps),
-            Expr::Call(call) => match window_sum(call, OverTime::is_of_sums) {
+            Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
                     self.sums(selector, steps, range_ms, Wanted::All);
                     Ok(())
@@ -125,7 +130,8 @@ impl Planner {
     }
 
     fn aggregate(&mut self, aggregate: &Aggregate, steps: Steps) -> Result<(), StatusError> {
-        if let (Aggregator::Sum, Expr::Call(call), true) = (aggregate.op, aggregate.expr.bare(), self.scope.push_down)
+        if let (Aggregator::Sum, Expr::Call(call), true) =
+            (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
             && let Some((selector, range_ms)) = window_sum(call, OverTime::is_linear)
         {
             let labels = match &aggregate.grouping {
@@ -163,14 +169,14 @@ impl Planner {
     fn subquery(&mut self, subquery: &Subquery, steps: Steps) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
-        // Multiples of the step since the epoch, after the first window's open start.
+        // Subquery steps are multiples of the step since the epoch. Take the first one after the exclusive start of the first window.
         let start = ((ends.start - subquery.range_ms).div_euclid(step) + 1) * step;
         if (ends.last() - start) / step > SUBQUERY_STEPS_MAX {
             return Err(StatusError::invalid_argument(format!(
                 "a subquery has more than {SUBQUERY_STEPS_MAX} moments: take a larger step, as [1d:5m], or a shorter range"
             )));
         }
-        // Where no multiple lies in the window there is nothing to see; one moment too late shows nothing either.
+        // If no multiple falls within the windows, evaluate one step after them. It is outside every window, so the result is still empty.
         let inner = Steps::new(start, ends.last().max(start), step);
         if let Some(slot) = self.subqueries.get_mut(subquery.id) {
             *slot = Some(SubqueryPlan { inner, ends, range_ms: subquery.range_ms });
@@ -185,19 +191,19 @@ impl Planner {
             Some(At::End) => Steps::once(self.scope.steps.last()),
             Some(At::Time(at)) => Steps::once(at),
         };
-        steps.back(shift.offset_ms.unwrap_or_default())
+        steps.shift_back(shift.offset_ms.unwrap_or_default())
     }
 }
 
-/// The selector and range of a call like `rate(x[5m])`, if its function is of the kind.
+/// The selector and range of a call such as `rate(x[5m])`, if its function satisfies `is_kind`.
 fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSelector, i64)> {
-    match (call.function.body, call.arguments.first()?.bare()) {
+    match (call.function.body, call.arguments.first()?.without_parens()) {
         (Body::OverTime(what), Expr::Range(selector, range_ms)) if is_kind(what) => Some((selector, *range_ms)),
         _ => None,
     }
 }
 
-/// The widest buckets that every window is made of, but not so few of them that the one too many weighs.
+/// The widest bucket that divides every window. It is split further if there would be fewer than [`BUCKETS_MIN`] buckets.
 fn bucket_ms(times: Steps, range_ms: i64) -> i64 {
     let width = if times.count == 1 { range_ms } else { greatest_common_divisor(times.step, range_ms) };
     let buckets = (times.last() - times.start + range_ms) / width;
@@ -214,7 +220,7 @@ mod tests {
     use super::*;
     use crate::parse::parse;
 
-    /// Moments, window, bucket and labels of each selector.
+    /// Describes the times, window, bucket width and labels of each selector.
     fn plan(query: &str) -> Vec<String> {
         let steps = Steps::new(1_000_000, 1_600_000, 60_000);
         let scope = Scope { steps, lookback_ms: LOOKBACK_MS, push_down: true };

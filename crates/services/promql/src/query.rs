@@ -1,4 +1,4 @@
-//! A query from its text to what is made of its answer: parse, plan, load, evaluate.
+//! Runs a parsed query: plans it, loads the samples, evaluates them and converts the result.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flamelake_model::{Answer, Labels, StatusError};
 
 use crate::ast::{Expr, Query, Span};
-use crate::document::{Document, Evaluated};
-use crate::eval::{Evaluator, Newest};
+use crate::document::{Document, QueryResult};
+use crate::eval::{Evaluator, SamplePart};
 use crate::kind::Kind;
 use crate::plan::{Plan, Scope};
 use crate::source::{SeriesSource, load_all};
@@ -32,7 +32,7 @@ pub struct Question {
     pub push_down: bool,
 }
 
-/// Ends the evaluation when its caller goes away.
+/// Cancels the evaluation when the caller's future is dropped.
 #[derive(Default)]
 struct StopOnDrop(Arc<AtomicBool>);
 
@@ -61,7 +61,7 @@ pub async fn answer(
     question: Question,
     limit: usize,
 ) -> Result<Answer<Document>, StatusError> {
-    ask(source, question, move |evaluated| evaluated.document(limit)).await
+    execute(source, question, move |evaluated| evaluated.document(limit)).await
 }
 
 /// Evaluates an instant query and returns the elements of its result.
@@ -70,14 +70,14 @@ pub async fn samples(source: &dyn SeriesSource, question: Question) -> Result<An
     if kind != Kind::Vector {
         return Err(StatusError::invalid_argument(format!("expected type instant vector, got {}", kind.name())));
     }
-    ask_with(source, question, samples_of).await
+    execute_with(source, question, samples_of).await
 }
 
 /// If the query is a selector, each element keeps the time of its sample.
 fn samples_of(evaluator: &Evaluator<'_>, query: &Query, steps: Steps) -> Result<Vec<Sample>, StatusError> {
     let vector = evaluator.vector(&query.root, steps)?;
-    let times = match query.root.bare() {
-        Expr::Instant(selector) => Some(evaluator.newest(selector, steps, Newest::Time)?),
+    let times = match query.root.without_parens() {
+        Expr::Instant(selector) => Some(evaluator.newest(selector, steps, SamplePart::Time)?),
         _ => None,
     };
     let sample = |(at, series): (usize, &Series)| {
@@ -89,21 +89,21 @@ fn samples_of(evaluator: &Evaluator<'_>, query: &Query, steps: Steps) -> Result<
     Ok(vector.series.iter().enumerate().filter_map(sample).collect())
 }
 
-/// Asks, evaluates, and hands the values to `finish`, off the async threads.
-pub(crate) async fn ask<T: Send + 'static>(
+/// Loads the samples, then evaluates the query and passes the result to `finish` on a blocking thread.
+pub(crate) async fn execute<T: Send + 'static>(
     source: &dyn SeriesSource,
     question: Question,
-    finish: impl FnOnce(Evaluated) -> T + Send + 'static,
+    finish: impl FnOnce(QueryResult) -> T + Send + 'static,
 ) -> Result<Answer<T>, StatusError> {
     let instant = question.instant;
-    ask_with(source, question, move |evaluator, query, steps| {
+    execute_with(source, question, move |evaluator, query, steps| {
         evaluate(evaluator, &query.root, steps, instant).map(finish)
     })
     .await
 }
 
-/// Asks, and hands the samples to `work` off the async threads.
-async fn ask_with<T: Send + 'static>(
+/// Plans the query and loads its samples, then runs `work` on a blocking thread.
+async fn execute_with<T: Send + 'static>(
     source: &dyn SeriesSource,
     question: Question,
     work: impl FnOnce(&Evaluator<'_>, &Query, Steps) -> Result<T, StatusError> + Send + 'static,
@@ -137,7 +137,7 @@ fn check_kind(root: &Expr, instant: bool) -> Result<(), StatusError> {
     )))
 }
 
-/// What is longer than a query may be must not come in by the back door.
+/// Applies the limit on query length to windows and subqueries too, because a long `[range]` would otherwise bypass it.
 fn check_ranges(plan: &Plan, range_ms_max: i64) -> Result<(), StatusError> {
     let windows = plan.selectors.iter().map(|selector| selector.window_ms);
     let subqueries = plan.subqueries.iter().map(|subquery| subquery.range_ms);
@@ -152,19 +152,19 @@ fn check_ranges(plan: &Plan, range_ms_max: i64) -> Result<(), StatusError> {
     )))
 }
 
-fn evaluate(evaluator: &Evaluator<'_>, root: &Expr, steps: Steps, instant: bool) -> Result<Evaluated, StatusError> {
+fn evaluate(evaluator: &Evaluator<'_>, root: &Expr, steps: Steps, instant: bool) -> Result<QueryResult, StatusError> {
     if root.kind() == Kind::Range {
-        return evaluator.windows(root).map(|windows| Evaluated::Samples(windows.last()));
+        return evaluator.windows(root).map(|windows| QueryResult::Samples(windows.last()));
     }
     let at = steps.start;
     Ok(match evaluator.evaluate(root, steps)? {
-        Value::Scalar(values) if instant => Evaluated::Scalar(at, values.first().copied().unwrap_or(f64::NAN)),
-        Value::Scalar(values) => Evaluated::Numbers(steps, values),
-        Value::Text(text) => Evaluated::Text(at, text),
-        Value::Vector(vector) if instant => Evaluated::Vector(at, vector),
+        Value::Scalar(values) if instant => QueryResult::Scalar(at, values.first().copied().unwrap_or(f64::NAN)),
+        Value::Scalar(values) => QueryResult::Numbers(steps, values),
+        Value::Text(text) => QueryResult::Text(at, text),
+        Value::Vector(vector) if instant => QueryResult::Vector(at, vector),
         Value::Vector(mut vector) => {
             vector.series.sort_by(|one, other| (&one.name, &one.labels).cmp(&(&other.name, &other.labels)));
-            Evaluated::Matrix(steps, vector)
+            QueryResult::Matrix(steps, vector)
         }
     })
 }

@@ -30,7 +30,7 @@ pub trait SeriesSource: Send + Sync {
     async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError>;
 }
 
-/// All samples of a plan and how many they are; `resource_exhausted` when they are more than `samples_max`.
+/// Loads all samples of a plan, and returns them with their count. Fails with `resource_exhausted` if there are more than `samples_max`.
 pub(crate) async fn load_all(
     source: &dyn SeriesSource,
     plan: &Plan,
@@ -40,8 +40,8 @@ pub(crate) async fn load_all(
     let (mut data, mut samples) = (Answer::<Data>::default(), 0_usize);
     for plan in &plan.selectors {
         let load = load(plan);
-        let place = match known.iter().position(|(asked, _)| *asked == load) {
-            Some(place) => place,
+        let index = match known.iter().position(|(asked, _)| *asked == load) {
+            Some(index) => index,
             None => {
                 let Answer { value, set_aside } = source.load(&load).await?;
                 samples += value.iter().map(|series| series.points.len()).sum::<usize>();
@@ -51,7 +51,7 @@ pub(crate) async fn load_all(
                 known.len() - 1
             }
         };
-        data.value.selectors.push(known[place].1.clone());
+        data.value.selectors.push(known[index].1.clone());
     }
     data.set_aside.sort();
     data.set_aside.dedup();

@@ -1,5 +1,5 @@
-//! Scripts in the manner of Prometheus' own: samples, expressions, and what they give. Where a Prometheus can be had, its promtool says the same
-//! of every line that is not marked `ours`.
+//! Test scripts in the style of Prometheus' own: samples, expressions and expected results. If promtool is installed, it also checks every
+//! case that is not marked `ours`.
 
 mod memory;
 mod script;

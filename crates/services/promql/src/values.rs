@@ -1,4 +1,4 @@
-//! What evaluation works on: all moments of a query at once, a column of values a series.
+//! The values that the evaluator works on. Each series is a column with one value per step, so all steps are computed at once.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -8,29 +8,29 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_model::{ErrorCode, Labels, StatusError};
 
-/// What a series costs beside its values, in values.
+/// The fixed overhead of a series, counted as this many values.
 const SERIES_COST: usize = 8;
-/// Most bytes of labels that a query may make.
+/// Maximum total size of the labels that a query may create.
 const LABEL_BYTES_MAX: usize = 256 << 20;
 
-/// The moments of an evaluation: `start`, `start + step`, …, in milliseconds. There is at least one.
+/// The evaluation times `start`, `start + step` and so on, in milliseconds. There is at least one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Steps {
     /// The first step in Unix milliseconds.
     pub start: i64,
-    /// At least 1.
+    /// The distance between steps in milliseconds; at least 1.
     pub step: i64,
     /// Number of steps.
     pub count: usize,
 }
 
 impl Steps {
-    /// One moment.
+    /// A single step, as in an instant query.
     pub fn once(at: i64) -> Self {
         Self { start: at, step: 1, count: 1 }
     }
 
-    /// From `start` up to `end` at most.
+    /// The steps from `start` up to and including `end`.
     pub fn new(start: i64, end: i64, step: i64) -> Self {
         let count = usize::try_from((end - start) / step.max(1)).unwrap_or_default() + 1;
         Self { start, step: step.max(1), count }
@@ -49,38 +49,39 @@ impl Steps {
         (0..self.count).map(move |index| self.at(index))
     }
 
-    /// All of them so much earlier.
-    pub(crate) fn back(self, ms: i64) -> Self {
+    /// Moves all steps back by `ms`.
+    pub(crate) fn shift_back(self, ms: i64) -> Self {
         Self { start: self.start - ms, ..self }
     }
 }
 
-/// What an expression gives at all moments.
+/// The result of an expression at all steps.
 #[derive(Debug)]
 pub(crate) enum Value {
-    /// A number a moment.
+    /// One number per step.
     Scalar(Vec<f64>),
     Vector(Vector),
     Text(String),
 }
 
-/// A series with its value at each moment, if it has one.
+/// A series with an optional value for each step.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Series {
     pub(crate) name: Option<Arc<str>>,
-    /// Without the name.
+    /// All labels except the name.
     pub(crate) labels: Labels,
     pub(crate) values: Vec<Option<f64>>,
 }
 
-/// Series, and the room that they take up of the query's budget. Each has a value at some moment, and no two have the same name and labels.
+/// A set of series, with their charge against the query's budget. Each series has at least one value, and no two have the same name and
+/// labels.
 #[derive(Debug)]
 pub(crate) struct Vector {
     pub(crate) series: Vec<Series>,
     _charge: Charge,
 }
 
-/// A sample: milliseconds and value.
+/// A sample: its time in Unix milliseconds and its value.
 pub type Point = (i64, f64);
 
 /// A series with its samples, in order of time.
@@ -102,75 +103,75 @@ impl Vector {
         Ok(Self { _charge: budget.charge(values)?, series })
     }
 
-    /// The same without names. Series that become one may not have values at the same moment.
+    /// Like `new`, but drops the metric names. Series that become identical are merged, and must not have values at the same step.
     pub(crate) fn nameless(series: Vec<Series>, budget: &Budget) -> Result<Self, StatusError> {
         let first = series.first().map(|series| series.name.clone());
         let one_name = series.iter().all(|series| Some(&series.name) == first.as_ref());
         let nameless = series.into_iter().map(|series| Series { name: None, ..series });
-        if one_name { Self::new(nameless.collect(), budget) } else { Self::joined(nameless, budget) }
+        if one_name { Self::new(nameless.collect(), budget) } else { Self::merged(nameless, budget) }
     }
 
-    /// Makes one of series with the same name and labels, which may not have values at the same moment.
-    pub(crate) fn joined(all: impl IntoIterator<Item = Series>, budget: &Budget) -> Result<Self, StatusError> {
+    /// Merges series with the same name and labels. Fails if two of them have a value at the same step.
+    pub(crate) fn merged(all: impl IntoIterator<Item = Series>, budget: &Budget) -> Result<Self, StatusError> {
         let mut all = all.into_iter().peekable();
         let count = all.peek().map_or(0, |series| series.values.len());
-        let mut columns = Columns::new(count, budget);
+        let mut builder = VectorBuilder::new(count, budget);
         for series in all {
-            let place = columns.place(series.name, series.labels)?;
+            let index = builder.index_of(series.name, series.labels)?;
             for (at, value) in series.values.into_iter().enumerate() {
                 let Some(value) = value else { continue };
-                if columns.set(place, at, value).is_some() {
+                if builder.set(index, at, value).is_some() {
                     return Err(execution(
                         "vector cannot contain metrics with the same labelset: keep their names apart, or aggregate",
                     ));
                 }
             }
         }
-        Ok(columns.finish())
+        Ok(builder.finish())
     }
 }
 
-/// Series that come into being value by value. Each is charged before it is there.
+/// Builds a vector value by value. Each series is charged to the budget before it is allocated.
 #[derive(Debug)]
-pub(crate) struct Columns<'a> {
+pub(crate) struct VectorBuilder<'a> {
     count: usize,
     budget: &'a Budget,
     charge: Charge,
     series: Vec<Series>,
-    places: HashMap<(Option<Arc<str>>, Labels), usize>,
+    indices: HashMap<(Option<Arc<str>>, Labels), usize>,
 }
 
-impl<'a> Columns<'a> {
-    /// For so many moments.
+impl<'a> VectorBuilder<'a> {
+    /// Creates a builder for `count` steps.
     pub(crate) fn new(count: usize, budget: &'a Budget) -> Self {
         let charge = Charge { amount: 0, held: Rc::clone(&budget.held) };
-        Self { count, budget, charge, series: Vec::new(), places: HashMap::new() }
+        Self { count, budget, charge, series: Vec::new(), indices: HashMap::new() }
     }
 
-    /// The number of the series with this name and these labels.
-    pub(crate) fn place(&mut self, name: Option<Arc<str>>, labels: Labels) -> Result<usize, StatusError> {
+    /// The index of the series with this name and these labels, which is added if it is new.
+    pub(crate) fn index_of(&mut self, name: Option<Arc<str>>, labels: Labels) -> Result<usize, StatusError> {
         let next = self.series.len();
-        let place = *self.places.entry((name.clone(), labels.clone())).or_insert(next);
-        if place == next {
+        let index = *self.indices.entry((name.clone(), labels.clone())).or_insert(next);
+        if index == next {
             self.charge.join(self.budget.charge(self.count + SERIES_COST)?);
             self.series.push(Series { name, labels, values: vec![None; self.count] });
         }
-        Ok(place)
+        Ok(index)
     }
 
-    /// Writes a value; what was there.
-    pub(crate) fn set(&mut self, place: usize, at: usize, value: f64) -> Option<f64> {
-        self.series.get_mut(place)?.values.get_mut(at)?.replace(value)
+    /// Sets a value and returns the previous one.
+    pub(crate) fn set(&mut self, index: usize, at: usize, value: f64) -> Option<f64> {
+        self.series.get_mut(index)?.values.get_mut(at)?.replace(value)
     }
 
-    /// Adds to a value, which is 0 if there is none.
-    pub(crate) fn add(&mut self, place: usize, at: usize, value: f64) {
-        if let Some(slot) = self.series.get_mut(place).and_then(|series| series.values.get_mut(at)) {
+    /// Adds to a value. A missing value counts as 0.
+    pub(crate) fn add(&mut self, index: usize, at: usize, value: f64) {
+        if let Some(slot) = self.series.get_mut(index).and_then(|series| series.values.get_mut(at)) {
             *slot = Some(slot.unwrap_or_default() + value);
         }
     }
 
-    /// In the order in which they came; those without any value are left out.
+    /// Returns the series in insertion order, except those that have no value.
     pub(crate) fn finish(mut self) -> Vector {
         self.series.retain(|series| !series.is_empty());
         Vector { series: self.series, _charge: self.charge }
@@ -178,23 +179,23 @@ impl<'a> Columns<'a> {
 }
 
 impl Series {
-    /// Without a value at any moment?
+    /// Whether the series has no value at any step.
     pub(crate) fn is_empty(&self) -> bool {
         self.values.iter().all(Option::is_none)
     }
 }
 
-/// Most samples and values that a query may hold at a time, and whether anybody still waits for it.
+/// Limits the samples and values that a query holds at one time, and carries its cancellation flag.
 #[derive(Debug)]
 pub(crate) struct Budget {
     max: usize,
     held: Rc<Cell<usize>>,
-    /// Bytes of labels that were made, over the whole query.
+    /// The total size of the labels that the query has created.
     written: Cell<usize>,
     stop: Arc<AtomicBool>,
 }
 
-/// Room in a budget, free again when dropped.
+/// A reservation in a budget, which is released on drop.
 #[derive(Debug)]
 pub(crate) struct Charge {
     amount: usize,
@@ -208,19 +209,19 @@ impl Drop for Charge {
 }
 
 impl Charge {
-    /// One charge of both.
+    /// Absorbs another charge.
     fn join(&mut self, mut other: Self) {
         self.amount += std::mem::take(&mut other.amount);
     }
 }
 
 impl Budget {
-    /// `held` samples are there already. Evaluation ends early once `stop` is set.
+    /// `held` is the number of samples that are already loaded. Evaluation ends early once `stop` is set.
     pub(crate) fn new(max: usize, held: usize, stop: Arc<AtomicBool>) -> Self {
         Self { max, held: Rc::new(Cell::new(held)), written: Cell::new(0), stop }
     }
 
-    /// Takes room, or says what to do.
+    /// Reserves room for `amount` values, or fails with advice on narrowing the query.
     pub(crate) fn charge(&self, amount: usize) -> Result<Charge, StatusError> {
         self.check()?;
         check_samples(self.held.get().saturating_add(amount), self.max)?;
@@ -228,7 +229,7 @@ impl Budget {
         Ok(Charge { amount, held: Rc::clone(&self.held) })
     }
 
-    /// Counts bytes of labels that are made anew.
+    /// Counts newly created labels against [`LABEL_BYTES_MAX`].
     pub(crate) fn write_labels(&self, bytes: usize) -> Result<(), StatusError> {
         self.written.set(self.written.get().saturating_add(bytes));
         if self.written.get() <= LABEL_BYTES_MAX {
@@ -239,7 +240,7 @@ impl Budget {
         )))
     }
 
-    /// Ends the evaluation if nobody waits for it.
+    /// Fails if the query has been cancelled.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
         if self.stop.load(Ordering::Relaxed) {
             return Err(StatusError::new(ErrorCode::Canceled, "the client no longer waits for this query"));
@@ -248,7 +249,7 @@ impl Budget {
     }
 }
 
-/// `resource_exhausted` above `querier.promql-samples-max`.
+/// Fails with `resource_exhausted` if `count` exceeds `max`, the value of `querier.promql-samples-max`.
 pub fn check_samples(count: usize, max: usize) -> Result<(), StatusError> {
     if count <= max {
         return Ok(());
@@ -259,7 +260,7 @@ pub fn check_samples(count: usize, max: usize) -> Result<(), StatusError> {
     )))
 }
 
-/// A query that is well formed and cannot be answered over this data: Prometheus calls it an execution error.
+/// The error for a well-formed query that cannot be evaluated on this data. Prometheus calls it an execution error.
 pub fn execution(message: impl Into<String>) -> StatusError {
     StatusError::new(ErrorCode::FailedPrecondition, message)
 }

@@ -1,4 +1,4 @@
-//! Aggregations: series to groups, and the values of each group at each moment to one.
+//! Aggregations: groups the series, and reduces each group to one value per step.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,46 +8,48 @@ use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
 use crate::ast::{Aggregate, Aggregator, Expr, Grouping};
 use crate::document;
 use crate::eval::Evaluator;
-use crate::over_time::{greatest, least, mean, quantile, sum, variance};
-use crate::values::{Columns, Series, Steps, Vector, execution};
+use crate::over_time::{max_ignoring_nan, mean, min_ignoring_nan, quantile, sum, variance};
+use crate::values::{Series, Steps, Vector, VectorBuilder, execution};
 
-/// What the series of a group have in common.
+/// The name and labels that the series of a group share.
 type Key = (Option<Arc<str>>, Labels);
 
-/// The groups of an aggregation, sorted.
+/// Evaluates an aggregation. The groups of the result are sorted.
 pub(crate) fn aggregate(evaluator: &Evaluator<'_>, aggregate: &Aggregate, steps: Steps) -> Result<Vector, StatusError> {
     let parameter = aggregate.parameter.as_ref();
     let input = evaluator.vector(&aggregate.expr, steps)?;
     let groups = groups(&input.series, &aggregate.grouping);
     match aggregate.op {
         Aggregator::TopK | Aggregator::BottomK => {
-            let counts = evaluator.scalar(wanted(parameter)?, steps)?;
+            let counts = evaluator.scalar(require_parameter(parameter)?, steps)?;
             if counts.iter().any(|count| count.is_nan()) {
                 return Err(execution(format!("Parameter value is NaN: {} takes a number", aggregate.op.name())));
             }
-            outermost(evaluator, &input.series, &groups, &counts, aggregate.op, steps)
+            select_k(evaluator, &input.series, &groups, &counts, aggregate.op, steps)
         }
         Aggregator::Quantile => {
-            let quantiles = evaluator.scalar(wanted(parameter)?, steps)?;
-            reduced(evaluator, &input.series, &groups, steps, |at, values| quantile(quantiles[at], values))
+            let quantiles = evaluator.scalar(require_parameter(parameter)?, steps)?;
+            reduce_groups(evaluator, &input.series, &groups, steps, |at, values| quantile(quantiles[at], values))
         }
         Aggregator::CountValues => {
-            let Expr::Text(label) = wanted(parameter)?.bare() else { return Err(unchecked()) };
+            let Expr::Text(label) = require_parameter(parameter)?.without_parens() else {
+                return Err(parameter_error());
+            };
             count_values(evaluator, &input.series, &groups, label, steps)
         }
-        op => reduced(evaluator, &input.series, &groups, steps, |_, values| reduce(op, values)),
+        op => reduce_groups(evaluator, &input.series, &groups, steps, |_, values| reduce(op, values)),
     }
 }
 
-fn wanted(parameter: Option<&Expr>) -> Result<&Expr, StatusError> {
-    parameter.ok_or_else(unchecked)
+fn require_parameter(parameter: Option<&Expr>) -> Result<&Expr, StatusError> {
+    parameter.ok_or_else(parameter_error)
 }
 
-fn unchecked() -> StatusError {
+fn parameter_error() -> StatusError {
     StatusError::internal("a parameter was checked for")
 }
 
-/// Each group with the numbers of its series, in order of the groups.
+/// The groups in sorted order, each with the indices of its series.
 fn groups(series: &[Series], grouping: &Grouping) -> Vec<(Key, Vec<usize>)> {
     let mut groups: HashMap<Key, Vec<usize>> = HashMap::new();
     for (at, series) in series.iter().enumerate() {
@@ -68,14 +70,14 @@ fn key(series: &Series, grouping: &Grouping) -> Key {
     }
 }
 
-/// The values of one group at one moment to one value; there is at least one.
+/// Reduces the values of one group at one step. `values` must not be empty.
 fn reduce(op: Aggregator, values: &[f64]) -> f64 {
     let each = || values.iter().copied();
     match op {
         Aggregator::Sum => sum(each()),
         Aggregator::Avg => mean(each(), values.len()),
-        Aggregator::Min => each().fold(f64::NAN, least),
-        Aggregator::Max => each().fold(f64::NAN, greatest),
+        Aggregator::Min => each().fold(f64::NAN, min_ignoring_nan),
+        Aggregator::Max => each().fold(f64::NAN, max_ignoring_nan),
         Aggregator::Count => values.len() as f64,
         Aggregator::StdVar => variance(each(), values.len()),
         Aggregator::StdDev => variance(each(), values.len()).sqrt(),
@@ -83,31 +85,32 @@ fn reduce(op: Aggregator, values: &[f64]) -> f64 {
     }
 }
 
-fn reduced(
+fn reduce_groups(
     evaluator: &Evaluator<'_>,
     series: &[Series],
     groups: &[(Key, Vec<usize>)],
     steps: Steps,
     reduce: impl Fn(usize, &mut [f64]) -> f64,
 ) -> Result<Vector, StatusError> {
-    let mut columns = Columns::new(steps.count, evaluator.budget);
+    let mut result = VectorBuilder::new(steps.count, evaluator.budget);
     let mut values = Vec::new();
     for ((name, labels), members) in groups {
-        let place = columns.place(name.clone(), labels.clone())?;
+        let index = result.index_of(name.clone(), labels.clone())?;
         for at in 0..steps.count {
             values.clear();
             values.extend(members.iter().filter_map(|member| series[*member].values[at]));
             if !values.is_empty() {
-                columns.set(place, at, reduce(at, &mut values));
+                result.set(index, at, reduce(at, &mut values));
             }
         }
         evaluator.budget.check()?;
     }
-    Ok(columns.finish())
+    Ok(result.finish())
 }
 
-/// The `counts` largest or smallest of each group at each moment, as they are.
-fn outermost(
+/// Evaluates `topk` or `bottomk`: keeps the largest or smallest series of each group at each step, with their labels. `counts` has one k
+/// per step.
+fn select_k(
     evaluator: &Evaluator<'_>,
     series: &[Series],
     groups: &[(Key, Vec<usize>)],
@@ -115,7 +118,7 @@ fn outermost(
     op: Aggregator,
     steps: Steps,
 ) -> Result<Vector, StatusError> {
-    let mut columns = Columns::new(steps.count, evaluator.budget);
+    let mut result = VectorBuilder::new(steps.count, evaluator.budget);
     let mut ranked: Vec<(usize, f64)> = Vec::new();
     for (_, members) in groups {
         for (at, count) in counts.iter().enumerate() {
@@ -128,16 +131,16 @@ fn outermost(
                 one.is_nan().cmp(&other.is_nan()).then(order)
             });
             for (member, value) in ranked.iter().take(count) {
-                let place = columns.place(series[*member].name.clone(), series[*member].labels.clone())?;
-                columns.set(place, at, *value);
+                let index = result.index_of(series[*member].name.clone(), series[*member].labels.clone())?;
+                result.set(index, at, *value);
             }
         }
         evaluator.budget.check()?;
     }
-    Ok(columns.finish())
+    Ok(result.finish())
 }
 
-/// How often each value occurs; the values become those of a label.
+/// Counts how often each value occurs, and writes the value into `label`.
 fn count_values(
     evaluator: &Evaluator<'_>,
     series: &[Series],
@@ -148,18 +151,18 @@ fn count_values(
     if label.is_empty() || label == label_name::NAME {
         return Err(execution(format!("invalid label name {label:?} of count_values")));
     }
-    let mut columns = Columns::new(steps.count, evaluator.budget);
+    let mut result = VectorBuilder::new(steps.count, evaluator.budget);
     for ((name, labels), members) in groups {
         for member in members {
             for (at, value) in series[*member].values.iter().enumerate() {
                 let Some(value) = value else { continue };
                 let mut builder = LabelsBuilder::from_labels(labels);
                 builder.set(label, &document::Plain(*value).to_string());
-                let place = columns.place(name.clone(), builder.build())?;
-                columns.add(place, at, 1.0);
+                let index = result.index_of(name.clone(), builder.build())?;
+                result.add(index, at, 1.0);
             }
             evaluator.budget.check()?;
         }
     }
-    Ok(columns.finish())
+    Ok(result.finish())
 }

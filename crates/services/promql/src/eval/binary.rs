@@ -1,4 +1,4 @@
-//! Operators between two expressions: which elements of two vectors meet, and what becomes of their values and labels.
+//! Binary operators: how the elements of two vectors are paired, and which values and labels result.
 
 mod matching;
 mod set;
@@ -9,13 +9,13 @@ use crate::ast::{Binary, BinaryOp};
 use crate::eval::Evaluator;
 use crate::values::{Steps, Value, Vector};
 
-/// The value of an operation. Kinds of its operands are checked.
+/// Evaluates a binary operation. The parser has already checked the types of its operands.
 pub(crate) fn binary(evaluator: &Evaluator<'_>, binary: &Binary, steps: Steps) -> Result<Value, StatusError> {
     let left = evaluator.evaluate(&binary.left, steps)?;
     let right = evaluator.evaluate(&binary.right, steps)?;
     let vector = match (left, right) {
         (Value::Scalar(left), Value::Scalar(right)) => {
-            let values = left.iter().zip(&right).map(|(left, right)| number(binary.op, *left, *right));
+            let values = left.iter().zip(&right).map(|(left, right)| apply(binary.op, *left, *right));
             return Ok(Value::Scalar(values.collect()));
         }
         (Value::Vector(left), Value::Scalar(right)) => {
@@ -28,14 +28,14 @@ pub(crate) fn binary(evaluator: &Evaluator<'_>, binary: &Binary, steps: Steps) -
             set::combine(evaluator.budget, binary, &left.series, &right.series, steps)?
         }
         (Value::Vector(left), Value::Vector(right)) => {
-            matching::meet(evaluator.budget, binary, &left.series, &right.series, steps)?
+            matching::match_vectors(evaluator.budget, binary, &left.series, &right.series, steps)?
         }
         _ => return Err(StatusError::internal("numbers were checked for")),
     };
     Ok(Value::Vector(vector))
 }
 
-/// A vector and a number; `operands` puts them in order.
+/// Applies the operator to a vector and a scalar. `operands` returns the left and right operand for a step and an element's value.
 fn with_scalar(
     evaluator: &Evaluator<'_>,
     binary: &Binary,
@@ -43,9 +43,9 @@ fn with_scalar(
     operands: impl Fn(usize, f64) -> (f64, f64),
 ) -> Result<Vector, StatusError> {
     if !binary.op.is_comparison() || binary.bool {
-        return evaluator.mapped_at(vector, |at, value| {
+        return evaluator.map_with_step(vector, |at, value| {
             let (left, right) = operands(at, value);
-            Some(number(binary.op, left, right))
+            Some(apply(binary.op, left, right))
         });
     }
     let Vector { mut series, .. } = vector;
@@ -53,15 +53,15 @@ fn with_scalar(
         for (at, slot) in series.values.iter_mut().enumerate() {
             *slot = slot.filter(|value| {
                 let (left, right) = operands(at, *value);
-                number(binary.op, left, right) != 0.0
+                apply(binary.op, left, right) != 0.0
             });
         }
     }
     Vector::new(series, evaluator.budget)
 }
 
-/// Of two numbers; comparisons give 1 or 0.
-fn number(op: BinaryOp, left: f64, right: f64) -> f64 {
+/// Applies the operator to two numbers. Comparisons return 1 or 0.
+fn apply(op: BinaryOp, left: f64, right: f64) -> f64 {
     let truth = |holds: bool| f64::from(u8::from(holds));
     match op {
         BinaryOp::Add => left + right,
@@ -77,7 +77,7 @@ fn number(op: BinaryOp, left: f64, right: f64) -> f64 {
         BinaryOp::LessOrEqual => truth(left <= right),
         BinaryOp::Greater => truth(left > right),
         BinaryOp::GreaterOrEqual => truth(left >= right),
-        // Of vectors only.
+        // The parser allows set operators only between vectors.
         BinaryOp::And | BinaryOp::Or | BinaryOp::Unless => f64::NAN,
     }
 }

@@ -1,4 +1,4 @@
-//! Calls of functions.
+//! Evaluates function calls.
 
 use flamelake_model::relabel::{RelabelConfig, RelabelRules};
 use flamelake_model::selector::{MatchOp, Matcher};
@@ -6,29 +6,30 @@ use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
 
 use crate::ast::{Call, Expr};
 use crate::calendar;
-use crate::eval::{Evaluator, Newest};
+use crate::eval::{Evaluator, SamplePart};
 use crate::functions::Body;
 use crate::values::{Series, Steps, Value, Vector, execution};
 
-/// Longest template of `label_replace`, and most labels of `label_join`: values grow by no more than this in one step.
+/// Maximum length of the replacement in `label_replace`. Together with `SOURCES_MAX`, the maximum number of labels in `label_join`, it
+/// limits how much one call can enlarge a label value.
 const REPLACEMENT_BYTES_MAX: usize = 1024;
 const SOURCES_MAX: usize = 64;
 
-/// The value of a call. Numbers and kinds of its arguments are checked.
+/// Evaluates a call. The parser has already checked the number and types of its arguments.
 pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Result<Value, StatusError> {
     let argument =
         |at: usize| call.arguments.get(at).ok_or_else(|| StatusError::internal("an argument was checked for"));
     let vector = || evaluator.vector(argument(0)?, steps);
     let scalar = |at: usize| evaluator.scalar(argument(at)?, steps);
-    let text = |at: usize| match argument(at)?.bare() {
+    let text = |at: usize| match argument(at)?.without_parens() {
         Expr::Text(text) => Ok(text.as_str()),
         _ => Err(StatusError::internal("a string was checked for")),
     };
     let vector = match call.function.body {
-        Body::Math(function) => evaluator.mapped(vector()?, function)?,
+        Body::Math(function) => evaluator.map(vector()?, function)?,
         Body::Calendar(part) => {
             let seconds = if call.arguments.is_empty() { now(evaluator, steps)? } else { vector()? };
-            evaluator.mapped(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(&date))))?
+            evaluator.map(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(&date))))?
         }
         Body::OverTime(what) => evaluator.windows(argument(0)?)?.over_time(what, steps, evaluator.budget)?,
         Body::QuantileOverTime => evaluator.windows(argument(1)?)?.quantile(&scalar(0)?, steps, evaluator.budget)?,
@@ -45,33 +46,34 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Resu
             let (least, most) = (scalar(1)?, scalar(2)?);
             let clamp =
                 |at: usize, value: f64| (least[at] <= most[at]).then(|| maximum(minimum(value, most[at]), least[at]));
-            evaluator.mapped_at(vector()?, |at, value| {
+            evaluator.map_with_step(vector()?, |at, value| {
                 if least[at].is_nan() || most[at].is_nan() { Some(f64::NAN) } else { clamp(at, value) }
             })?
         }
         Body::ClampMax => {
             let most = scalar(1)?;
-            evaluator.mapped_at(vector()?, |at, value| Some(minimum(value, most[at])))?
+            evaluator.map_with_step(vector()?, |at, value| Some(minimum(value, most[at])))?
         }
         Body::ClampMin => {
             let least = scalar(1)?;
-            evaluator.mapped_at(vector()?, |at, value| Some(maximum(value, least[at])))?
+            evaluator.map_with_step(vector()?, |at, value| Some(maximum(value, least[at])))?
         }
         Body::Round => {
             let to = if call.arguments.len() > 1 { scalar(1)? } else { vec![1.0; steps.count] };
-            // By the inverse: small fractions have no exact double, their inverses often do.
-            evaluator.mapped_at(vector()?, |at, value| Some((value * (1.0 / to[at]) + 0.5).floor() / (1.0 / to[at])))?
+            // Work with the inverse: a fraction such as 0.1 has no exact double, but its inverse often has.
+            evaluator
+                .map_with_step(vector()?, |at, value| Some((value * (1.0 / to[at]) + 0.5).floor() / (1.0 / to[at])))?
         }
-        Body::ToVector => one(evaluator, scalar(0)?)?,
-        Body::Timestamp => match argument(0)?.bare() {
+        Body::ToVector => single_series(evaluator, scalar(0)?)?,
+        Body::Timestamp => match argument(0)?.without_parens() {
             Expr::Instant(selector) => {
-                let times = evaluator.newest(selector, steps, Newest::Time)?;
+                let times = evaluator.newest(selector, steps, SamplePart::Time)?;
                 Vector::nameless(times.series, evaluator.budget)?
             }
-            _ => evaluator.mapped_at(vector()?, |at, _| Some(steps.at(at) as f64 / 1000.0))?,
+            _ => evaluator.map_with_step(vector()?, |at, _| Some(steps.at(at) as f64 / 1000.0))?,
         },
-        Body::Sort => sorted(evaluator, vector()?, false)?,
-        Body::SortDescending => sorted(evaluator, vector()?, true)?,
+        Body::Sort => sort(evaluator, vector()?, false)?,
+        Body::SortDescending => sort(evaluator, vector()?, true)?,
         Body::LabelReplace => label_replace(evaluator, vector()?, [text(1)?, text(2)?, text(3)?, text(4)?])?,
         Body::LabelJoin => {
             let sources = (3..call.arguments.len()).map(text).collect::<Result<Vec<_>, _>>()?;
@@ -84,27 +86,27 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Resu
     Ok(Value::Vector(vector))
 }
 
-/// What is no number wins.
+/// The smaller value, or NaN if either is NaN.
 fn minimum(one: f64, other: f64) -> f64 {
     if one.is_nan() || other.is_nan() { f64::NAN } else { one.min(other) }
 }
 
-/// What is no number wins.
+/// The larger value, or NaN if either is NaN.
 fn maximum(one: f64, other: f64) -> f64 {
     if one.is_nan() || other.is_nan() { f64::NAN } else { one.max(other) }
 }
 
-/// One series without labels.
-fn one(evaluator: &Evaluator<'_>, values: Vec<f64>) -> Result<Vector, StatusError> {
+/// A vector with a single series that has no labels.
+fn single_series(evaluator: &Evaluator<'_>, values: Vec<f64>) -> Result<Vector, StatusError> {
     let values = values.into_iter().map(Some).collect();
     Vector::new(vec![Series { name: None, labels: Labels::default(), values }], evaluator.budget)
 }
 
 fn now(evaluator: &Evaluator<'_>, steps: Steps) -> Result<Vector, StatusError> {
-    one(evaluator, steps.iter().map(|at| at as f64 / 1000.0).collect())
+    single_series(evaluator, steps.iter().map(|at| at as f64 / 1000.0).collect())
 }
 
-/// The value of the only series; no number where there are none or several.
+/// At each step, the value of the only series, or NaN unless there is exactly one.
 fn to_scalar(vector: &Vector, steps: Steps) -> Vec<f64> {
     let at = |at: usize| {
         let mut present = vector.series.iter().filter_map(|series| series.values[at]);
@@ -116,9 +118,9 @@ fn to_scalar(vector: &Vector, steps: Steps) -> Vec<f64> {
     (0..steps.count).map(at).collect()
 }
 
-/// 1 at the moments that are not `present`, with the labels that the selector asked for.
+/// Returns 1 at each step that is not `present`, with the labels from the selector's equality matchers.
 fn absent(evaluator: &Evaluator<'_>, expr: &Expr, present: Vec<bool>) -> Result<Vector, StatusError> {
-    let labels = match expr.bare() {
+    let labels = match expr.without_parens() {
         Expr::Instant(selector) | Expr::Range(selector, _) => labels_of(&selector.matchers),
         _ => Labels::default(),
     };
@@ -127,7 +129,7 @@ fn absent(evaluator: &Evaluator<'_>, expr: &Expr, present: Vec<bool>) -> Result<
     Vector::new(vec![series], evaluator.budget)
 }
 
-/// Labels that have exactly one value by these matchers.
+/// The labels whose only matcher is an equality matcher.
 fn labels_of(matchers: &[Matcher]) -> Labels {
     let named = |name: &str| matchers.iter().filter(move |matcher| matcher.name() == name).count();
     let alone = matchers.iter().filter(|matcher| {
@@ -136,8 +138,8 @@ fn labels_of(matchers: &[Matcher]) -> Labels {
     Labels::from_pairs(alone.map(|matcher| (matcher.name(), matcher.value())))
 }
 
-/// By the value at the first moment: only answers about one moment have an order. What is no number comes last.
-fn sorted(evaluator: &Evaluator<'_>, vector: Vector, descending: bool) -> Result<Vector, StatusError> {
+/// Sorts by the value at the first step, because only instant queries have an order. NaN sorts last.
+fn sort(evaluator: &Evaluator<'_>, vector: Vector, descending: bool) -> Result<Vector, StatusError> {
     let Vector { mut series, .. } = vector;
     let key = |series: &Series| series.values.first().copied().flatten().unwrap_or(f64::NAN);
     series.sort_by(|one, other| {
@@ -148,7 +150,7 @@ fn sorted(evaluator: &Evaluator<'_>, vector: Vector, descending: bool) -> Result
     Vector::new(series, evaluator.budget)
 }
 
-/// As a relabelling rule of the same regular expressions does it.
+/// Implemented as a relabelling rule, which has the same regular expression syntax.
 fn label_replace(
     evaluator: &Evaluator<'_>,
     vector: Vector,
@@ -165,14 +167,14 @@ fn label_replace(
     let rule = RelabelConfig {
         source_labels: vec![source.to_owned()],
         regex: regex.to_owned(),
-        // A rule may name groups here too, the function may not.
+        // Escape `$`: a rule expands capture groups in its target label, but `label_replace` must not.
         target_label: target.replace('$', "$$"),
         replacement: replacement.to_owned(),
         ..RelabelConfig::default()
     };
     let rules = RelabelRules::new([rule])
         .map_err(|error| execution(format!("invalid regular expression in label_replace(): {}", error.reason)))?;
-    relabelled(evaluator, vector, |labels| {
+    relabel(evaluator, vector, |labels| {
         rules.apply(labels);
     })
 }
@@ -190,7 +192,7 @@ fn label_join(
     if sources.len() > SOURCES_MAX {
         return Err(execution(format!("label_join() takes at most {SOURCES_MAX} labels")));
     }
-    relabelled(evaluator, vector, |labels| {
+    relabel(evaluator, vector, |labels| {
         let value = |name: &&str| labels.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value).to_owned();
         let joined = sources.iter().map(value).collect::<Vec<_>>().join(separator);
         labels.retain(|(name, _)| name != target);
@@ -198,13 +200,13 @@ fn label_join(
     })
 }
 
-/// Changes labels, the name among them; an empty value removes one.
-fn relabelled(
+/// Applies `change` to the labels of each series, including its name. An empty value removes a label.
+fn relabel(
     evaluator: &Evaluator<'_>,
     vector: Vector,
     change: impl Fn(&mut Vec<(String, String)>),
 ) -> Result<Vector, StatusError> {
-    let relabel = |series: Series| {
+    let relabel_one = |series: Series| {
         let own = series.labels.iter().map(|label| (label.name.to_string(), label.value.to_string()));
         let name = series.name.iter().map(|name| (label_name::NAME.to_owned(), name.to_string()));
         let mut labels: Vec<(String, String)> = own.chain(name).collect();
@@ -217,6 +219,6 @@ fn relabelled(
         let name = builder.remove(label_name::NAME);
         Ok(Series { name, labels: builder.build(), values: series.values })
     };
-    let relabelled = vector.series.into_iter().map(relabel).collect::<Result<Vec<_>, StatusError>>()?;
-    Vector::joined(relabelled, evaluator.budget)
+    let relabelled = vector.series.into_iter().map(relabel_one).collect::<Result<Vec<_>, StatusError>>()?;
+    Vector::merged(relabelled, evaluator.budget)
 }

@@ -1,4 +1,4 @@
-//! Text to words: names, numbers, durations, strings and marks, each with where it stands.
+//! The lexer: splits a query into names, numbers, durations, strings and punctuation, each with its position.
 
 use flamelake_model::StatusError;
 use flamelake_model::selector::unquote;
@@ -6,27 +6,27 @@ use flamelake_model::selector::unquote;
 use super::SPAN_MS_MAX;
 use crate::ast::UNITS;
 
-/// A word of a query.
+/// A token of a query.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
     /// A name of a metric, a label or a function, or a keyword.
     Name(String),
     Number(f64),
-    /// Milliseconds.
+    /// A duration in milliseconds.
     Duration(i64),
     Text(String),
     /// An operator, a bracket or a comma.
-    Mark(&'static str),
+    Punct(&'static str),
     End,
 }
 
-/// Those that begin with another one come before it.
-const MARKS: [&str; 25] = [
+/// The first match wins, so a symbol must come before any shorter one that is its prefix.
+const PUNCTUATION: [&str; 25] = [
     "==", "=~", "!=", "!~", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "%", "^", "(", ")", "{", "}", "[", "]", ",",
     "@", ":", "!",
 ];
 
-/// Words and the byte at which each begins; the last one is the end.
+/// Returns the tokens with their byte offsets. The last token is `Token::End`.
 pub(super) fn lex(text: &str) -> Result<Vec<(Token, usize)>, StatusError> {
     let mut lexer = Lexer { text, at: 0, brackets: 0 };
     let mut tokens = Vec::new();
@@ -42,7 +42,7 @@ pub(super) fn lex(text: &str) -> Result<Vec<(Token, usize)>, StatusError> {
     }
 }
 
-/// An error at a byte of the text, as Prometheus words it.
+/// A parse error at a byte offset, in the format that Prometheus uses.
 pub(super) fn error(text: &str, at: usize, what: &str) -> StatusError {
     let before = text.get(..at).unwrap_or(text);
     let line = before.matches('\n').count() + 1;
@@ -53,7 +53,7 @@ pub(super) fn error(text: &str, at: usize, what: &str) -> StatusError {
 struct Lexer<'a> {
     text: &'a str,
     at: usize,
-    /// Open square ones: a colon inside is no part of a name.
+    /// The number of open square brackets. Inside them, a colon is not part of a name.
     brackets: usize,
 }
 
@@ -82,23 +82,23 @@ impl<'a> Lexer<'a> {
             '.' if second_is_digit => self.number(),
             'a'..='z' | 'A'..='Z' | '_' => Ok(self.name()),
             ':' if self.brackets == 0 => Ok(self.name()),
-            _ => self.mark(),
+            _ => self.punct(),
         }
     }
 
-    fn mark(&mut self) -> Result<Token, StatusError> {
-        let found = MARKS.iter().find(|mark| self.rest().starts_with(**mark));
-        let Some(mark) = found else {
+    fn punct(&mut self) -> Result<Token, StatusError> {
+        let found = PUNCTUATION.iter().find(|punct| self.rest().starts_with(**punct));
+        let Some(punct) = found else {
             let char = self.rest().chars().next().unwrap_or_default();
             return Err(error(self.text, self.at, &format!("unexpected character: {char:?}")));
         };
-        match *mark {
+        match *punct {
             "[" => self.brackets += 1,
             "]" => self.brackets = self.brackets.saturating_sub(1),
             _ => {}
         }
-        self.at += mark.len();
-        Ok(Token::Mark(mark))
+        self.at += punct.len();
+        Ok(Token::Punct(punct))
     }
 
     fn name(&mut self) -> Token {
@@ -125,12 +125,12 @@ impl<'a> Lexer<'a> {
         Ok(Token::Text(text))
     }
 
-    /// A number or a duration: what begins with a digit and a unit is a duration.
+    /// Reads a number, or a duration if the first digits are followed by a unit.
     fn number(&mut self) -> Result<Token, StatusError> {
         let start = self.at;
         if let Some(digits) = self.rest().strip_prefix("0x").or_else(|| self.rest().strip_prefix("0X")) {
             self.at = self.text.len() - digits.len();
-            // Here alone a digit may follow an underscore that follows none: `0x_53_AB`.
+            // Only here may an underscore appear without a digit before it, as in `0x_53_AB`.
             self.at += usize::from(digits.starts_with('_'));
             let digits = self.digits(|char| char.is_ascii_hexdigit());
             let number = u64::from_str_radix(&digits, 16).ok();
@@ -155,7 +155,7 @@ impl<'a> Lexer<'a> {
         number.map(Token::Number).ok_or_else(|| self.bad_number(start))
     }
 
-    /// Digits, with an underscore between two of them where somebody found that easier to read: `1_000_000`.
+    /// Reads digits, skipping single underscores between them, as in `1_000_000`.
     fn digits(&mut self, fits: impl Fn(char) -> bool) -> String {
         let mut digits = self.take_while(&fits).to_owned();
         while !digits.is_empty() && self.rest().strip_prefix('_').is_some_and(|rest| rest.starts_with(&fits)) {
@@ -176,7 +176,7 @@ impl<'a> Lexer<'a> {
         format!("e{sign}{}", self.digits(|char| char.is_ascii_digit()))
     }
 
-    /// `1h30m`: each unit once, the longer before the shorter.
+    /// Reads a duration such as `1h30m`. Each unit may appear once, from the longest to the shortest.
     fn duration(&mut self, start: usize) -> Result<Token, StatusError> {
         let (mut sum, mut smallest) = (0_i64, i64::MAX);
         loop {
@@ -198,7 +198,7 @@ impl<'a> Lexer<'a> {
         if self.ends_here() { Ok(Token::Duration(sum)) } else { Err(self.bad_number(start)) }
     }
 
-    /// No letter follows at once.
+    /// Whether the number ends here: the next character is not a letter, digit, underscore or dot.
     fn ends_here(&self) -> bool {
         !self.rest().starts_with(|char: char| char.is_ascii_alphanumeric() || char == '_' || char == '.')
     }
@@ -212,9 +212,9 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// The unit that a text begins with, and its milliseconds.
+/// The unit at the start of `text`, with its length in milliseconds.
 fn unit(text: &str) -> Option<(&'static str, i64)> {
     let mut found = UNITS.iter().filter(|(name, _)| text.starts_with(name));
-    // `ms` before `m`.
+    // Prefer the longest match, so that `ms` is not read as `m`.
     found.by_ref().max_by_key(|(name, _)| name.len()).copied()
 }

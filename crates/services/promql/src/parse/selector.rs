@@ -1,4 +1,4 @@
-//! Selectors and what stands behind them: ranges, subqueries, `offset` and `@`.
+//! Parses selectors and their suffixes: ranges, subqueries, `offset` and `@`.
 
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
@@ -7,7 +7,7 @@ use super::{At, Expr, Kind, Node, Parser, REGEXES_MAX, SPAN_MS_MAX, Shift, Subqu
 use crate::ast::VectorSelector;
 
 impl Parser<'_> {
-    /// Matchers in braces, if there are any; the name before them is taken.
+    /// Parses the optional matchers in braces. The metric name before them has already been consumed.
     pub(super) fn selector(&mut self, name: Option<String>, at: usize) -> Result<VectorSelector, StatusError> {
         let mut matchers = Vec::new();
         if let Some(name) = &name {
@@ -20,7 +20,7 @@ impl Parser<'_> {
                     return Err(self.error(at, "metric name must not be set twice"));
                 }
                 matchers.push(matcher);
-                if !self.take(",") && !matches!(self.peek(), Token::Mark("}")) {
+                if !self.take(",") && !matches!(self.peek(), Token::Punct("}")) {
                     return Err(self.unexpected("label matching", "\",\" or \"}\""));
                 }
             }
@@ -33,7 +33,7 @@ impl Parser<'_> {
         Ok(VectorSelector { id, name, matchers, shift: Shift::default() })
     }
 
-    /// `name="value"`, `"a.name"="value"`, or a metric's name in quotes.
+    /// Parses `name="value"`, `"a.name"="value"`, or a quoted metric name.
     fn matcher(&mut self) -> Result<Matcher, StatusError> {
         let at = self.position();
         let (name, quoted) = match self.peek().clone() {
@@ -43,11 +43,11 @@ impl Parser<'_> {
         };
         self.advance();
         let op = match self.peek() {
-            Token::Mark("=") => MatchOp::Equal,
-            Token::Mark("!=") => MatchOp::NotEqual,
-            Token::Mark("=~") => MatchOp::Matches,
-            Token::Mark("!~") => MatchOp::MatchesNot,
-            Token::Mark("," | "}") if quoted => return Matcher::new(label_name::NAME, MatchOp::Equal, &name),
+            Token::Punct("=") => MatchOp::Equal,
+            Token::Punct("!=") => MatchOp::NotEqual,
+            Token::Punct("=~") => MatchOp::Matches,
+            Token::Punct("!~") => MatchOp::MatchesNot,
+            Token::Punct("," | "}") if quoted => return Matcher::new(label_name::NAME, MatchOp::Equal, &name),
             _ => return Err(self.unexpected("label matching", "label matching operator")),
         };
         self.advance();
@@ -67,7 +67,7 @@ impl Parser<'_> {
         Matcher::new(&name, op, &value).map_err(|error| self.error(at, &error.message))
     }
 
-    /// Everything that may follow an expression.
+    /// Parses the ranges, subqueries and modifiers that follow an expression.
     pub(super) fn postfix(&mut self, mut node: Node) -> Result<Node, StatusError> {
         loop {
             let at = self.position();
@@ -98,16 +98,16 @@ impl Parser<'_> {
         self.error(at, &what)
     }
 
-    /// `[5m]` or `[1h:5m]`; the opening one is taken.
+    /// Parses `[5m]` or `[1h:5m]`. The opening bracket has already been consumed.
     fn brackets(&mut self, node: Node) -> Result<Node, StatusError> {
         let at = self.position();
         let range_ms = self.positive_duration()?;
         if self.take(":") {
             let step_ms = match self.peek() {
-                Token::Mark("]") => None,
+                Token::Punct("]") => None,
                 _ => Some(self.positive_duration()?),
             };
-            self.want("]", "subquery")?;
+            self.expect("]", "subquery")?;
             if node.expr.kind() != Kind::Vector {
                 let what = format!("subquery is only allowed on instant vector, got {}", node.expr.kind().name());
                 return Err(self.error(node.at, &what));
@@ -117,7 +117,7 @@ impl Parser<'_> {
             let subquery = Subquery { id, expr: node.expr, range_ms, step_ms, shift: Shift::default() };
             return self.node(Expr::Subquery(Box::new(subquery)), node.depth + 1, node.at);
         }
-        self.want("]", "range")?;
+        self.expect("]", "range")?;
         match node.expr {
             Expr::Instant(selector) if selector.shift == Shift::default() => {
                 Ok(Node { expr: Expr::Range(selector, range_ms), ..node })
@@ -135,7 +135,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A duration, or a number of seconds.
+    /// Parses a duration or a number of seconds, and returns milliseconds.
     fn duration(&mut self) -> Result<i64, StatusError> {
         let at = self.position();
         let ms = match *self.peek() {
@@ -160,8 +160,8 @@ impl Parser<'_> {
         let at = self.position();
         for (word, moment) in [("start", At::Start), ("end", At::End)] {
             if self.take_word(word) {
-                self.want("(", "@ modifier")?;
-                self.want(")", "@ modifier")?;
+                self.expect("(", "@ modifier")?;
+                self.expect(")", "@ modifier")?;
                 return Ok(moment);
             }
         }
@@ -180,7 +180,7 @@ impl Parser<'_> {
     }
 }
 
-/// Seconds to whole milliseconds.
+/// Rounds seconds to whole milliseconds. Returns `None` if they are out of range.
 fn milliseconds(seconds: f64) -> Option<i64> {
     let ms = (seconds * 1000.0).round();
     (ms.abs() <= SPAN_MS_MAX as f64).then_some(ms as i64)

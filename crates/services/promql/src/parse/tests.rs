@@ -1,8 +1,8 @@
-//! Texts to trees and back, and what is refused.
+//! Tests of parsing, formatting and parse errors.
 
 use super::*;
 
-/// The canonical text of a query.
+/// Checks the canonical form of a query, and that it parses back unchanged.
 fn check(text: &str, expected: &str) {
     let formatted = parse(text).unwrap_or_else(|error| panic!("{text}: {error}")).root.to_string();
     assert_eq!(formatted, expected, "{text}");

@@ -1,31 +1,31 @@
-//! Push-down changes no answer.
+//! A property test that push-down does not change any result.
 
 use flamelake_model::Labels;
 use proptest::prelude::*;
 
-use super::memory::Memory;
+use super::memory::MemorySource;
 use super::script::{run, same};
 use crate::parse::parse;
 use crate::plan::LOOKBACK_MS;
 use crate::query::Question;
 use crate::values::{Point, Steps};
 
-/// Samples at any millisecond of half an hour.
+/// Samples at arbitrary milliseconds within half an hour.
 fn points() -> impl Strategy<Value = Vec<Point>> {
     prop::collection::btree_map(0_i64..1_800_000, -1_000_000_i64..1_000_000_000, 0..40)
         .prop_map(|points| points.into_iter().map(|(at, value)| (at, value as f64)).collect())
 }
 
-fn memory() -> impl Strategy<Value = Memory> {
+fn memory() -> impl Strategy<Value = MemorySource> {
     let series = |(a, b, points): (u8, u8, Vec<Point>)| {
         let labels =
             Labels::from_pairs([("a", format!("{a}")), ("b", format!("{b}")), ("profile_type", "t".to_owned())]);
         (labels, points)
     };
     prop::collection::vec((0_u8..3, 0_u8..3, points()).prop_map(series), 1..8).prop_map(|all| {
-        // A label set is there once.
+        // Remove duplicate label sets.
         let distinct: std::collections::BTreeMap<_, _> = all.into_iter().collect();
-        Memory(distinct.into_iter().map(|(labels, points)| (("value".to_owned(), labels), points)).collect())
+        MemorySource(distinct.into_iter().map(|(labels, points)| (("value".to_owned(), labels), points)).collect())
     })
 }
 

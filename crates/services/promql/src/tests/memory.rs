@@ -12,7 +12,7 @@ use crate::values::{Point, RangeSeries};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Memory(pub(super) BTreeMap<(String, Labels), Vec<Point>>);
+pub(super) struct MemorySource(pub(super) BTreeMap<(String, Labels), Vec<Point>>);
 
 fn wanted(labels: &Labels, wanted: &Wanted) -> Labels {
     match wanted {
@@ -33,7 +33,7 @@ pub(super) fn matches(matchers: &[Matcher], name: &str, labels: &Labels) -> bool
 }
 
 #[async_trait]
-impl SeriesSource for Memory {
+impl SeriesSource for MemorySource {
     async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let mut groups: BTreeMap<(&str, Labels), BTreeMap<i64, f64>> = BTreeMap::new();
         for ((name, labels), points) in

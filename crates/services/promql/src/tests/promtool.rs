@@ -1,4 +1,4 @@
-//! The same scripts, said by Prometheus: each expectation becomes a unit test of promtool.
+//! Checks the test scripts against Prometheus, by converting each expectation into a unit test for promtool.
 
 use std::fmt::Write as _;
 use std::process::Command;
@@ -9,7 +9,7 @@ use super::script::{Case, Expected, Script, read};
 use crate::ast::Span;
 use crate::document::Plain;
 
-/// A value of YAML.
+/// Quotes a string for YAML.
 fn text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
@@ -18,7 +18,7 @@ fn value(value: f64) -> String {
     Plain(value).to_string()
 }
 
-/// Each moment of a case is a test of its own.
+/// Each step of a case becomes a separate test.
 fn tests(case: &Case) -> String {
     let Expected::Series { series, .. } = &case.expected else { return String::new() };
     let mut out = String::new();

@@ -1,26 +1,26 @@
-//! The scripts.
+//! Parses and runs test scripts in this format:
 //!
 //! ```text
-//! load 1m                                     # then a line a series: one value a step, _ for none
+//! load 1m                                     # then one line per series, with one value per step (_ for no value)
 //!   PROFILE{pod="a"} 1 2 _ 4
-//! eval [ours] instant at 90s EXPRESSION       # then a line a series, in any order (in this one after `ordered`)
+//! eval [ours] instant at 90s EXPRESSION       # then one line per series, in any order unless `ordered` is given
 //!   {pod="a"} 3
 //! eval [ours] range from 0 to 2m step 1m EXPRESSION
 //!   {pod="a"} 1 2 _
-//! fail instant at 90s EXPRESSION              # then a part of the error
+//! fail instant at 90s EXPRESSION              # then a part of the error message
 //!   many-to-many
 //! ```
 
 use flamelake_model::{Labels, StatusError, label_name};
 
-use super::memory::Memory;
-use crate::document::Evaluated;
+use super::memory::MemorySource;
+use crate::document::QueryResult;
 use crate::parse::{parse, parse_duration};
 use crate::plan::LOOKBACK_MS;
-use crate::query::{Question, ask};
+use crate::query::{Question, execute};
 use crate::values::{Series, Steps};
 
-/// What a line expects.
+/// One `eval` or `fail` command with its expected result.
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) line: usize,
@@ -28,13 +28,13 @@ pub(super) struct Case {
     pub(super) instant: bool,
     pub(super) query: String,
     pub(super) expected: Expected,
-    /// Prometheus has its own opinion.
+    /// The result intentionally differs from Prometheus, so promtool does not check it.
     pub(super) ours: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum Expected {
-    /// Name and labels as they are written, and values.
+    /// The expected series: name and labels as written in the script, and the values.
     Series {
         ordered: bool,
         series: Vec<(String, Vec<Option<f64>>)>,
@@ -45,22 +45,22 @@ pub(super) enum Expected {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Script {
     pub(super) step_ms: i64,
-    /// Series as they are written, and their values.
+    /// The loaded series: name and labels as written in the script, and the values.
     pub(super) series: Vec<(String, Vec<Option<f64>>)>,
     pub(super) cases: Vec<Case>,
 }
 
 impl Script {
-    pub(super) fn memory(&self) -> Memory {
+    pub(super) fn memory(&self) -> MemorySource {
         let series = self.series.iter().map(|(text, values)| {
             let times = (0..).map(|step| step * self.step_ms);
             (metric(text), times.zip(values).filter_map(|(at, value)| Some((at, (*value)?))).collect())
         });
-        Memory(series.collect())
+        MemorySource(series.collect())
     }
 }
 
-/// Scripts in one text: a `load` begins a new one.
+/// Parses the scripts in a text. Each `load` starts a new script.
 pub(super) fn read(text: &str) -> Vec<Script> {
     let mut scripts: Vec<Script> = Vec::new();
     for (number, line) in text.lines().enumerate() {
@@ -102,7 +102,7 @@ fn case(line: usize, text: &str) -> Case {
     Case { line, steps, instant, query, expected, ours }
 }
 
-/// A series of the load, or a line of what is expected.
+/// Adds an indented line: a series to load, or part of the last case's expected result.
 fn row(script: &mut Script, line: &str) {
     match script.cases.last_mut().map(|case| &mut case.expected) {
         None => script.series.push(series(line)),
@@ -118,7 +118,7 @@ fn series(line: &str) -> (String, Vec<Option<f64>>) {
     (metric.to_owned(), values.split_whitespace().map(value).collect())
 }
 
-/// Name and labels; `3` alone has neither.
+/// Parses a name and labels. A line with only values has neither.
 pub(super) fn metric(text: &str) -> (String, Labels) {
     if text.is_empty() || text == "{}" {
         return (String::new(), Labels::default());
@@ -133,22 +133,22 @@ pub(super) fn metric(text: &str) -> (String, Labels) {
     (name, labels.without(&[label_name::NAME]))
 }
 
-/// An answer in the form of an expectation.
+/// A result in the same form as an expectation.
 type Rows = Vec<((String, Labels), Vec<Option<f64>>)>;
 
-pub(super) fn rows(answer: Evaluated) -> Rows {
+pub(super) fn rows(answer: QueryResult) -> Rows {
     let one = |series: &Series| {
         let name = series.name.as_deref().unwrap_or_default().to_owned();
         ((name, series.labels.clone()), series.values.clone())
     };
     match answer {
-        Evaluated::Scalar(_, value) => vec![((String::new(), Labels::default()), vec![Some(value)])],
-        Evaluated::Numbers(_, values) => {
+        QueryResult::Scalar(_, value) => vec![((String::new(), Labels::default()), vec![Some(value)])],
+        QueryResult::Numbers(_, values) => {
             vec![((String::new(), Labels::default()), values.into_iter().map(Some).collect())]
         }
-        Evaluated::Vector(_, vector) | Evaluated::Matrix(_, vector) => vector.series.iter().map(one).collect(),
-        Evaluated::Text(_, text) => vec![((text, Labels::default()), Vec::new())],
-        Evaluated::Samples(all) => all
+        QueryResult::Vector(_, vector) | QueryResult::Matrix(_, vector) => vector.series.iter().map(one).collect(),
+        QueryResult::Text(_, text) => vec![((text, Labels::default()), Vec::new())],
+        QueryResult::Samples(all) => all
             .into_iter()
             .map(|series| {
                 let name = series.name.as_deref().unwrap_or_default().to_owned();
@@ -170,9 +170,9 @@ fn question(case: &Case, push_down: bool) -> Result<Question, StatusError> {
     })
 }
 
-pub(super) fn run(memory: &Memory, question: Question) -> Result<Rows, StatusError> {
+pub(super) fn run(memory: &MemorySource, question: Question) -> Result<Rows, StatusError> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    runtime.block_on(ask(memory, question, rows)).map(|answer| answer.value)
+    runtime.block_on(execute(memory, question, rows)).map(|answer| answer.value)
 }
 
 /// Runs every case with and without push-down.
@@ -204,7 +204,7 @@ fn check_case(case: &Case, found: Result<Rows, StatusError>) {
     }
 }
 
-/// Equal, where no number is itself and the last bits do not matter.
+/// Compares results, treating NaN as equal to itself and ignoring differences in the last bits.
 pub(super) fn same(one: &Rows, other: &Rows) -> bool {
     let close = |one: f64, other: f64| {
         one == other || (one.is_nan() && other.is_nan()) || (one - other).abs() <= 1e-12 * one.abs().max(other.abs())

@@ -11,11 +11,11 @@ use flamelake_testkit::shared::shared_dir;
 use parking_lot::Mutex;
 
 use self::format::{Case, Command, Expected, Rows, Value};
-use super::memory::{Memory, matches};
-use crate::document::Evaluated;
+use super::memory::{MemorySource, matches};
+use crate::document::QueryResult;
 use crate::parse::parse;
 use crate::plan::LOOKBACK_MS;
-use crate::query::{Question, ask};
+use crate::query::{Question, execute};
 use crate::source::{Load, SeriesSource};
 use crate::values::RangeSeries;
 
@@ -35,7 +35,7 @@ enum Reason {
 /// The loaded series, and which of them hold more than numbers.
 #[derive(Debug, Default)]
 struct Store {
-    numbers: Memory,
+    numbers: MemorySource,
     special: BTreeMap<(String, Labels), Reason>,
     /// Reasons of the series that the current query has read.
     seen: Mutex<BTreeSet<Reason>>,
@@ -72,19 +72,19 @@ impl SeriesSource for Store {
     }
 }
 
-fn rows(case: &Case, answer: Evaluated) -> Rows {
+fn rows(case: &Case, answer: QueryResult) -> Rows {
     let name = |name: Option<&str>| name.unwrap_or_default().to_owned();
     let nameless = |values| vec![((String::new(), Labels::default()), values)];
     match answer {
-        Evaluated::Scalar(_, value) => nameless(vec![Some(value)]),
-        Evaluated::Numbers(_, values) => nameless(values.into_iter().map(Some).collect()),
-        Evaluated::Text(_, text) => vec![((text, Labels::default()), Vec::new())],
-        Evaluated::Vector(_, vector) | Evaluated::Matrix(_, vector) => {
+        QueryResult::Scalar(_, value) => nameless(vec![Some(value)]),
+        QueryResult::Numbers(_, values) => nameless(values.into_iter().map(Some).collect()),
+        QueryResult::Text(_, text) => vec![((text, Labels::default()), Vec::new())],
+        QueryResult::Vector(_, vector) | QueryResult::Matrix(_, vector) => {
             let row =
                 |one: &crate::values::Series| ((name(one.name.as_deref()), one.labels.clone()), one.values.clone());
             vector.series.iter().map(row).collect()
         }
-        Evaluated::Samples(all) => {
+        QueryResult::Samples(all) => {
             let at = |one: &RangeSeries, at: i64| one.points.iter().find(|point| point.0 == at).map(|point| point.1);
             let row = |one: &RangeSeries| {
                 let values = case.shown.iter().map(|moment| at(one, moment)).collect();
@@ -103,7 +103,7 @@ fn play(store: &Store, case: &Case) -> Result<Rows, StatusError> {
     let question = Question { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let shown = case.clone();
-    runtime.block_on(ask(store, question, move |answer| rows(&shown, answer))).map(|answer| answer.value)
+    runtime.block_on(execute(store, question, move |answer| rows(&shown, answer))).map(|answer| answer.value)
 }
 
 /// Describes how the result differs from the expectation. `None`: it does not.

@@ -1,15 +1,15 @@
-//! Arithmetic and comparisons of two vectors: one element meets one, or with `group_left` and `group_right` several meet one.
+//! Vector matching for arithmetic and comparisons: one-to-one, or many-to-one with `group_left` and `group_right`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
 
-use super::number;
-use crate::ast::{Binary, Many, Matching, MatchingLabels, Side};
-use crate::values::{Budget, Columns, Series, Steps, Vector, execution};
+use super::apply;
+use crate::ast::{Binary, GroupModifier, Matching, MatchingLabels, Side};
+use crate::values::{Budget, Series, Steps, Vector, VectorBuilder, execution};
 
-/// The labels by which elements meet.
+/// The name and labels on which elements are matched.
 pub(super) type Signature = (Option<Arc<str>>, Labels);
 
 pub(super) fn signature(series: &Series, labels: &MatchingLabels) -> Signature {
@@ -22,72 +22,72 @@ pub(super) fn signature(series: &Series, labels: &MatchingLabels) -> Signature {
     }
 }
 
-/// Elements of the side that has one for several, by what they are met by.
-struct Ones<'a> {
+/// The "one" side of a match, indexed by signature.
+struct OneSide<'a> {
     series: &'a [Series],
-    /// At each moment, which of them is there.
+    /// For each signature and step, the index of the series that has a value.
     by_signature: HashMap<Signature, Vec<Option<usize>>>,
 }
 
-/// The results of all elements that meet.
-pub(super) fn meet(
+/// Applies the operator to every pair of matching elements.
+pub(super) fn match_vectors(
     budget: &Budget,
     binary: &Binary,
     left: &[Series],
     right: &[Series],
     steps: Steps,
 ) -> Result<Vector, StatusError> {
-    let swapped = matches!(binary.matching.many, Some(Many { side: Side::Right, .. }));
+    let swapped = matches!(binary.matching.many, Some(GroupModifier { side: Side::Right, .. }));
     let (many, ones) = if swapped { (right, left) } else { (left, right) };
     let side = if swapped { "left" } else { "right" };
-    let ones = Ones::new(ones, &binary.matching, side, steps)?;
-    let mut met: HashMap<Signature, Vec<bool>> = HashMap::new();
-    let mut columns = Columns::new(steps.count, budget);
+    let ones = OneSide::new(ones, &binary.matching, side, steps)?;
+    let mut matched: HashMap<Signature, Vec<bool>> = HashMap::new();
+    let mut result = VectorBuilder::new(steps.count, budget);
     for series in many {
         budget.check()?;
         let signature = signature(series, &binary.matching.labels);
         let Some(partners) = ones.by_signature.get(&signature) else { continue };
-        let mut met = match binary.matching.many {
-            None => Some(met.entry(signature).or_insert_with(|| vec![false; steps.count])),
+        let mut matched = match binary.matching.many {
+            None => Some(matched.entry(signature).or_insert_with(|| vec![false; steps.count])),
             Some(_) => None,
         };
-        let mut place = None;
+        let mut index = None;
         for (at, partner) in partners.iter().enumerate() {
             let (Some(own), Some(partner)) = (series.values[at], *partner) else { continue };
             let Some(other) = ones.series[partner].values[at] else { continue };
             // Checked before a comparison drops elements, so that whether a query fails does not depend on values.
-            if let Some(met) = &mut met
-                && std::mem::replace(&mut met[at], true)
+            if let Some(matched) = &mut matched
+                && std::mem::replace(&mut matched[at], true)
             {
                 return Err(execution(
                     "multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)",
                 ));
             }
             let (left, right) = if swapped { (other, own) } else { (own, other) };
-            let value = match number(binary.op, left, right) {
+            let value = match apply(binary.op, left, right) {
                 0.0 if binary.op.is_comparison() && !binary.bool => continue,
-                // A filter lets the left side through.
+                // A comparison that filters keeps the value of the left side.
                 _ if binary.op.is_comparison() && !binary.bool => left,
                 value => value,
             };
-            // The labels of the result change with the partner only.
-            let place = match place {
-                Some((known, place)) if known == partner => place,
+            // The result's labels change only when the partner does, so reuse the last index.
+            let index = match index {
+                Some((known, index)) if known == partner => index,
                 _ => {
                     let (name, labels) = result_labels(binary, series, &ones.series[partner]);
-                    place.insert((partner, columns.place(name, labels)?)).1
+                    index.insert((partner, result.index_of(name, labels)?)).1
                 }
             };
-            if columns.set(place, at, value).is_some() {
+            if result.set(index, at, value).is_some() {
                 return Err(execution("multiple matches for labels: grouping labels must ensure unique matches"));
             }
         }
     }
-    Ok(columns.finish())
+    Ok(result.finish())
 }
 
-impl<'a> Ones<'a> {
-    /// Fails where two elements of one moment have the same signature.
+impl<'a> OneSide<'a> {
+    /// Fails if two elements have the same signature at the same step.
     fn new(series: &'a [Series], matching: &Matching, side: &str, steps: Steps) -> Result<Self, StatusError> {
         let mut by_signature: HashMap<Signature, Vec<Option<usize>>> = HashMap::new();
         for (number, one) in series.iter().enumerate() {
@@ -107,11 +107,11 @@ impl<'a> Ones<'a> {
     }
 }
 
-/// What a result is called: by the labels that matched, or with `group_left` and `group_right` by those of the many.
+/// The name and labels of a result: the matching labels or, with `group_left` and `group_right`, the labels of the "many" side.
 fn result_labels(binary: &Binary, many: &Series, one: &Series) -> (Option<Arc<str>>, Labels) {
     let keeps_name = binary.op.is_comparison() && !binary.bool;
     let name = many.name.clone().filter(|_| keeps_name);
-    let Some(Many { include, .. }) = &binary.matching.many else {
+    let Some(GroupModifier { include, .. }) = &binary.matching.many else {
         return match &binary.matching.labels {
             MatchingLabels::On(names) => {
                 let named = names.iter().any(|name| name == label_name::NAME);

@@ -1,4 +1,5 @@
-//! `and`, `or`, `unless`: elements stay or go by whether the other side has one with the same matching labels.
+//! The set operators `and`, `or` and `unless`. They keep or drop an element depending on whether the other side has one with the same
+//! matching labels.
 
 use std::collections::HashMap;
 
@@ -6,9 +7,9 @@ use flamelake_model::StatusError;
 
 use super::matching::{Signature, signature};
 use crate::ast::{Binary, BinaryOp};
-use crate::values::{Budget, Columns, Series, Steps, Vector};
+use crate::values::{Budget, Series, Steps, Vector, VectorBuilder};
 
-/// Elements of the left that stay, and with `or` those of the right that the left has not.
+/// Returns the left elements that are kept. `or` adds the right elements that have no match on the left.
 pub(super) fn combine(
     budget: &Budget,
     binary: &Binary,
@@ -29,17 +30,17 @@ pub(super) fn combine(
         BinaryOp::Or => (there(left), HashMap::new()),
         _ => (HashMap::new(), there(right)),
     };
-    let mut columns = Columns::new(steps.count, budget);
+    let mut result = VectorBuilder::new(steps.count, budget);
     let mut keep = |series: &Series, others: &HashMap<Signature, Vec<bool>>, wanted: Option<bool>| {
         budget.check()?;
         let others = others.get(&signature(series, labels));
-        let place = columns.place(series.name.clone(), series.labels.clone())?;
+        let index = result.index_of(series.name.clone(), series.labels.clone())?;
         for (at, value) in series.values.iter().enumerate() {
             let other = others.is_some_and(|moments| moments[at]);
             if let Some(value) = value
                 && wanted.is_none_or(|wanted| wanted == other)
             {
-                columns.set(place, at, *value);
+                result.set(index, at, *value);
             }
         }
         Ok::<_, StatusError>(())
@@ -52,5 +53,5 @@ pub(super) fn combine(
             right.iter().try_for_each(|series| keep(series, &in_left, Some(false)))?;
         }
     }
-    Ok(columns.finish())
+    Ok(result.finish())
 }
