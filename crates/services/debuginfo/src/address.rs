@@ -1,14 +1,14 @@
-//! From an address in a process to the one that an ELF file counts (`docs/formats/debuginfo.md`).
+//! Translates an address in a process to the virtual address in its ELF file (`docs/formats/debuginfo.md`).
 
 use flamelake_symbols::MappingView;
 use serde::{Deserialize, Serialize};
 
 const PAGE: u64 = 4096;
 
-/// What of a binary decides where its code lies in a process.
+/// The properties of a binary that determine where its code is loaded in a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
-    /// `ET_EXEC`: addresses are never moved.
+    /// True for `ET_EXEC` files, whose addresses are never relocated.
     pub is_fixed: bool,
     /// Loadable segments.
     pub segments: Vec<Segment>,
@@ -17,26 +17,26 @@ pub struct Layout {
 /// A loadable segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Segment {
-    /// Its first byte in the file.
+    /// Its offset in the file.
     pub offset: u64,
-    /// Bytes in the file; 0 in a debug file.
+    /// Its size in the file; 0 in a separate debug file.
     pub file_bytes: u64,
-    /// Its first address.
+    /// Its virtual address.
     pub address: u64,
-    /// Bytes in memory.
+    /// Its size in memory.
     pub memory_bytes: u64,
-    /// Holds code.
+    /// Whether it contains code.
     pub is_executable: bool,
 }
 
 impl Layout {
-    /// Whether an address may be that of code.
+    /// Whether the address is within an executable segment.
     pub(crate) fn holds(&self, address: u64) -> bool {
         let holds = |segment: &Segment| address.wrapping_sub(segment.address) < segment.memory_bytes;
         self.segments.iter().any(|segment| segment.is_executable && holds(segment))
     }
 
-    /// The file's address of one in a process. `None` if it lies outside of the mapping or of the file.
+    /// Translates a process address to the file's virtual address. Returns `None` if it is outside the mapping or the file.
     pub(crate) fn address_in_file(&self, address: u64, mapping: &MappingView<'_>) -> Option<u64> {
         if mapping.memory_start == 0 || self.is_fixed {
             return Some(address);

@@ -1,4 +1,4 @@
-//! GNU build ids as profiles and uploads write them.
+//! Parses the GNU build ids of profiles and uploads.
 
 use std::fmt;
 
@@ -6,18 +6,19 @@ use serde::Deserialize;
 
 const DIGITS_MAX: usize = 128;
 
-/// Lower-case hex, 2 to 128 digits; safe in object names.
+/// A build id of 2 to 128 lower-case hex digits, which is safe to use in object names.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct BuildId(String);
 
 impl BuildId {
-    /// `None` unless it is hex of a sane length.
+    /// Returns `None` unless the text has 2 to 128 hex digits.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let is_hex = (2..=DIGITS_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         is_hex.then(|| Self(text.to_ascii_lowercase()))
     }
 
-    /// As a mapping has it: hex, or the JSON that labels of the service's version were folded into (docs/compatibility/ingest.md#source-code-labels).
+    /// Parses the build id of a mapping. It is either hex, or the JSON into which the labels of the service's version were folded
+    /// (docs/compatibility/ingest.md#source-code-labels).
     pub(crate) fn of_mapping(text: &str) -> Option<Self> {
         #[derive(Deserialize)]
         struct Folded {

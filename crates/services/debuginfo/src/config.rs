@@ -1,4 +1,4 @@
-//! Keys of symbolisation. The first and the second are named as the reference names them.
+//! The configuration keys `symbolizer.*`. The first two have the same names as in Grafana Pyroscope.
 
 use std::time::Duration;
 
@@ -31,11 +31,11 @@ flamelake_config::section! {
     }
 }
 
-/// Debug sections may unpack to so many times the largest file.
+/// Debug sections may decompress to this multiple of the maximum file size.
 const UNPACKED_FACTOR: u64 = 4;
 
 impl SymbolizerConfig {
-    /// Of the debug sections of one binary.
+    /// The maximum decompressed size of one binary's debug sections.
     pub(crate) fn unpacked_bytes_max(&self) -> u64 {
         self.file_bytes_max.0.saturating_mul(UNPACKED_FACTOR)
     }

@@ -1,4 +1,5 @@
-//! From an ELF file to its table. CPU-bound, and it holds what the debug sections unpack to: off the async threads, one at a time.
+//! Converts an ELF file to a symbol table. This is CPU-bound and holds the decompressed debug sections in memory, so run one conversion at
+//! a time, and not on the async threads.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -18,34 +19,35 @@ use crate::table::{FrameView, TableWriter};
 
 type Reader<'a> = EndianSlice<'a, RunTimeEndian>;
 
-/// Of one binary: eight bytes each while they are sorted.
+/// Maximum number of interval boundaries held for one binary. Each takes eight bytes until they are sorted.
 const BOUNDARIES_MAX: usize = 32 << 20;
-/// The request is charged for so many at a time: the address itself, and the rows of line programs behind it that lookups keep.
+/// The request's memory is charged for this many addresses at a time. The charge per address, `ADDRESS_BYTES`, also covers the line program
+/// rows that lookups cache.
 const ADDRESSES_CHARGED: usize = 1 << 16;
 const ADDRESS_BYTES: u64 = 32;
-/// Lookups of one context of `addr2line`.
-const LOOKUPS_OF_CONTEXT: usize = 1 << 16;
-/// Bytes of a table.
+/// The number of lookups after which the `addr2line` context is recreated.
+const LOOKUPS_PER_CONTEXT: usize = 1 << 16;
+/// Maximum size of a symbol table.
 const TABLE_BYTES_MAX: usize = 256 << 20;
-/// Frames of an address; more are cut off.
+/// Maximum number of frames per address. Further frames are dropped.
 const DEPTH_MAX: usize = 256;
-/// `PF_X` of a segment's flags.
+/// The segment flag `PF_X`.
 const EXECUTABLE: u32 = 1;
 
-/// A binary's table and what is needed to use it.
+/// A binary's symbol table, with the information needed to use it.
 #[derive(Debug)]
-pub struct Converted {
-    /// `symbols.parquet`.
+pub struct Conversion {
+    /// The contents of `symbols.parquet`.
     pub table: Vec<u8>,
-    /// Its rows.
+    /// The number of rows in the table.
     pub rows: u64,
-    /// Where the binary's code lies.
+    /// Where the binary's code is loaded.
     pub layout: Layout,
 }
 
-impl Converted {
-    /// What is stored of it: where it came from, and when that began and ended (Unix milliseconds).
-    pub(crate) fn stored(self, file: FileMetadata, file_bytes: u64, times_ms: (i64, i64)) -> (StoredTable, Bytes) {
+impl Conversion {
+    /// Returns the table's metadata and bytes for storage. `times_ms` are the start and end of the upload, in Unix milliseconds.
+    pub(crate) fn into_stored(self, file: FileMetadata, file_bytes: u64, times_ms: (i64, i64)) -> (StoredTable, Bytes) {
         let bytes = Bytes::from(self.table);
         let table = StoredTable {
             file,
@@ -60,7 +62,7 @@ impl Converted {
     }
 }
 
-/// The GNU build id of an ELF file, lower-case hex.
+/// The GNU build id of an ELF file, in lower-case hex.
 pub fn build_id_of(file: &[u8]) -> Result<Option<String>, ConvertError> {
     Ok(object::File::parse(file)?.build_id()?.map(hex))
 }
@@ -69,8 +71,8 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Makes the table. `build_id`: lower-case hex; a file that bears another one is refused.
-pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<Converted, ConvertError> {
+/// Builds the symbol table of an ELF file. Fails if the file has a build id other than `build_id`, which must be lower-case hex.
+pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<Conversion, ConvertError> {
     let elf = object::File::parse(file)?;
     if let Some(found) = elf.build_id()? {
         let found = hex(found);
@@ -84,8 +86,8 @@ pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<C
     let dwarf = sections.borrow(|section| EndianSlice::new(section, endian));
     let symbols = Symbols::of(&elf, &layout);
     let mut boundaries = Boundaries { addresses: symbols.boundaries(), charged: 0, layout: &layout };
-    boundaries.of_units(&dwarf)?;
-    let mut walk = Walk {
+    boundaries.add_units(&dwarf)?;
+    let mut builder = TableBuilder {
         dwarf: Arc::new(dwarf),
         context: None,
         lookups: 0,
@@ -96,14 +98,14 @@ pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<C
         open: None,
     };
     for pair in boundaries.sorted().windows(2) {
-        walk.interval(pair[0], pair[1])?;
+        builder.interval(pair[0], pair[1])?;
     }
-    let writer = walk.finish()?;
+    let writer = builder.finish()?;
     let rows = writer.rows();
     if rows == 0 {
         return Err(ConvertError::NoSymbols);
     }
-    Ok(Converted { rows, table: writer.finish()?, layout })
+    Ok(Conversion { rows, table: writer.finish()?, layout })
 }
 
 fn layout(elf: &object::File<'_>) -> Layout {
@@ -129,33 +131,33 @@ fn debug_sections<'a>(
             return Err(ConvertError::TooLarge { what, found: unpacked, max: unpacked_bytes_max });
         }
         if data.format != object::CompressionFormat::None {
-            take(data.uncompressed_size)?;
+            charge_memory(data.uncompressed_size)?;
         }
         Ok(data.decompress()?)
     })
 }
 
-fn take(bytes: u64) -> Result<(), ConvertError> {
+fn charge_memory(bytes: u64) -> Result<(), ConvertError> {
     RequestMemory::current().take(usize::try_from(bytes).unwrap_or(usize::MAX)).map_err(ConvertError::Memory)
 }
 
-/// Where frames may change.
+/// Collects the addresses at which the list of frames may change.
 struct Boundaries<'a> {
     addresses: Vec<u64>,
-    /// Addresses that the request was charged for.
+    /// The number of addresses for which the request has been charged.
     charged: usize,
     layout: &'a Layout,
 }
 
 impl Boundaries<'_> {
-    /// Functions that the linker dropped lie at addresses outside of all segments.
+    /// Adds both ends of a range, unless it is outside all executable segments, as functions are that the linker has discarded.
     fn range(&mut self, start: u64, end: u64) -> Result<(), ConvertError> {
         if start < end && self.layout.holds(start) {
             self.addresses.extend([start, end]);
         }
         if self.addresses.len() > self.charged {
             self.charged += ADDRESSES_CHARGED;
-            take(ADDRESSES_CHARGED as u64 * ADDRESS_BYTES)?;
+            charge_memory(ADDRESSES_CHARGED as u64 * ADDRESS_BYTES)?;
         }
         if self.addresses.len() > BOUNDARIES_MAX {
             self.addresses.sort_unstable();
@@ -169,12 +171,12 @@ impl Boundaries<'_> {
         Ok(())
     }
 
-    /// Ends of functions and of what was inlined into them, and rows of line programs. What cannot be read is left out.
-    fn of_units(&mut self, dwarf: &gimli::Dwarf<Reader<'_>>) -> Result<(), ConvertError> {
+    /// Adds the boundaries of functions, inlined calls and line program rows. Unreadable entries are skipped.
+    fn add_units(&mut self, dwarf: &gimli::Dwarf<Reader<'_>>) -> Result<(), ConvertError> {
         let mut units = dwarf.units();
         while let Ok(Some(header)) = units.next() {
             let Ok(unit) = dwarf.unit(header) else { continue };
-            self.of_lines(&unit)?;
+            self.add_lines(&unit)?;
             let mut entries = unit.entries();
             while let Ok(Some(entry)) = entries.next_dfs() {
                 if !matches!(entry.tag(), gimli::DW_TAG_subprogram | gimli::DW_TAG_inlined_subroutine) {
@@ -189,7 +191,7 @@ impl Boundaries<'_> {
         Ok(())
     }
 
-    fn of_lines(&mut self, unit: &gimli::Unit<Reader<'_>>) -> Result<(), ConvertError> {
+    fn add_lines(&mut self, unit: &gimli::Unit<Reader<'_>>) -> Result<(), ConvertError> {
         let Some(program) = unit.line_program.clone() else { return Ok(()) };
         let (mut rows, mut last) = (program.rows(), None);
         while let Ok(Some((_, row))) = rows.next_row() {
@@ -210,7 +212,7 @@ impl Boundaries<'_> {
     }
 }
 
-/// Functions of the symbol table: `(start, end, name)` in order, without overlap.
+/// The functions of the ELF symbol table as `(start, end, name)`, sorted and without overlap.
 struct Symbols<'a>(Vec<(u64, u64, &'a str)>);
 
 impl<'a> Symbols<'a> {
@@ -224,12 +226,12 @@ impl<'a> Symbols<'a> {
             .filter_map(|symbol| Some((symbol.address(), symbol.size(), symbol.name().ok()?)))
             .filter(|(_, _, name)| !name.is_empty())
             .collect();
-        // Of names for one place the one that says how long it is, then the first: always the same.
+        // If several symbols have the same address, keep the largest, and then the first by name, so that the choice is deterministic.
         functions.sort_unstable_by_key(|(address, bytes, name)| (*address, std::cmp::Reverse(*bytes), *name));
         functions.dedup_by_key(|(address, _, _)| *address);
         let next: Vec<u64> = functions.iter().skip(1).map(|(start, _, _)| *start).chain([u64::MAX]).collect();
         let end = |start: u64, bytes: u64, next: u64| match bytes {
-            // Written by hand: to the next one.
+            // A symbol without a size, as in hand-written assembly, extends to the next symbol or the end of its segment.
             0 => layout.segments.iter().map(|one| one.address.saturating_add(one.memory_bytes)).fold(
                 next,
                 |end, segment| {
@@ -253,10 +255,10 @@ impl<'a> Symbols<'a> {
     }
 }
 
-/// A frame whose texts are shared.
+/// A frame with shared strings.
 #[derive(Clone, PartialEq, Eq)]
 struct Frame {
-    /// Demangled, and as the linker has it.
+    /// The demangled name and the linker's name.
     names: Rc<(String, String)>,
     filename: Rc<str>,
     line: u32,
@@ -269,25 +271,25 @@ impl Frame {
     }
 }
 
-/// The last interval, which the next one may lengthen.
-struct Open {
+/// The latest interval, which is not written yet because the next one may extend it.
+struct PendingInterval {
     start: u64,
     end: u64,
     frames: Vec<Frame>,
 }
 
-struct Walk<'a> {
+struct TableBuilder<'a> {
     dwarf: Arc<gimli::Dwarf<Reader<'a>>>,
-    /// Keeps what it has parsed, so that it is made anew now and then. `None` where debug information is damaged: what the symbol
-    /// table has is better than nothing.
+    /// Caches everything that it parses, so it is recreated periodically to bound memory. `None` if the debug information is damaged; the
+    /// ELF symbol table is then the fallback.
     context: Option<Context<Reader<'a>>>,
     lookups: usize,
     symbols: Symbols<'a>,
-    /// By the linker's name.
+    /// Caches demangled names by the linker's name.
     names: HashMap<String, Rc<(String, String)>>,
     files: HashSet<Rc<str>>,
     writer: TableWriter,
-    open: Option<Open>,
+    open: Option<PendingInterval>,
 }
 
 fn name_of(
@@ -304,11 +306,11 @@ fn name_of(
     new
 }
 
-fn shared(files: &mut HashSet<Rc<str>>, name: &str) -> Rc<str> {
+fn intern(files: &mut HashSet<Rc<str>>, name: &str) -> Rc<str> {
     Rc::clone(files.get_or_insert_with(name, |name| name.into()))
 }
 
-impl Walk<'_> {
+impl TableBuilder<'_> {
     fn interval(&mut self, start: u64, end: u64) -> Result<(), ConvertError> {
         let frames = self.frames(start);
         if let Some(open) = &mut self.open
@@ -320,15 +322,15 @@ impl Walk<'_> {
         }
         self.close()?;
         if !frames.is_empty() {
-            self.open = Some(Open { start, end, frames });
+            self.open = Some(PendingInterval { start, end, frames });
         }
         Ok(())
     }
 
-    /// Innermost first. What debug information does not name, the symbol table may.
+    /// The frames at an address, innermost first. Falls back to the ELF symbol table where the debug information has no name.
     fn frames(&mut self, address: u64) -> Vec<Frame> {
         let mut out = Vec::new();
-        if self.lookups.is_multiple_of(LOOKUPS_OF_CONTEXT) {
+        if self.lookups.is_multiple_of(LOOKUPS_PER_CONTEXT) {
             self.context = Context::from_arc_dwarf(Arc::clone(&self.dwarf)).ok();
         }
         self.lookups += 1;
@@ -342,8 +344,8 @@ impl Walk<'_> {
             ahead = next();
             let name = match &frame.function {
                 Some(function) => function.raw_name().ok().map(|name| name_of(names, &name, function.language)),
-                // The symbol table names only the outermost function. One that was inlined into it has no name here if `dwz` moved the name to a
-                // file that several binaries share: then it is left out.
+                // The ELF symbol table can name only the outermost function. An inlined function has no name here if `dwz` moved the name
+                // to a file that several binaries share, and is then skipped.
                 None if matches!(ahead, Ok(None)) => symbols.at(address).map(|name| name_of(names, name, None)),
                 None => None,
             };
@@ -351,12 +353,12 @@ impl Walk<'_> {
             let location = frame.location.as_ref();
             let filename = location.and_then(|location| location.file).unwrap_or_default();
             let line = location.and_then(|location| location.line).unwrap_or_default();
-            out.push(Frame { names, filename: shared(files, filename), line });
+            out.push(Frame { names, filename: intern(files, filename), line });
         }
         if out.is_empty()
             && let Some(name) = symbols.at(address)
         {
-            out.push(Frame { names: name_of(names, name, None), filename: shared(files, ""), line: 0 });
+            out.push(Frame { names: name_of(names, name, None), filename: intern(files, ""), line: 0 });
         }
         out
     }

@@ -1,7 +1,8 @@
-//! Asks debuginfod servers for binaries that nobody uploaded (<https://sourceware.org/elfutils/Debuginfod.html>). Off unless servers are
-//! named, and no other server is ever asked: not even one that those redirect to.
+//! Fetches binaries that were not uploaded from debuginfod servers (<https://sourceware.org/elfutils/Debuginfod.html>). It is disabled
+//! unless servers are configured. Only those servers are contacted, even if they redirect elsewhere.
 //!
-//! Queries do not wait: they leave a wish, and the names are there for a later one. What is fetched is stored as if it had been uploaded.
+//! Queries do not wait for a fetch. They queue the build id, and later queries get the names. A fetched file is stored as if it had been
+//! uploaded.
 
 use std::time::Duration;
 
@@ -19,36 +20,36 @@ use crate::known::KnownIds;
 use crate::metrics::Metrics;
 use crate::store::{FileMetadata, Store};
 
-/// Servers keep files under a second name, and point to it.
+/// Maximum number of redirects. A server may store a file under another name and redirect to it.
 const REDIRECTS_MAX: usize = 3;
-/// Wishes that wait; queries leave more again when these are done.
-const WISHES_MAX: usize = 256;
-/// Wishes that are remembered, so that they are not asked for again at once.
-const ASKED_MAX: u64 = 100_000;
+/// The capacity of the fetch queue. Build ids that do not fit are queued again by later queries.
+const QUEUE_CAPACITY: usize = 256;
+/// Maximum number of recently requested build ids that are remembered, so that they are not fetched again immediately.
+const RECENT_MAX: u64 = 100_000;
 
-/// What of a build id: debug files have most names; of a Go program only the program itself has any.
+/// The files to try for a build id, in order. Debug files have the most names, but a Go program has names only in its executable.
 const ARTEFACTS: [&str; 2] = ["debuginfo", "executable"];
 
-type Wish = (TenantId, BuildId);
+type FetchRequest = (TenantId, BuildId);
 
-/// Where queries leave their wishes. Cheap to clone.
+/// The queue to which queries add missing build ids. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Wishes {
-    sender: mpsc::Sender<Wish>,
-    asked: moka::sync::Cache<Wish, ()>,
+pub(crate) struct FetchQueue {
+    sender: mpsc::Sender<FetchRequest>,
+    recent: moka::sync::Cache<FetchRequest, ()>,
 }
 
-impl Wishes {
-    /// Never waits. What was asked for a short while ago, and what finds no room, is forgotten.
-    pub(crate) fn leave(&self, tenant: &TenantId, id: &BuildId) {
-        let wish = (tenant.clone(), id.clone());
-        if !self.asked.contains_key(&wish) && self.sender.try_send(wish.clone()).is_ok() {
-            self.asked.insert(wish, ());
+impl FetchQueue {
+    /// Queues a build id without waiting. Does nothing if it was queued recently or the queue is full.
+    pub(crate) fn push(&self, tenant: &TenantId, id: &BuildId) {
+        let request = (tenant.clone(), id.clone());
+        if !self.recent.contains_key(&request) && self.sender.try_send(request.clone()).is_ok() {
+            self.recent.insert(request, ());
         }
     }
 }
 
-/// The client; [`run`](Self::run) it.
+/// The debuginfod client. It does nothing until you call [`run`](Self::run).
 #[derive(Debug)]
 pub struct Debuginfod {
     http: reqwest::Client,
@@ -57,10 +58,10 @@ pub struct Debuginfod {
     clock: SharedClock,
     known: KnownIds,
     metrics: Metrics,
-    wishes: mpsc::Receiver<Wish>,
+    queue: mpsc::Receiver<FetchRequest>,
 }
 
-/// Why a wish was not fulfilled.
+/// Why a fetch failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
     #[error("ask {url}")]
@@ -81,18 +82,18 @@ enum FetchError {
     Store(#[from] flamelake_model::StatusError),
 }
 
-/// The two ends; `None` where no server is named.
-pub(crate) fn wishes(config: &SymbolizerConfig) -> Option<(Wishes, mpsc::Receiver<Wish>)> {
+/// Creates both ends of the fetch queue, or `None` if no server is configured.
+pub(crate) fn fetch_queue(config: &SymbolizerConfig) -> Option<(FetchQueue, mpsc::Receiver<FetchRequest>)> {
     if config.debuginfod_urls.is_empty() {
         return None;
     }
-    let (sender, receiver) = mpsc::channel(WISHES_MAX);
-    let asked =
-        moka::sync::Cache::builder().max_capacity(ASKED_MAX).time_to_live(config.debuginfod_retry_interval).build();
-    Some((Wishes { sender, asked }, receiver))
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let recent =
+        moka::sync::Cache::builder().max_capacity(RECENT_MAX).time_to_live(config.debuginfod_retry_interval).build();
+    Some((FetchQueue { sender, recent }, receiver))
 }
 
-/// A server on the list may say where on it a file lies, but must not send us to one that is not on it.
+/// Follows redirects only within the same origin, so that a configured server cannot send the client to any other server.
 fn same_origin(attempt: reqwest::redirect::Attempt<'_>) -> reqwest::redirect::Action {
     let is_same = attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
     if is_same && attempt.previous().len() <= REDIRECTS_MAX { attempt.follow() } else { attempt.stop() }
@@ -105,7 +106,7 @@ impl Debuginfod {
         clock: SharedClock,
         known: KnownIds,
         metrics: Metrics,
-        wishes: mpsc::Receiver<Wish>,
+        queue: mpsc::Receiver<FetchRequest>,
     ) -> Self {
         let http = reqwest::Client::builder()
             .timeout(config.debuginfod_timeout)
@@ -113,13 +114,13 @@ impl Debuginfod {
             .redirect(reqwest::redirect::Policy::custom(same_origin))
             .build()
             .expect("constant settings are valid");
-        Self { http, config, store, clock, known, metrics, wishes }
+        Self { http, config, store, clock, known, metrics, queue }
     }
 
-    /// Fulfils wishes one by one until nobody can leave any more.
+    /// Fetches the queued build ids one at a time, until all senders have been dropped.
     pub async fn run(mut self) {
-        while let Some((tenant, id)) = self.wishes.recv().await {
-            let outcome = match self.fulfil(&tenant, &id).await {
+        while let Some((tenant, id)) = self.queue.recv().await {
+            let outcome = match self.fetch(&tenant, &id).await {
                 Ok(true) => "found",
                 Ok(false) => "absent",
                 Err(error) => {
@@ -131,8 +132,9 @@ impl Debuginfod {
         }
     }
 
-    /// False if no server has it.
-    async fn fulfil(&self, tenant: &TenantId, id: &BuildId) -> Result<bool, FetchError> {
+    /// Fetches and stores one binary's debug information. Returns false if no server has it, or if the tenant has reached its limit of
+    /// files.
+    async fn fetch(&self, tenant: &TenantId, id: &BuildId) -> Result<bool, FetchError> {
         let listed = self.store.list(tenant).await?;
         if listed.get(id).is_some_and(|listed| listed.has_table) || listed.len() >= self.config.files_max {
             return Ok(listed.contains_key(id));
@@ -148,10 +150,10 @@ impl Debuginfod {
             match stored {
                 Ok(()) => {
                     tracing::info!(%tenant, build_id = %id, url = without_passwords(&url), "debug information was fetched");
-                    self.known.look_again(tenant);
+                    self.known.invalidate(tenant);
                     return Ok(true);
                 }
-                // Another server, or the program in place of its debug file, may do.
+                // Keep trying: another server may work, or the executable instead of the debug file.
                 Err(error) => last = Err(error),
             }
         }
@@ -188,7 +190,7 @@ impl Debuginfod {
         let converted = converted.map_err(|error| FetchError::Thread(error.to_string()))??;
         let finished_at_ms = self.clock.unix_nanos() / 1_000_000;
         let metadata = FileMetadata { name: "debuginfod".to_owned(), ..FileMetadata::default() };
-        let (table, bytes) = converted.stored(metadata, file_bytes, (started_at_ms, finished_at_ms));
+        let (table, bytes) = converted.into_stored(metadata, file_bytes, (started_at_ms, finished_at_ms));
         Ok(self.store.finish(tenant, id, &table, bytes).await?)
     }
 }

@@ -1,45 +1,45 @@
-//! What can go wrong with a binary or its table.
+//! Errors in converting a binary or reading its symbol table.
 
 use flamelake_model::{Coded, ErrorCode, StatusError};
 
-/// Why a binary gives no table.
+/// Why a binary cannot be converted to a symbol table.
 #[derive(Debug, thiserror::Error)]
 pub enum ConvertError {
-    /// Not what it should be.
+    /// The file is not a valid ELF file.
     #[error("not a readable ELF file: {0}")]
     Elf(#[from] object::Error),
-    /// Another binary.
+    /// The file has a different build id than the uploader stated.
     #[error(
         "the file bears the build id {found}, not {claimed}: upload the file that the process runs, or its debug file"
     )]
     OtherBinary {
-        /// As the uploader says.
+        /// The build id that the uploader stated.
         claimed: String,
-        /// As the file says.
+        /// The build id in the file.
         found: String,
     },
-    /// Nothing to name addresses by.
+    /// The file contains no names for any address.
     #[error(
         "the file has neither debug information nor function symbols: upload the one that was not stripped, or its debug file"
     )]
     NoSymbols,
-    /// A bound.
+    /// A size limit was exceeded.
     #[error("{what} ({found}) are more than {max}")]
     TooLarge {
-        /// What there is too much of.
+        /// The quantity that is too large.
         what: &'static str,
-        /// How much.
+        /// Its actual value.
         found: u64,
-        /// How much may be.
+        /// Its limit.
         max: u64,
     },
-    /// The request may hold no more memory.
+    /// The request could not get more memory.
     #[error("{0}")]
     Memory(StatusError),
-    /// Of the Parquet writer.
+    /// The Parquet writer failed.
     #[error("write the table: {0}")]
     Table(#[from] parquet::errors::ParquetError),
-    /// Of Arrow.
+    /// Building the Arrow arrays failed.
     #[error("write the table: {0}")]
     Arrow(#[from] arrow_schema::ArrowError),
 }
@@ -55,7 +55,7 @@ impl Coded for ConvertError {
     }
 }
 
-/// Where an object is not what was written.
+/// The error for a stored object that is corrupt.
 pub(crate) fn damaged(key: &str, why: impl std::fmt::Display) -> StatusError {
     StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"))
 }

@@ -1,4 +1,4 @@
-//! `POST` and `HEAD /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}`: the file itself.
+//! The routes that transfer the file itself: `POST` and `HEAD /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}`.
 
 use axum::Router;
 use axum::body::Body;
@@ -12,9 +12,9 @@ use http::{HeaderMap, StatusCode};
 
 use crate::Uploads;
 
-/// Of a body that is refused, read only to be able to answer.
+/// How much of a rejected body is read and discarded, so that the client can receive the error.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
-/// Named as in the IETF's draft of resumable uploads.
+/// The header has the same name as in the IETF draft on resumable uploads.
 const OFFSET: &str = "upload-offset";
 
 impl Uploads {
@@ -45,13 +45,13 @@ async fn receive(
     let mut body = body.into_data_stream();
     let received = uploads.receive(tenants.single()?, &id, offset, &mut body).await;
     if received.is_err() {
-        // A client that still sends would see a broken connection instead of the answer.
+        // Drain the body. Otherwise a client that is still sending would see a broken connection instead of the error.
         let mut rest = DISCARDED_BYTES_MAX;
         while let (true, Some(Ok(bytes))) = (rest > 0, body.next().await) {
             rest = rest.saturating_sub(bytes.len());
         }
     }
-    received.map(|()| StatusCode::OK).map_err(answer)
+    received.map(|()| StatusCode::OK).map_err(to_http_error)
 }
 
 async fn offset(
@@ -60,11 +60,11 @@ async fn offset(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let bytes = uploads.offset(tenants.single()?, &id).await.map_err(answer)?;
+    let bytes = uploads.offset(tenants.single()?, &id).await.map_err(to_http_error)?;
     Ok((StatusCode::OK, [(OFFSET, bytes.to_string())]).into_response())
 }
 
-fn answer(error: StatusError) -> HttpError {
+fn to_http_error(error: StatusError) -> HttpError {
     let status = match error.code {
         ErrorCode::FailedPrecondition => StatusCode::PRECONDITION_FAILED,
         ErrorCode::OutOfRange => StatusCode::CONFLICT,

@@ -1,4 +1,4 @@
-//! Which build ids of a tenant have a table: listed at times, and remembered in between.
+//! Caches which of a tenant's build ids have a symbol table.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,19 +12,19 @@ use parking_lot::Mutex;
 use crate::build_id::BuildId;
 use crate::store::Store;
 
-/// Tenants whose build ids are remembered.
+/// Maximum number of tenants in the cache. At this limit, the cache is cleared.
 const TENANTS_MAX: usize = 10_000;
 
-/// Build ids of a tenant that have a table.
-pub(crate) type Known = Arc<BTreeSet<BuildId>>;
+/// The build ids of one tenant that have a symbol table.
+pub(crate) type BuildIdSet = Arc<BTreeSet<BuildId>>;
 
-/// See the module. Clones share what they remember.
+/// The known build ids of each tenant, listed from the bucket at most once per refresh interval. Clones share the cache.
 #[derive(Clone, Debug)]
 pub(crate) struct KnownIds {
     store: Store,
     clock: SharedClock,
     refresh_interval: Duration,
-    tenants: Arc<Mutex<HashMap<TenantId, (Duration, Known)>>>,
+    tenants: Arc<Mutex<HashMap<TenantId, (Duration, BuildIdSet)>>>,
 }
 
 impl KnownIds {
@@ -32,13 +32,13 @@ impl KnownIds {
         Self { store, clock, refresh_interval, tenants: Arc::default() }
     }
 
-    /// The next query lists the tenant's build ids again.
-    pub(crate) fn look_again(&self, tenant: &TenantId) {
+    /// Makes the next query list the tenant's build ids again.
+    pub(crate) fn invalidate(&self, tenant: &TenantId) {
         self.tenants.lock().remove(tenant);
     }
 
-    /// Those of a tenant.
-    pub(crate) async fn of(&self, tenant: &TenantId) -> Result<Known, StatusError> {
+    /// The tenant's build ids, from the cache unless the entry has expired.
+    pub(crate) async fn get(&self, tenant: &TenantId) -> Result<BuildIdSet, StatusError> {
         let now = self.clock.monotonic();
         if let Some((at, known)) = self.tenants.lock().get(tenant)
             && now.saturating_sub(*at) < self.refresh_interval
@@ -47,7 +47,7 @@ impl KnownIds {
         }
         let listed = self.store.list(tenant).await?;
         let with_table = listed.into_iter().filter(|(_, listed)| listed.has_table).map(|(id, _)| id);
-        let known: Known = Arc::new(with_table.collect());
+        let known: BuildIdSet = Arc::new(with_table.collect());
         let mut tenants = self.tenants.lock();
         if tenants.len() >= TENANTS_MAX {
             tenants.clear();

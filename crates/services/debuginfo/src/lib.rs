@@ -1,4 +1,4 @@
-//! Debug information of native programs: uploads become tables of names, and queries name addresses by them
+//! Debug information of native programs. Uploaded binaries are converted to symbol tables, which queries use to resolve addresses to names
 //! (`docs/formats/debuginfo.md`).
 
 mod address;
@@ -26,4 +26,4 @@ pub use symboliser::{Symboliser, SymboliserDeps};
 pub use upload::Uploads;
 
 #[doc(hidden)]
-pub use convert::{Converted, convert};
+pub use convert::{Conversion, convert};

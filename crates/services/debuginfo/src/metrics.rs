@@ -1,8 +1,8 @@
-//! Numbers of symbolisation.
+//! The metrics of symbolisation.
 
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 
-/// Registered once a process.
+/// Can be registered only once per process.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     pub(crate) addresses: IntCounterVec,

@@ -1,4 +1,4 @@
-//! Symbols of a partition with names for what had none: lines for locations, and the function tree built anew with them.
+//! Adds resolved names on top of a partition's symbols: locations get lines, and the function tree is rebuilt with them.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use hashbrown::HashMap;
 
 use crate::table::FrameView;
 
-/// See the module.
+/// A [`SymbolSource`] that extends `base` with names for its unresolved locations.
 pub(crate) struct Overlay {
     base: Arc<dyn SymbolSource>,
-    /// Ids from here on are ours.
+    /// Function ids from this one up belong to the overlay, not to `base`. The same holds for `first_name`.
     first_function: u32,
     first_name: u32,
     functions: Vec<Function>,
     names: Vec<Arc<str>>,
     lines: HashMap<u32, Vec<LineView>>,
-    /// Function node of each stack.
+    /// The function node of each stack.
     stack_nodes: Vec<u32>,
-    /// (parent, name) of each function node.
+    /// The parent and name of each function node.
     nodes: Vec<(u32, u32)>,
-    /// Mappings that have names now.
+    /// For each mapping, whether the overlay has resolved any of its addresses.
     named: Vec<bool>,
 }
 
@@ -53,13 +53,13 @@ impl Overlay {
 
 /// A location without lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Unnamed {
+pub(crate) struct UnnamedLocation {
     pub(crate) location: u32,
     pub(crate) mapping: u32,
     pub(crate) address: u64,
 }
 
-/// Takes names, then gives the overlay.
+/// Collects resolved frames and builds an [`Overlay`].
 pub(crate) struct OverlayBuilder {
     base: Arc<dyn SymbolSource>,
     first_function: u32,
@@ -71,8 +71,8 @@ pub(crate) struct OverlayBuilder {
 }
 
 impl OverlayBuilder {
-    /// Looks at every location once: the builder, and the locations without lines.
-    pub(crate) fn new(base: Arc<dyn SymbolSource>) -> (Self, Vec<Unnamed>) {
+    /// Scans all locations once. Returns the builder and the locations that have no lines.
+    pub(crate) fn new(base: Arc<dyn SymbolSource>) -> (Self, Vec<UnnamedLocation>) {
         let (mut unnamed, mut seen, mut first_function) = (Vec::new(), Vec::new(), 0);
         for stack in 1..base.stack_count() {
             let location = base.stack_location(stack);
@@ -84,7 +84,7 @@ impl OverlayBuilder {
             }
             let view = base.location(location);
             if view.lines.is_empty() {
-                unnamed.push(Unnamed { location, mapping: view.mapping, address: view.address });
+                unnamed.push(UnnamedLocation { location, mapping: view.mapping, address: view.address });
             }
             for line in view.lines {
                 first_function = first_function.max(line.function + 1);
@@ -106,8 +106,8 @@ impl OverlayBuilder {
         &*self.base
     }
 
-    /// The next frame of a location, innermost first.
-    pub(crate) fn frame(&mut self, at: Unnamed, frame: FrameView<'_>) {
+    /// Appends a frame to a location. Add the innermost frame first.
+    pub(crate) fn frame(&mut self, at: UnnamedLocation, frame: FrameView<'_>) {
         let texts = &mut self.texts;
         let mut shared = |text: &str| Arc::clone(texts.get_or_insert_with(text, |text| text.into()));
         let content = Function {
@@ -127,8 +127,8 @@ impl OverlayBuilder {
         self.named[at.mapping as usize] = true;
     }
 
-    /// Whether a location has frames by now.
-    pub(crate) fn has(&self, at: Unnamed) -> bool {
+    /// Whether any frame has been added to the location.
+    pub(crate) fn has(&self, at: UnnamedLocation) -> bool {
         self.lines.contains_key(&at.location)
     }
 
@@ -149,7 +149,8 @@ impl OverlayBuilder {
         let names = Names::new(&overlay);
         let mut children: HashMap<(u32, u32), u32> = HashMap::new();
         let mut path = Vec::new();
-        // Of each stack: no function is in it. Callers without names above the first function are left out, as in stored trees.
+        // For each stack, whether none of its frames has a function. Unnamed callers above the first function are dropped, as in stored
+        // trees.
         let mut is_unnamed = vec![true];
         for stack in 1..overlay.base.stack_count() {
             let parent = overlay.base.stack_parent(stack) as usize;
@@ -158,8 +159,8 @@ impl OverlayBuilder {
             let mut node = if is_unnamed[parent] && !lines.is_empty() { 0 } else { overlay.stack_nodes[parent] };
             is_unnamed.push(is_unnamed[parent] && lines.is_empty());
             path.clear();
-            path.extend(names.of_address.get(&location));
-            path.extend(lines.iter().rev().map(|line| names.of_function[&line.function]));
+            path.extend(names.by_address.get(&location));
+            path.extend(lines.iter().rev().map(|line| names.by_function[&line.function]));
             for &name in &path {
                 let next = overlay.nodes.len() as u32;
                 let child = *children.entry((node, name)).or_insert(next);
@@ -178,12 +179,12 @@ impl OverlayBuilder {
     }
 }
 
-/// Name ids: one for each text, those of the base first.
+/// Assigns one id to each distinct name, reusing the ids of the base.
 struct Names {
     new: Vec<Arc<str>>,
-    of_function: HashMap<u32, u32>,
-    /// Of locations that have no function.
-    of_address: HashMap<u32, u32>,
+    by_function: HashMap<u32, u32>,
+    /// The name ids of locations that have no function.
+    by_address: HashMap<u32, u32>,
 }
 
 impl Names {
@@ -191,7 +192,7 @@ impl Names {
         let base = &*overlay.base;
         let mut ids: HashMap<Cow<'_, str>, u32> =
             (0..overlay.first_name).map(|id| (Cow::Borrowed(base.name(id)), id)).collect();
-        let mut out = Self { new: Vec::new(), of_function: HashMap::new(), of_address: HashMap::new() };
+        let mut out = Self { new: Vec::new(), by_function: HashMap::new(), by_address: HashMap::new() };
         let first_name = overlay.first_name;
         let mut name = |new: &mut Vec<Arc<str>>, text: Cow<'_, str>| {
             if let Some(known) = ids.get(&*text) {
@@ -203,13 +204,13 @@ impl Names {
             id
         };
         let mut function = |out: &mut Self, id: u32| {
-            if out.of_function.contains_key(&id) {
+            if out.by_function.contains_key(&id) {
                 return;
             }
             let own = id.checked_sub(overlay.first_function).map(|own| &overlay.functions[own as usize].name);
             let text = own.map_or_else(|| base.function(id).name, AsRef::as_ref);
             let name = name(&mut out.new, Cow::Borrowed(text));
-            out.of_function.insert(id, name);
+            out.by_function.insert(id, name);
         };
         for stack in 1..base.stack_count() {
             for line in base.location(base.stack_location(stack)).lines {
@@ -222,10 +223,10 @@ impl Names {
         for stack in 1..base.stack_count() {
             let at = base.stack_location(stack);
             let location = overlay.location(at);
-            if location.lines.is_empty() && !out.of_address.contains_key(&at) {
+            if location.lines.is_empty() && !out.by_address.contains_key(&at) {
                 let text = unnamed_frame(base.mapping(location.mapping).filename, location.address);
                 let name = name(&mut out.new, Cow::Owned(text));
-                out.of_address.insert(at, name);
+                out.by_address.insert(at, name);
             }
         }
         out

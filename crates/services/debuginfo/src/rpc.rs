@@ -1,4 +1,4 @@
-//! `debuginfo.v1alpha1.DebuginfoService` (docs/compatibility/wire.md#debug-information-uploads).
+//! The RPC methods of `debuginfo.v1alpha1.DebuginfoService` (docs/compatibility/wire.md#debug-information-uploads).
 
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_rpc::{Idempotent, RpcRouter};
@@ -25,12 +25,12 @@ impl Uploads {
             .unary(method!("UploadFinished"), Idempotent::No, move |context, request: v1::UploadFinishedRequest| {
                 let uploads = finished.clone();
                 async move {
-                    uploads.finished(context.tenants.exactly_one("debug information")?, &request.gnu_build_id).await
+                    uploads.finish(context.tenants.exactly_one("debug information")?, &request.gnu_build_id).await
                 }
             })
             .unary(method!("ListDebuginfo"), Idempotent::Yes, move |context, _: v1::ListDebuginfoRequest| {
                 let uploads = list.clone();
-                async move { uploads.listing(context.tenants.exactly_one("debug information")?).await }
+                async move { uploads.list(context.tenants.exactly_one("debug information")?).await }
             })
             .unary(method!("DeleteDebuginfo"), Idempotent::No, move |context, request: v1::DeleteDebuginfoRequest| {
                 let uploads = delete.clone();

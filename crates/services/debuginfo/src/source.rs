@@ -1,4 +1,4 @@
-//! A source whose symbols have names for addresses, where the tenant has uploaded them.
+//! Wraps a profile source to resolve native addresses with the tenant's uploaded debug information.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -12,17 +12,17 @@ use flamelake_symbols::{SymbolSource, unnamed_frame};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
-use crate::overlay::{Overlay, OverlayBuilder, Unnamed};
+use crate::overlay::{Overlay, OverlayBuilder, UnnamedLocation};
 use crate::symboliser::Symboliser;
 use crate::table::FrameView;
 
-/// See the module.
+/// A [`ProfileSource`] whose symbols include names for native addresses, where debug information is available.
 pub struct Symbolised<'a> {
     source: &'a dyn ProfileSource,
     tenant: &'a TenantId,
-    /// `None`: symbols stay as they are.
+    /// With `None`, the symbols are passed through unchanged.
     symboliser: Option<&'a Symboliser>,
-    /// Whether a partition of this name is always the same.
+    /// Whether the source's name always refers to the same data.
     is_immutable: bool,
     native: OnceLock<HashMap<u32, Vec<BuildId>>>,
 }
@@ -34,7 +34,7 @@ impl std::fmt::Debug for Symbolised<'_> {
 }
 
 impl<'a> Symbolised<'a> {
-    /// `is_immutable`: the source's name stands for the same rows for ever (a block), so that its symbols may be kept.
+    /// Set `is_immutable` if the source's name always refers to the same rows, as for a block. Its resolved symbols can then be cached.
     pub fn new(
         source: &'a dyn ProfileSource,
         tenant: &'a TenantId,
@@ -44,7 +44,7 @@ impl<'a> Symbolised<'a> {
         Self { source, tenant, symboliser, is_immutable, native: OnceLock::new() }
     }
 
-    /// Build ids of a partition's locations without lines.
+    /// The build ids of a partition's locations that have no lines.
     fn native(&self, part: u32) -> &[BuildId] {
         let ids = |info: PartitionInfo| {
             let ids: Vec<BuildId> = info.native_build_ids.iter().filter_map(|id| BuildId::of_mapping(id)).collect();
@@ -69,7 +69,7 @@ impl<'a> Symbolised<'a> {
             return Ok(overlay);
         }
         let base = self.source.symbols(part, SymbolDetail::Locations).await?;
-        let overlay = Arc::new(name_all(symboliser, self.tenant, base, &key.3).await?);
+        let overlay = Arc::new(resolve_all(symboliser, self.tenant, base, &key.3).await?);
         if self.is_immutable {
             symboliser.keep_overlay(key, Arc::clone(&overlay));
         }
@@ -77,14 +77,14 @@ impl<'a> Symbolised<'a> {
     }
 }
 
-async fn name_all(
+async fn resolve_all(
     symboliser: &Symboliser,
     tenant: &TenantId,
     base: Arc<dyn SymbolSource>,
     ids: &[BuildId],
 ) -> Result<Overlay, SourceError> {
     let (mut builder, unnamed) = OverlayBuilder::new(base);
-    let mut by_id: BTreeMap<BuildId, Vec<Unnamed>> = BTreeMap::new();
+    let mut by_id: BTreeMap<BuildId, Vec<UnnamedLocation>> = BTreeMap::new();
     for at in unnamed {
         let id = BuildId::of_mapping(builder.base().mapping(at.mapping).build_id);
         if let Some(id) = id.filter(|id| ids.contains(id)) {
@@ -92,15 +92,15 @@ async fn name_all(
         }
     }
     for (id, locations) in by_id {
-        let Some(opened) = symboliser.table(tenant, &id).await? else { continue };
-        let address = |at: &Unnamed| {
-            let in_file = opened.layout.address_in_file(at.address, &builder.base().mapping(at.mapping));
-            // What lies outside of the file is in no interval.
+        let Some(table) = symboliser.table(tenant, &id).await? else { continue };
+        let address = |at: &UnnamedLocation| {
+            let in_file = table.layout.address_in_file(at.address, &builder.base().mapping(at.mapping));
+            // No interval contains `u64::MAX`, so an address outside the file stays unresolved.
             in_file.unwrap_or(u64::MAX)
         };
         let addresses: Vec<u64> = locations.iter().map(address).collect();
         let mut each = |at: usize, frame: FrameView<'_>| builder.frame(locations[at], frame);
-        symboliser.frames(tenant, &id, &opened, &addresses, &mut each).await?;
+        symboliser.frames(tenant, &id, &table, &addresses, &mut each).await?;
         for (at, in_file) in locations.iter().zip(addresses) {
             if !builder.has(*at) {
                 let address = if in_file == u64::MAX { at.address } else { in_file };
@@ -164,10 +164,10 @@ impl ProfileSource for Symbolised<'_> {
         if let Some(symboliser) = self.symboliser
             && !self.native(part).is_empty()
         {
-            let known = symboliser.known().of(self.tenant).await?;
+            let known = symboliser.known().get(self.tenant).await?;
             let (ids, missing): (Vec<&BuildId>, Vec<&BuildId>) =
                 self.native(part).iter().partition(|id| known.contains(*id));
-            missing.into_iter().for_each(|id| symboliser.wish(self.tenant, id));
+            missing.into_iter().for_each(|id| symboliser.request_fetch(self.tenant, id));
             if !ids.is_empty() {
                 return self.overlay(symboliser, part, ids.into_iter().cloned().collect()).await;
             }

@@ -1,4 +1,4 @@
-//! Objects of debug information in the bucket: names and what is in them.
+//! The names and contents of the debug information objects in the bucket.
 
 use std::collections::BTreeMap;
 
@@ -12,59 +12,59 @@ use crate::address::Layout;
 use crate::build_id::BuildId;
 use crate::error::damaged;
 
-/// Requests in flight for one call.
+/// Maximum number of concurrent requests per call.
 const REQUESTS_MAX: usize = 8;
 
-/// Metadata as the uploader gives it.
+/// The metadata that the uploader supplied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct FileMetadata {
     pub(crate) go_build_id: String,
     pub(crate) otel_file_id: String,
     pub(crate) name: String,
-    /// Number of `FileMetadata.Type`.
+    /// The numeric value of `FileMetadata.Type`.
     pub(crate) kind: i32,
 }
 
-/// `upload.json`.
+/// The contents of `upload.json`, which marks an upload in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PendingUpload {
     pub(crate) file: FileMetadata,
     pub(crate) started_at_ms: i64,
 }
 
-/// `object.json`: the table is there.
+/// The contents of `object.json`, which marks the symbol table as complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredTable {
     pub(crate) file: FileMetadata,
     pub(crate) started_at_ms: i64,
     pub(crate) finished_at_ms: i64,
-    /// Of the binary.
+    /// The size of the binary.
     pub(crate) file_bytes: u64,
     pub(crate) rows: u64,
-    /// Of the table, eight hex digits.
+    /// The checksum of the table, as eight hex digits.
     pub(crate) crc32c: String,
     #[serde(flatten)]
     pub(crate) layout: Layout,
 }
 
-/// What lies below one build id.
+/// The objects that are stored for one build id.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Listed {
+pub(crate) struct Listing {
     pub(crate) has_table: bool,
     pub(crate) has_upload: bool,
-    /// Bytes by offset.
+    /// The size of each uploaded part, by offset.
     pub(crate) parts: BTreeMap<u64, u64>,
 }
 
-impl Listed {
-    /// Bytes from the start without a gap.
+impl Listing {
+    /// The number of contiguous bytes from the start of the file.
     pub(crate) fn bytes(&self) -> u64 {
         self.parts.iter().fold(0, |at, (offset, bytes)| if *offset == at { at + bytes } else { at })
     }
 }
 
-/// See the module.
+/// Reads and writes uploads and symbol tables in the bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     bucket: Bucket,
@@ -75,19 +75,19 @@ impl Store {
         Self { bucket }
     }
 
-    /// All build ids of a tenant.
-    pub(crate) async fn list(&self, tenant: &TenantId) -> Result<BTreeMap<BuildId, Listed>, StatusError> {
+    /// Lists the objects of all build ids of a tenant.
+    pub(crate) async fn list(&self, tenant: &TenantId) -> Result<BTreeMap<BuildId, Listing>, StatusError> {
         self.list_below(&folder(tenant)).await
     }
 
-    /// One build id.
-    pub(crate) async fn listed(&self, tenant: &TenantId, id: &BuildId) -> Result<Listed, StatusError> {
+    /// Lists the objects of one build id.
+    pub(crate) async fn list_one(&self, tenant: &TenantId, id: &BuildId) -> Result<Listing, StatusError> {
         let found = self.list_below(&format!("{}{id}/", folder(tenant))).await?;
         Ok(found.into_values().next().unwrap_or_default())
     }
 
-    async fn list_below(&self, prefix: &str) -> Result<BTreeMap<BuildId, Listed>, StatusError> {
-        let mut out: BTreeMap<BuildId, Listed> = BTreeMap::new();
+    async fn list_below(&self, prefix: &str) -> Result<BTreeMap<BuildId, Listing>, StatusError> {
+        let mut out: BTreeMap<BuildId, Listing> = BTreeMap::new();
         for entry in self.bucket.list(prefix).await.map_err(status)? {
             let Some((_, rest)) = entry.key.split_once("/debuginfo/") else { continue };
             let Some((id, name)) = rest.split_once('/') else { continue };
@@ -113,7 +113,7 @@ impl Store {
         self.json(&key(tenant, id, TABLE)).await
     }
 
-    /// The table's bytes, checked. `None`: it was deleted.
+    /// Reads the table and verifies its checksum. Returns `None` if it has been deleted.
     pub(crate) async fn table_bytes(
         &self,
         tenant: &TenantId,
@@ -148,8 +148,8 @@ impl Store {
         self.put(&part_key(tenant, id, offset), bytes).await
     }
 
-    /// The uploaded file: parts from the start without a gap.
-    pub(crate) async fn file(&self, tenant: &TenantId, id: &BuildId, listed: &Listed) -> Result<Vec<u8>, StatusError> {
+    /// Assembles the uploaded file from its parts, up to the first gap.
+    pub(crate) async fn file(&self, tenant: &TenantId, id: &BuildId, listed: &Listing) -> Result<Vec<u8>, StatusError> {
         let mut file = Vec::with_capacity(usize::try_from(listed.bytes()).unwrap_or(0));
         let offsets: Vec<u64> = listed.parts.keys().copied().collect();
         for offsets in offsets.chunks(REQUESTS_MAX) {
@@ -164,7 +164,7 @@ impl Store {
         Ok(file)
     }
 
-    /// The table first, then what says that it is there.
+    /// Writes the table and then its marker, so that readers never find a marker without a table.
     pub(crate) async fn finish(
         &self,
         tenant: &TenantId,
@@ -176,27 +176,32 @@ impl Store {
         self.put(&key(tenant, id, TABLE), json(table).into()).await
     }
 
-    pub(crate) async fn drop_parts(&self, tenant: &TenantId, id: &BuildId, listed: &Listed) -> Result<(), StatusError> {
+    pub(crate) async fn drop_parts(
+        &self,
+        tenant: &TenantId,
+        id: &BuildId,
+        listed: &Listing,
+    ) -> Result<(), StatusError> {
         let keys: Vec<String> = listed.parts.keys().map(|offset| part_key(tenant, id, *offset)).collect();
         self.bucket.delete_all(&keys).await.map_err(status)?;
         Ok(())
     }
 
-    /// After [`finish`](Self::finish): the binary is not kept.
+    /// Deletes the uploaded binary, which is not needed after [`finish`](Self::finish).
     pub(crate) async fn drop_upload(
         &self,
         tenant: &TenantId,
         id: &BuildId,
-        listed: &Listed,
+        listed: &Listing,
     ) -> Result<(), StatusError> {
         self.drop_parts(tenant, id, listed).await?;
         self.bucket.delete_all(&[key(tenant, id, UPLOAD)]).await.map_err(status)?;
         Ok(())
     }
 
-    /// What says that the table is there first, then the rest.
+    /// Deletes the marker first and then everything else, so that readers never find a marker without a table.
     pub(crate) async fn delete(&self, tenant: &TenantId, id: &BuildId) -> Result<(), StatusError> {
-        let listed = self.listed(tenant, id).await?;
+        let listed = self.list_one(tenant, id).await?;
         self.bucket.delete_all(&[key(tenant, id, TABLE)]).await.map_err(status)?;
         self.bucket.delete_all(&[key(tenant, id, SYMBOLS)]).await.map_err(status)?;
         self.drop_upload(tenant, id, &listed).await

@@ -1,4 +1,4 @@
-//! The frames of addresses by the tables of their build ids. Everything is cached within bounds.
+//! Resolves addresses to frames with the symbol table of their build id. All caches are bounded.
 
 use std::sync::Arc;
 
@@ -12,28 +12,28 @@ use prometheus::Registry;
 use crate::address::Layout;
 use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
-use crate::debuginfod::{self, Debuginfod, Wishes};
+use crate::debuginfod::{self, Debuginfod, FetchQueue};
 use crate::known::KnownIds;
 use crate::metrics::Metrics;
 use crate::overlay::Overlay;
 use crate::store::Store;
 use crate::table::{FrameView, Group, Table};
 
-/// Decoded groups of one table that are kept, a few megabytes each.
+/// Maximum number of decoded row groups cached per table. Each takes a few megabytes.
 const GROUPS_MAX: usize = 16;
 
-/// What a symboliser works with.
+/// The dependencies of a [`Symboliser`].
 #[derive(Clone, Debug)]
 pub struct SymboliserDeps {
-    /// Where tables lie.
+    /// The bucket that holds the symbol tables.
     pub bucket: Bucket,
-    /// For looking again.
+    /// Determines when the cached build ids are refreshed.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
 }
 
-/// See the module. Cheap to clone.
+/// Loads and caches symbol tables, and resolves addresses with them. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Symboliser {
     inner: Arc<Inner>,
@@ -43,25 +43,25 @@ pub struct Symboliser {
 struct Inner {
     store: Store,
     known: KnownIds,
-    tables: moka::future::Cache<(TenantId, BuildId), Arc<Opened>>,
+    tables: moka::future::Cache<(TenantId, BuildId), Arc<LoadedTable>>,
     overlays: moka::sync::Cache<OverlayKey, Arc<Overlay>>,
     metrics: Metrics,
-    /// `None`: no debuginfod server is asked.
-    wishes: Option<Wishes>,
+    /// `None` if no debuginfod server is configured.
+    fetch_queue: Option<FetchQueue>,
 }
 
-/// A partition of an immutable source, named by the tables of these build ids.
+/// Identifies a cached overlay: the tenant, the name of an immutable source, the partition, and the build ids that were resolved.
 pub(crate) type OverlayKey = (TenantId, String, u32, Vec<BuildId>);
 
-/// A table in memory.
+/// A symbol table in memory, with its cache of decoded row groups.
 #[derive(Debug)]
-pub(crate) struct Opened {
+pub(crate) struct LoadedTable {
     pub(crate) layout: Layout,
     table: Table,
     groups: Mutex<HashMap<usize, Arc<Group>>>,
 }
 
-impl Opened {
+impl LoadedTable {
     fn group(&self, group: usize) -> Result<Arc<Group>, parquet::errors::ParquetError> {
         if let Some(group) = self.groups.lock().get(&group) {
             return Ok(Arc::clone(group));
@@ -81,13 +81,13 @@ impl Opened {
 }
 
 impl Symboliser {
-    /// Over the tables of a bucket; with the client of debuginfod servers, where some are named.
+    /// Creates a symboliser. Also returns a debuginfod client if any servers are configured.
     pub fn new(config: &SymbolizerConfig, deps: SymboliserDeps) -> (Self, Option<Debuginfod>) {
         let bytes_max = config.cache_bytes_max.0;
         let weight = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
         let tables = moka::future::Cache::builder()
             .max_capacity(bytes_max)
-            .weigher(move |_, opened: &Arc<Opened>| weight(opened.memory_bytes()))
+            .weigher(move |_, loaded_table: &Arc<LoadedTable>| weight(loaded_table.memory_bytes()))
             .build();
         let overlays = moka::sync::Cache::builder()
             .max_capacity(bytes_max)
@@ -95,22 +95,22 @@ impl Symboliser {
             .build();
         let (store, clock, metrics) = (Store::new(deps.bucket), deps.clock, Metrics::register(&deps.registry));
         let known = KnownIds::new(store.clone(), Arc::clone(&clock), config.refresh_interval);
-        let (wishes, receiver) = debuginfod::wishes(config).unzip();
-        let client = receiver.map(|wishes| {
-            Debuginfod::new(config.clone(), store.clone(), clock, known.clone(), metrics.clone(), wishes)
+        let (fetch_queue, receiver) = debuginfod::fetch_queue(config).unzip();
+        let client = receiver.map(|fetch_queue| {
+            Debuginfod::new(config.clone(), store.clone(), clock, known.clone(), metrics.clone(), fetch_queue)
         });
-        let inner = Inner { store, known, tables, overlays, metrics, wishes };
+        let inner = Inner { store, known, tables, overlays, metrics, fetch_queue };
         (Self { inner: Arc::new(inner) }, client)
     }
 
-    /// Nobody uploaded it: perhaps a server has it.
-    pub(crate) fn wish(&self, tenant: &TenantId, id: &BuildId) {
-        if let Some(wishes) = &self.inner.wishes {
-            wishes.leave(tenant, id);
+    /// Queues a build id that was not uploaded, in case a debuginfod server has it.
+    pub(crate) fn request_fetch(&self, tenant: &TenantId, id: &BuildId) {
+        if let Some(fetch_queue) = &self.inner.fetch_queue {
+            fetch_queue.push(tenant, id);
         }
     }
 
-    /// Build ids of the tenants that have a table.
+    /// The cache of build ids that have a symbol table.
     pub(crate) fn known(&self) -> &KnownIds {
         &self.inner.known
     }
@@ -123,12 +123,12 @@ impl Symboliser {
         self.inner.overlays.insert(key, overlay);
     }
 
-    /// The table of a build id. `None` if it was deleted, or is damaged, which is logged.
-    pub(crate) async fn table(&self, tenant: &TenantId, id: &BuildId) -> Result<Option<Arc<Opened>>, StatusError> {
+    /// The symbol table of a build id. Returns `None` if it has been deleted or is damaged; damage is logged.
+    pub(crate) async fn table(&self, tenant: &TenantId, id: &BuildId) -> Result<Option<Arc<LoadedTable>>, StatusError> {
         let key = (tenant.clone(), id.clone());
         let loaded = self.inner.tables.try_get_with(key, self.load(tenant, id)).await;
         match loaded {
-            Ok(opened) => Ok(Some(opened)),
+            Ok(loaded_table) => Ok(Some(loaded_table)),
             Err(error) => match error.code {
                 ErrorCode::NotFound => Ok(None),
                 ErrorCode::DataLoss => {
@@ -141,21 +141,21 @@ impl Symboliser {
         }
     }
 
-    async fn load(&self, tenant: &TenantId, id: &BuildId) -> Result<Arc<Opened>, StatusError> {
+    async fn load(&self, tenant: &TenantId, id: &BuildId) -> Result<Arc<LoadedTable>, StatusError> {
         let gone = || StatusError::new(ErrorCode::NotFound, "deleted");
         let store = &self.inner.store;
         let stored = store.table(tenant, id).await?.ok_or_else(gone)?;
         let bytes = store.table_bytes(tenant, id, &stored.crc32c).await?.ok_or_else(gone)?;
         let table = Table::open(bytes).map_err(|error| StatusError::new(ErrorCode::DataLoss, error.to_string()))?;
-        Ok(Arc::new(Opened { layout: stored.layout, table, groups: Mutex::default() }))
+        Ok(Arc::new(LoadedTable { layout: stored.layout, table, groups: Mutex::default() }))
     }
 
-    /// Calls `each(index, frame)` for the frames of `addresses[index]`, innermost first; nothing for those that the table does not hold.
+    /// Calls `each(index, frame)` for every frame of `addresses[index]`, innermost first. Addresses that are not in the table are skipped.
     pub(crate) async fn frames(
         &self,
         tenant: &TenantId,
         id: &BuildId,
-        opened: &Arc<Opened>,
+        loaded_table: &Arc<LoadedTable>,
         addresses: &[u64],
         each: &mut (dyn FnMut(usize, FrameView<'_>) + Send),
     ) -> Result<(), StatusError> {
@@ -164,10 +164,10 @@ impl Symboliser {
         let mut named = 0_u64;
         let mut decoded: Option<(usize, Arc<Group>)> = None;
         for at in order {
-            let Some(group) = opened.table.group_of(addresses[at]) else { continue };
+            let Some(group) = loaded_table.table.group_of(addresses[at]) else { continue };
             if decoded.as_ref().is_none_or(|(known, _)| *known != group) {
-                let opened = Arc::clone(opened);
-                let work = move || opened.group(group);
+                let loaded_table = Arc::clone(loaded_table);
+                let work = move || loaded_table.group(group);
                 let read = flamelake_runtime::spawn_blocking(work).await;
                 let read = read.map_err(|error| StatusError::internal(error.to_string()))?;
                 let read = read.map_err(|error| StatusError::new(ErrorCode::DataLoss, error.to_string()))?;
@@ -184,8 +184,8 @@ impl Symboliser {
         let count = |outcome: &str, by: u64| self.inner.metrics.addresses.with_label_values(&[outcome]).inc_by(by);
         count("named", named);
         count("unknown", addresses.len() as u64 - named);
-        // Groups were decoded: the table weighs more now.
-        self.inner.tables.insert((tenant.clone(), id.clone()), Arc::clone(opened)).await;
+        // Insert the table again to update its weight, which has grown with the decoded groups.
+        self.inner.tables.insert((tenant.clone(), id.clone()), Arc::clone(loaded_table)).await;
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! `symbols.parquet`: frames of intervals of addresses. Written in order, read by row group.
+//! The file `symbols.parquet`, which maps address intervals to frames. It is written in address order and read by row group.
 
 use std::sync::Arc;
 
@@ -17,14 +17,14 @@ use parquet::file::statistics::Statistics;
 
 use crate::error::ConvertError;
 
-/// Rows of a group, about: it ends with the interval in which it grows so large.
+/// The approximate number of rows per row group. A group ends after the interval that reaches this size, so intervals are never split.
 const GROUP_ROWS: usize = 65_536;
 
 /// One frame of an interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameView<'a> {
     pub(crate) function: &'a str,
-    /// The same as the function if the linker's name is no other.
+    /// The linker's name, which equals `function` if the name is not mangled.
     pub(crate) system_name: &'a str,
     /// Empty if unknown.
     pub(crate) filename: &'a str,
@@ -45,7 +45,7 @@ fn schema() -> Schema {
     ])
 }
 
-/// Takes intervals in order.
+/// Writes a table. Intervals must be added in address order.
 pub(crate) struct TableWriter {
     file: ArrowWriter<Vec<u8>>,
     schema: Arc<Schema>,
@@ -75,7 +75,7 @@ impl TableWriter {
         Ok(Self { file, schema, group: GroupBuilder::default(), rows: 0 })
     }
 
-    /// The next interval `[start, end)`, its frames from the innermost on.
+    /// Appends the interval `[start, end)` with its frames, innermost first.
     pub(crate) fn interval<'a>(
         &mut self,
         start: u64,
@@ -99,12 +99,12 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Rows so far.
+    /// The number of rows added so far.
     pub(crate) fn rows(&self) -> u64 {
         self.rows
     }
 
-    /// Bytes so far.
+    /// The number of bytes written so far.
     pub(crate) fn bytes(&self) -> usize {
         self.file.bytes_written()
     }
@@ -124,20 +124,20 @@ impl TableWriter {
         Ok(self.file.flush()?)
     }
 
-    /// The file.
+    /// Returns the complete Parquet file.
     pub(crate) fn finish(mut self) -> Result<Vec<u8>, ConvertError> {
         self.flush()?;
         Ok(self.file.into_inner()?)
     }
 }
 
-/// An opened table. Its bytes were checked before.
+/// An open table. The caller has already verified its checksum.
 #[derive(Debug)]
 pub(crate) struct Table {
     bytes: Bytes,
     metadata: ArrowReaderMetadata,
-    /// First address of each group.
-    firsts: Vec<u64>,
+    /// The first address of each row group.
+    first_addresses: Vec<u64>,
 }
 
 impl Table {
@@ -151,17 +151,18 @@ impl Table {
             Some(Statistics::Int64(starts)) => starts.min_opt().map(|first| *first as u64),
             _ => None,
         };
-        let firsts: Option<Vec<u64>> = metadata.metadata().row_groups().iter().map(first).collect();
-        let firsts = firsts.ok_or_else(|| ParquetError::General("a group does not say where it starts".to_owned()))?;
-        Ok(Self { bytes, metadata, firsts })
+        let first_addresses: Option<Vec<u64>> = metadata.metadata().row_groups().iter().map(first).collect();
+        let first_addresses =
+            first_addresses.ok_or_else(|| ParquetError::General("a group does not say where it starts".to_owned()))?;
+        Ok(Self { bytes, metadata, first_addresses })
     }
 
-    /// The group that an address falls into, if it is in the table.
+    /// The only row group that can contain the address, or `None` if the address precedes the table.
     pub(crate) fn group_of(&self, address: u64) -> Option<usize> {
-        self.firsts.partition_point(|first| *first <= address).checked_sub(1)
+        self.first_addresses.partition_point(|first| *first <= address).checked_sub(1)
     }
 
-    /// Decodes a group.
+    /// Decodes a row group.
     pub(crate) fn group(&self, group: usize) -> Result<Group, ParquetError> {
         let rows = self.metadata.metadata().row_group(group).num_rows();
         let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(self.bytes.clone(), self.metadata.clone())
@@ -174,30 +175,30 @@ impl Table {
         Ok(Group::of(&batch)?)
     }
 
-    /// Memory held.
+    /// The memory used by the file and its metadata.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.bytes.len() + self.metadata.metadata().memory_size()
     }
 }
 
-/// Rows of one group.
+/// The decoded rows of one row group.
 #[derive(Debug)]
 pub(crate) struct Group {
     starts: UInt64Array,
     ends: UInt64Array,
-    functions: Texts,
-    system_names: Texts,
-    filenames: Texts,
+    functions: StringColumn,
+    system_names: StringColumn,
+    filenames: StringColumn,
     lines: UInt32Array,
 }
 
 #[derive(Debug)]
-struct Texts {
+struct StringColumn {
     rows: DictionaryArray<Int32Type>,
     values: StringArray,
 }
 
-impl Texts {
+impl StringColumn {
     fn get(&self, row: usize) -> Option<&str> {
         self.rows.key(row).map(|key| self.values.value(key))
     }
@@ -217,7 +218,7 @@ impl Group {
         let texts = |name: &str| {
             let rows = column(name)?.as_dictionary_opt::<Int32Type>().cloned().ok_or_else(|| other(name))?;
             let values = rows.values().as_string_opt::<i32>().cloned().ok_or_else(|| other(name))?;
-            Ok::<_, ArrowError>(Texts { rows, values })
+            Ok::<_, ArrowError>(StringColumn { rows, values })
         };
         Ok(Self {
             starts: addresses("start")?,
@@ -229,7 +230,7 @@ impl Group {
         })
     }
 
-    /// Frames of an address, innermost first; none if no interval holds it.
+    /// The frames of an address, innermost first. Empty if no interval contains it.
     pub(crate) fn frames(&self, address: u64) -> impl Iterator<Item = FrameView<'_>> {
         let starts = self.starts.values();
         let end = starts.partition_point(|start| *start <= address);
@@ -246,7 +247,7 @@ impl Group {
         })
     }
 
-    /// Memory held.
+    /// The memory used by the decoded columns.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.starts.get_array_memory_size() * 2
             + self.lines.get_array_memory_size()
@@ -274,7 +275,7 @@ mod tests {
         }
         assert_eq!(writer.rows(), 100_000);
         let table = Table::open(writer.finish().unwrap().into()).unwrap();
-        assert_eq!(table.firsts.len(), 2);
+        assert_eq!(table.first_addresses.len(), 2);
         let at = |address| {
             let group = table.group_of(address).map(|group| table.group(group).unwrap());
             let frames = |group: Group| -> Vec<(String, u32)> {

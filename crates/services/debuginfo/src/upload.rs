@@ -1,4 +1,4 @@
-//! The life of an upload (`docs/formats/debuginfo.md`).
+//! The steps of an upload: initiate, receive and finish (`docs/formats/debuginfo.md`).
 
 use std::sync::Arc;
 
@@ -14,28 +14,28 @@ use tokio::sync::Semaphore;
 use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
 use crate::convert::convert;
-use crate::store::{FileMetadata, Listed, PendingUpload, Store, StoredTable};
+use crate::store::{FileMetadata, Listing, PendingUpload, Store, StoredTable};
 use crate::symboliser::Symboliser;
 
-/// Bytes of a part of an upload.
+/// The size of the parts in which an upload is stored.
 const PART_BYTES: usize = 8 << 20;
-/// Bytes of a name.
+/// Maximum length of each string in a file's metadata.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// The service. Cheap to clone.
+/// The service that accepts, lists and deletes debug information. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Uploads {
     config: SymbolizerConfig,
     pub(crate) store: Store,
     clock: SharedClock,
-    /// Of this process, told of new tables at once; others find them.
+    /// This process's symboliser, which learns of new tables at once. Other processes find them at their next refresh.
     symboliser: Option<Symboliser>,
-    /// One binary at a time is in memory.
+    /// Ensures that only one binary is in memory at a time.
     conversions: Arc<Semaphore>,
 }
 
 impl Uploads {
-    /// Uploads to a bucket.
+    /// Creates the service, which stores uploads in `bucket`.
     pub fn new(config: SymbolizerConfig, bucket: Bucket, clock: SharedClock, symboliser: Option<Symboliser>) -> Self {
         let conversions = Arc::new(Semaphore::new(1));
         Self { config, store: Store::new(bucket), clock, symboliser, conversions }
@@ -56,7 +56,7 @@ impl Uploads {
         let no = |reason: &str| {
             Ok(v1::ShouldInitiateUploadResponse { should_initiate_upload: false, reason: reason.to_owned() })
         };
-        let listed = self.store.listed(tenant, &id).await?;
+        let listed = self.store.list_one(tenant, &id).await?;
         if listed.has_table {
             return no("debug information of this build id is there already");
         }
@@ -80,12 +80,12 @@ impl Uploads {
         Ok(v1::ShouldInitiateUploadResponse { should_initiate_upload: true, reason: String::new() })
     }
 
-    /// Bytes of an upload that are there. `failed_precondition` if none is under way.
+    /// The number of bytes received so far. Fails with `failed_precondition` if no upload is in progress.
     pub(crate) async fn offset(&self, tenant: &TenantId, id: &str) -> Result<u64, StatusError> {
         Ok(self.pending(tenant, &parse(id)?).await?.bytes())
     }
 
-    /// Stores a body from an offset on (0: anew), part by part as it comes.
+    /// Stores a body at `offset`, part by part as it arrives. An offset of 0 restarts the upload.
     pub(crate) async fn receive<E: std::fmt::Display>(
         &self,
         tenant: &TenantId,
@@ -107,7 +107,7 @@ impl Uploads {
             let mut bytes = bytes.map_err(|error| StatusError::new(ErrorCode::Canceled, error.to_string()))?;
             let max = self.config.file_bytes_max.0;
             if at + (part.len() + bytes.len()) as u64 > max {
-                self.store.drop_parts(tenant, &id, &self.store.listed(tenant, &id).await?).await?;
+                self.store.drop_parts(tenant, &id, &self.store.list_one(tenant, &id).await?).await?;
                 let why = format!(
                     "the file is larger than {max} bytes (symbolizer.max-symbol-size-bytes): send the debug file only (objcopy --only-keep-debug)"
                 );
@@ -128,13 +128,9 @@ impl Uploads {
         Ok(())
     }
 
-    pub(crate) async fn finished(
-        &self,
-        tenant: &TenantId,
-        id: &str,
-    ) -> Result<v1::UploadFinishedResponse, StatusError> {
+    pub(crate) async fn finish(&self, tenant: &TenantId, id: &str) -> Result<v1::UploadFinishedResponse, StatusError> {
         let id = parse(id)?;
-        let listed = self.store.listed(tenant, &id).await?;
+        let listed = self.store.list_one(tenant, &id).await?;
         if listed.has_table {
             return Ok(v1::UploadFinishedResponse {});
         }
@@ -145,23 +141,23 @@ impl Uploads {
             let why = format!("no byte of {id} has come: POST the file first");
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
-        let (table, bytes) = self.converted(tenant, &id, &listed, upload).await?;
+        let (table, bytes) = self.convert_upload(tenant, &id, &listed, upload).await?;
         self.store.finish(tenant, &id, &table, bytes).await?;
         if let Err(error) = self.store.drop_upload(tenant, &id, &listed).await {
             tracing::info!(%tenant, %id, error = &error as &dyn std::error::Error, "the uploaded file stays until it is deleted");
         }
         tracing::info!(%tenant, build_id = %id, name = table.file.name, rows = table.rows, "debug information is there");
         if let Some(symboliser) = &self.symboliser {
-            symboliser.known().look_again(tenant);
+            symboliser.known().invalidate(tenant);
         }
         Ok(v1::UploadFinishedResponse {})
     }
 
-    async fn converted(
+    async fn convert_upload(
         &self,
         tenant: &TenantId,
         id: &BuildId,
-        listed: &Listed,
+        listed: &Listing,
         upload: PendingUpload,
     ) -> Result<(StoredTable, Bytes), StatusError> {
         let _turn = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
@@ -175,19 +171,19 @@ impl Uploads {
         let converted = converted.map_err(|error| StatusError::internal(error.to_string()))?;
         let converted = match converted {
             Ok(converted) => converted,
-            // The file is good: it may be finished later.
+            // The failure is temporary, so keep the upload. The client can finish it later.
             Err(error) if error.code() == ErrorCode::Unavailable => return Err(StatusError::from_coded(&error)),
             Err(error) => {
-                // Nothing good will come of these bytes: the next upload begins anew.
+                // This file can never be converted. Delete it, so that the next upload starts from scratch.
                 self.store.drop_upload(tenant, id, listed).await?;
                 return Err(StatusError::from_coded(&error));
             }
         };
         let PendingUpload { file, started_at_ms } = upload;
-        Ok(converted.stored(file, file_bytes, (started_at_ms, self.now_ms())))
+        Ok(converted.into_stored(file, file_bytes, (started_at_ms, self.now_ms())))
     }
 
-    pub(crate) async fn listing(&self, tenant: &TenantId) -> Result<v1::ListDebuginfoResponse, StatusError> {
+    pub(crate) async fn list(&self, tenant: &TenantId) -> Result<v1::ListDebuginfoResponse, StatusError> {
         let mut object = Vec::new();
         for (id, listed) in self.store.list(tenant).await? {
             if listed.has_table
@@ -213,17 +209,17 @@ impl Uploads {
         Ok(v1::ListDebuginfoResponse { object })
     }
 
-    /// What is not there is deleted already.
+    /// Deletes a build id's debug information. Succeeds even if it does not exist.
     pub(crate) async fn delete(&self, tenant: &TenantId, id: &str) -> Result<v1::DeleteDebuginfoResponse, StatusError> {
         self.store.delete(tenant, &parse(id)?).await?;
         if let Some(symboliser) = &self.symboliser {
-            symboliser.known().look_again(tenant);
+            symboliser.known().invalidate(tenant);
         }
         Ok(v1::DeleteDebuginfoResponse {})
     }
 
-    async fn pending(&self, tenant: &TenantId, id: &BuildId) -> Result<Listed, StatusError> {
-        let listed = self.store.listed(tenant, id).await?;
+    async fn pending(&self, tenant: &TenantId, id: &BuildId) -> Result<Listing, StatusError> {
+        let listed = self.store.list_one(tenant, id).await?;
         if listed.has_upload && !listed.has_table {
             return Ok(listed);
         }

@@ -1,4 +1,4 @@
-//! Mutated binaries: an error or a table, never a panic.
+//! Fuzzes the conversion with mutated binaries. It must return an error or a table, and never panic.
 
 use std::process::Command;
 
@@ -8,10 +8,10 @@ use flamelake_testkit::fuzz;
 const SOURCE: &str = "static inline __attribute__((always_inline)) long in(long x) { return x * 31 ^ x >> 3; }\n\
                       long out(long x) { long s = 0; for (long i = 0; i < x; i++) s += in(i); return s; }\n\
                       void _start(void) { for (;;) out(7); }\n";
-/// Debug sections of a mutated file may unpack to so much.
+/// The limit for the decompressed debug sections of a mutated file.
 const UNPACKED_BYTES_MAX: u64 = 16 << 20;
 
-/// A small program as a compiler writes it, plain and with compressed sections. `None`: there is no compiler.
+/// Compiles a small program with and without compressed debug sections. Returns `None` if gcc is not available.
 fn compiled() -> Option<Vec<Vec<u8>>> {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("small.c"), SOURCE).unwrap();

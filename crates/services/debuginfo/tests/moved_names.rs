@@ -1,4 +1,4 @@
-//! Debug information whose names lie in another file, as `dwz -m` leaves it on the machines of many distributions.
+//! Tests debug information whose names are in a separate file. Many distributions produce it with `dwz -m`.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,8 +20,8 @@ fn gcc(folder: &Path, arguments: &[&str]) {
     assert!(status.success(), "gcc {arguments:?}");
 }
 
-/// Functions of inlined calls refer to an entry of the other file (`DW_FORM_GNU_ref_alt`) in place of one of this file (`DW_FORM_ref4`). Both
-/// are four bytes long, so only the abbreviation changes.
+/// Makes inlined calls refer to an entry in the separate file (`DW_FORM_GNU_ref_alt`) instead of one in this file (`DW_FORM_ref4`). Both
+/// forms are four bytes long, so only the abbreviation changes.
 fn with_names_elsewhere(assembly: &str) -> String {
     let (mut out, mut is_inlined, mut is_origin, mut moved) = (String::new(), false, false, 0);
     for line in assembly.lines() {
@@ -41,7 +41,7 @@ fn with_names_elsewhere(assembly: &str) -> String {
     out
 }
 
-/// Names of all frames by depth, each once.
+/// The distinct pairs of depth and function name in the converted table.
 fn frames(file: &[u8]) -> Vec<(u16, String)> {
     let table = convert(file, &build_id_of(file).unwrap().unwrap(), 16 << 20).unwrap().table;
     let mut frames = Vec::new();
