@@ -1,4 +1,4 @@
-//! Keys of recording rules. The first is named as the reference names it.
+//! The configuration keys of recording rules. The first has the same name as in Grafana Pyroscope.
 
 use std::time::Duration;
 

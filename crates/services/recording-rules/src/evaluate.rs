@@ -1,4 +1,4 @@
-//! One window of one tenant: what its rules say.
+//! Evaluates all rules of a tenant for one window.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,20 +14,20 @@ use futures::{StreamExt as _, stream};
 use crate::rule::Rule;
 use crate::window::{Outcome, Series, Span, Window};
 
-/// Rules of one tenant that are evaluated at the same time.
+/// The number of a tenant's rules that are evaluated concurrently.
 const RULES_AT_ONCE: usize = 4;
-/// After so many attempts at a window, a rule that fails where others do not is given up.
+/// After this many attempts at a window, a failing rule is skipped if other rules succeed.
 const ATTEMPTS_MAX: u32 = 5;
 
-/// What rules are evaluated with.
+/// Evaluates rules by querying profiles.
 #[derive(Clone)]
 pub(crate) struct Evaluator {
     pub(crate) querier: Arc<dyn WindowTotals>,
     pub(crate) clock: SharedClock,
-    /// Empty = none.
+    /// The label that names the tenant; empty for no label.
     pub(crate) tenant_label: String,
     pub(crate) series_max: usize,
-    /// Of one rule for one window.
+    /// The timeout for one rule in one window.
     pub(crate) within: Duration,
 }
 
@@ -37,39 +37,40 @@ impl fmt::Debug for Evaluator {
     }
 }
 
-/// Rules of a tenant that failed where others did not, and how often the window at hand was tried.
+/// The number of attempts at the current window, and the rules that were given up in the previous one. Those rules are not retried if they
+/// fail again.
 #[derive(Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct RetryState {
     attempts: u32,
     given_up: BTreeSet<String>,
 }
 
 impl Evaluator {
-    /// What the rules say of the window. An error: nothing is decided, try again.
+    /// Evaluates the rules for one window. After an error, the window is undecided and must be retried.
     pub(crate) async fn window(
         &self,
         tenant: &TenantId,
         rules: Vec<Rule>,
         span: Span,
-        patience: &mut Patience,
+        retries: &mut RetryState,
     ) -> Result<Window, StatusError> {
-        let takes_gaps = patience.attempts + 1 >= ATTEMPTS_MAX;
+        let accept_gaps = retries.attempts + 1 >= ATTEMPTS_MAX;
         let evaluated: Vec<(Rule, Result<Outcome, StatusError>)> = stream::iter(rules)
             .map(|rule| async move {
-                let outcome = self.rule(tenant, &rule, span, takes_gaps).await;
+                let outcome = self.rule(tenant, &rule, span, accept_gaps).await;
                 (rule, outcome)
             })
             .buffered(RULES_AT_ONCE)
             .collect()
             .await;
         let works = evaluated.iter().any(|(_, outcome)| outcome.is_ok());
-        patience.attempts += 1;
+        retries.attempts += 1;
         let mut given_up = BTreeSet::new();
         let mut outcomes = Vec::new();
         for (rule, outcome) in evaluated {
             match outcome {
                 Ok(outcome) => outcomes.push(outcome),
-                Err(error) if works && (patience.attempts >= ATTEMPTS_MAX || patience.given_up.contains(&rule.id)) => {
+                Err(error) if works && (retries.attempts >= ATTEMPTS_MAX || retries.given_up.contains(&rule.id)) => {
                     tracing::warn!(%tenant, rule = rule.id, %error, "a recording rule is given up for one window: others of the tenant work");
                     outcomes.push(failed(&rule, error.to_string()));
                     given_up.insert(rule.id);
@@ -77,16 +78,23 @@ impl Evaluator {
                 Err(error) => return Err(error),
             }
         }
-        *patience = Patience { attempts: 0, given_up };
-        let (Span { start_ms, end_ms }, rules) = (span, without_doubles(outcomes));
+        *retries = RetryState { attempts: 0, given_up };
+        let (Span { start_ms, end_ms }, rules) = (span, fail_duplicates(outcomes));
         Ok(Window { start_ms, end_ms, rules, ended: Vec::new() })
     }
 
-    /// An error may be gone in a moment; what cannot be otherwise is an outcome. `takes_gaps`: what is left out stays out.
-    async fn rule(&self, tenant: &TenantId, rule: &Rule, span: Span, takes_gaps: bool) -> Result<Outcome, StatusError> {
+    /// Evaluates one rule. Transient failures are returned as errors, and permanent ones as a failed outcome. With `accept_gaps`, an answer
+    /// that excludes some data is accepted.
+    async fn rule(
+        &self,
+        tenant: &TenantId,
+        rule: &Rule,
+        span: Span,
+        accept_gaps: bool,
+    ) -> Result<Outcome, StatusError> {
         let groups = tokio::select! {
             biased;
-            groups = self.groups(tenant, rule, span, takes_gaps) => groups,
+            groups = self.groups(tenant, rule, span, accept_gaps) => groups,
             () = self.clock.sleep(self.within) => {
                 let why = format!("it took longer than {:?}: add matchers, or group by less", self.within);
                 Err(StatusError::new(ErrorCode::DeadlineExceeded, why))
@@ -117,7 +125,7 @@ impl Evaluator {
         tenant: &TenantId,
         rule: &Rule,
         span: Span,
-        takes_gaps: bool,
+        accept_gaps: bool,
     ) -> Result<Vec<GroupTotal>, StatusError> {
         let Asked { profile_type, selector } = rule.spec.asked().map_err(|error| StatusError::from_coded(&error))?;
         let query = WindowQuery {
@@ -132,10 +140,10 @@ impl Evaluator {
         let Answer { value, set_aside } = self.querier.window_totals(query).await?;
         if !set_aside.is_empty() {
             let left_out = set_aside.join("; ");
-            if !takes_gaps {
+            if !accept_gaps {
                 return Err(StatusError::unavailable(format!("the answer would leave out {left_out}")));
             }
-            // Who cannot be reached may be in a moment; data that is damaged does not come back.
+            // The retries were for members that are briefly unreachable. Damaged data does not come back, so use what is available.
             tracing::warn!(%tenant, rule = rule.id, left_out, "a recording rule does without some data");
         }
         Ok(value)
@@ -151,8 +159,8 @@ fn failed(rule: &Rule, why: String) -> Outcome {
     Outcome { failed: Some(why), ..outcome(rule) }
 }
 
-/// A series that two rules write would have two values: the rule that was there first has it.
-fn without_doubles(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
+/// Fails any rule that writes the same series as an earlier rule, because that series would get two values.
+fn fail_duplicates(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
     let mut seen: BTreeMap<BTreeMap<String, String>, String> = BTreeMap::new();
     for outcome in &mut outcomes {
         let first = outcome.series.iter().find_map(|series| seen.get(&series.labels).map(|id| (id.clone(), series)));

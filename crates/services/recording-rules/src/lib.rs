@@ -1,8 +1,8 @@
-//! Recording rules: metrics of profiles, one value a window, written to a Prometheus (`settings.v1.RecordingRulesService`;
+//! Recording rules compute metrics from profiles and write them to a Prometheus (`settings.v1.RecordingRulesService`;
 //! `docs/formats/recording-rules.md`).
 //!
-//! Each rule yields exactly one value per window, even if processes crash, sleep or run at the same time. This crate does not depend on the querier:
-//! it reads profiles through [`WindowTotals`].
+//! Each rule yields exactly one value per window, even if processes crash, are suspended or run concurrently. This crate does not depend on
+//! the querier: it reads profiles through [`WindowTotals`].
 
 mod config;
 mod rule;
@@ -43,13 +43,14 @@ const WHAT: &str = "recording rules";
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Tells whether this process evaluates a tenant's rules now. Two owners at once cost work, never a value.
+/// Decides whether this process evaluates a tenant's rules. If two processes both own a tenant, work is duplicated but the values stay
+/// correct.
 pub trait RuleOwnership: fmt::Debug + Send + Sync {
-    /// Asked before each window.
+    /// Whether this process owns the tenant now. Called before each window.
     fn owns(&self, tenant: &TenantId) -> bool;
 }
 
-/// The only process there is owns the rules of all tenants.
+/// The ownership for a single process, which evaluates the rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnsAllRules;
 
@@ -59,18 +60,18 @@ impl RuleOwnership for OwnsAllRules {
     }
 }
 
-/// What recording rules work with.
+/// The dependencies of [`RecordingRules`].
 #[derive(Clone)]
 pub struct RecordingRulesDeps {
     /// Answers the queries of rules.
     pub querier: Arc<dyn WindowTotals>,
-    /// Where rules and windows are kept.
+    /// The bucket that stores rules and evaluated windows.
     pub bucket: Bucket,
-    /// How many rules a tenant may have.
+    /// Provides each tenant's maximum number of rules and its provisioned rules.
     pub limits: Arc<dyn LimitsSource>,
-    /// Whose rules are evaluated here.
+    /// Decides which tenants this process evaluates.
     pub ownership: Arc<dyn RuleOwnership>,
-    /// Time.
+    /// The source of time and of random ids.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -82,42 +83,42 @@ impl fmt::Debug for RecordingRulesDeps {
     }
 }
 
-/// Why the settings of recording rules cannot work.
+/// Why the configuration of recording rules is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum RulesConfigError {
-    /// No URL, or none of HTTP.
+    /// The URL is missing or is not an HTTP URL.
     #[error("recording-rules.remote-write-url is {url:?}: set it to a URL such as http://prometheus:9090/api/v1/write")]
     Url {
-        /// As it was given.
+        /// The configured URL, without any password.
         url: String,
     },
-    /// No header.
+    /// A header name or value is invalid.
     #[error("{key}: not a valid HTTP header")]
     Header {
-        /// The key that it was given by.
+        /// The configuration key that sets the header.
         key: &'static str,
     },
-    /// Two kinds of credentials.
+    /// Both a user name and a bearer token are set.
     #[error("recording-rules.remote-write-username and recording-rules.remote-write-bearer-token exclude each other")]
-    TwoWaysIn,
-    /// Too short, too long, or not whole.
+    ConflictingCredentials,
+    /// The interval is out of range or not a whole number of seconds.
     #[error("recording-rules.interval must be from 1s to 1d, in whole seconds")]
     Interval,
-    /// No label.
+    /// The tenant label is not a valid label name.
     #[error("recording-rules.tenant-label {label:?} is not a valid label name")]
     TenantLabel {
-        /// As it was given.
+        /// The configured label.
         label: String,
     },
-    /// No client could be made.
+    /// The HTTP client could not be created.
     #[error("make a client for remote write")]
     Client(#[source] reqwest::Error),
-    /// The registry refuses.
+    /// The metrics could not be registered.
     #[error("register the metrics of recording rules")]
     Metrics(#[from] prometheus::Error),
 }
 
-/// The service and its background work. Cheap to clone.
+/// The recording rules API and the background evaluation. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct RecordingRules {
     store: RuleStore,
@@ -127,13 +128,13 @@ pub struct RecordingRules {
 }
 
 impl RecordingRules {
-    /// Rules that are kept in this bucket. [`run`](Self::run) evaluates them.
+    /// Creates the service. Rules are not evaluated until you call [`run`](Self::run).
     pub fn new(config: RecordingRulesConfig, deps: RecordingRulesDeps) -> Result<Self, RulesConfigError> {
         let receiver = Arc::new(RemoteWrite::new(&config)?);
         Self::with_receiver(config, deps, receiver)
     }
 
-    /// Refuses what [`new`](Self::new) would refuse of the configuration. Sends no request.
+    /// Validates the configuration as [`new`](Self::new) would, without sending a request.
     pub fn check(config: &RecordingRulesConfig) -> Result<(), RulesConfigError> {
         RemoteWrite::new(config)?;
         check_series(config)
@@ -152,7 +153,8 @@ impl RecordingRules {
         Ok(Self { store, limits, clock, ruler })
     }
 
-    /// Evaluates the rules of the tenants that this process owns, until stopped; a window that is not done by then is done by the next owner.
+    /// Evaluates the rules of the tenants that this process owns, until `stop` is cancelled. The next owner completes any unfinished
+    /// window.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             stop.run_until_cancelled(self.ruler.run()).await;
@@ -185,8 +187,8 @@ impl RecordingRules {
             })
     }
 
-    /// Those that requests made, and those of the configuration.
-    async fn all(&self, tenant: &TenantId) -> Result<store::ById, StatusError> {
+    /// All rules of a tenant: those created through the API and those from the configuration.
+    async fn all(&self, tenant: &TenantId) -> Result<store::RulesById, StatusError> {
         let mut rules = self.store.load(tenant).await?;
         let provisioned = &self.limits.for_tenant(tenant).recording_rules;
         rules.extend(provisioned.iter().map(|(id, spec)| (id.to_owned(), Rule::provisioned(id, spec, 0))));
@@ -257,7 +259,7 @@ impl RecordingRules {
 
     async fn delete(&self, tenant: &TenantId, id: &str) -> Result<v1::DeleteRecordingRuleResponse, StatusError> {
         refuse_provisioned(id)?;
-        let removed = |rules: &mut store::ById| rules.remove(id).map(drop).ok_or_else(|| missing(id));
+        let removed = |rules: &mut store::RulesById| rules.remove(id).map(drop).ok_or_else(|| missing(id));
         self.store.change(tenant, removed).await?;
         Ok(v1::DeleteRecordingRuleResponse {})
     }

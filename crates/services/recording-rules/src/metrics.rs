@@ -1,12 +1,12 @@
-//! Numbers of recording rules.
+//! The metrics of recording rules.
 
 use prometheus::{Gauge, IntCounter, IntCounterVec, Opts, Registry};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
-    /// By outcome.
+    /// Labelled by outcome.
     pub(crate) evaluations: IntCounterVec,
-    /// By outcome.
+    /// Labelled by outcome.
     pub(crate) samples: IntCounterVec,
     pub(crate) retries: IntCounter,
     pub(crate) skipped_windows: IntCounter,

@@ -1,4 +1,4 @@
-//! Samples to a Prometheus: remote write 1.0 (<https://prometheus.io/docs/specs/prw/remote_write_spec/>).
+//! Sends samples to a Prometheus with remote write 1.0 (<https://prometheus.io/docs/specs/prw/remote_write_spec/>).
 
 use std::fmt;
 use std::time::Duration;
@@ -16,44 +16,43 @@ use crate::RulesConfigError;
 use crate::config::RecordingRulesConfig;
 use crate::window::{Labels, Window};
 
-/// Samples of one request.
+/// Maximum number of samples per request.
 const SAMPLES_MAX: usize = 2000;
-/// Bytes of a refusal that are looked at.
-const REFUSAL_BYTES_MAX: usize = 512;
+/// How much of an error response's body is read.
+const ERROR_BODY_BYTES_MAX: usize = 512;
 const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
 
-/// Who takes samples. A trait, so that tests see every request and refuse what they like.
+/// The destination of samples. It is a trait so that tests can inspect and reject requests.
 #[async_trait]
 pub(crate) trait Receiver: fmt::Debug + Send + Sync {
     /// Writes one encoded request.
-    async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), Refusal>;
+    async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), WriteError>;
 }
 
-/// Why samples were not taken.
+/// Why the receiver did not accept a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
-    /// The same may be taken another time.
+pub(crate) enum WriteError {
+    /// The same request may succeed later.
     #[error("{why}")]
-    Later { why: String, after: Option<Duration> },
-    /// The same will never be taken.
+    Retryable { why: String, after: Option<Duration> },
+    /// The same request will never succeed.
     #[error("{why}")]
-    Never { why: String },
+    Permanent { why: String },
 }
 
-/// The value that says: this series has ended. It is one certain NaN
-/// (<https://prometheus.io/docs/specs/prw/remote_write_spec/#stale-markers>).
+/// The special NaN that marks the end of a series (<https://prometheus.io/docs/specs/prw/remote_write_spec/#stale-markers>).
 const STALE_MARKER: u64 = 0x7ff0_0000_0000_0002;
 
-/// A request of one rule, or of the series that ended.
+/// An encoded request with samples of one rule, or with stale markers.
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
-    /// Id of the rule.
+    /// The id of the rule; `None` for stale markers.
     pub(crate) rule: Option<&'a str>,
     pub(crate) samples: usize,
     pub(crate) body: Bytes,
 }
 
-/// Requests for all that a window says.
+/// Encodes all samples and stale markers of a window as requests.
 pub(crate) fn requests(window: &Window) -> impl Iterator<Item = Request<'_>> {
     let of_rules = window.rules.iter().map(|outcome| {
         let series = outcome.series.iter().map(|series| (&series.labels, series.value as f64));
@@ -78,7 +77,7 @@ fn request(samples: &[(&Labels, f64)], at_ms: i64) -> Bytes {
     compressed.expect("some thousand samples are less than Snappy's 4 GiB").into()
 }
 
-/// A server that speaks remote write.
+/// The HTTP client for a remote write endpoint.
 pub(crate) struct RemoteWrite {
     http: reqwest::Client,
     url: reqwest::Url,
@@ -102,7 +101,7 @@ impl RemoteWrite {
         let http = reqwest::Client::builder()
             .timeout(config.timeout)
             .connect_timeout(config.timeout.min(Duration::from_secs(10)))
-            // Credentials go where they were meant to go.
+            // Do not follow redirects, so that credentials go only to the configured URL.
             .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(RulesConfigError::Client)?;
@@ -126,7 +125,7 @@ fn headers(config: &RecordingRulesConfig) -> Result<HeaderMap, RulesConfigError>
             Some(format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(pair)))
         }
         (true, false) => Some(format!("Bearer {}", config.bearer_token.expose())),
-        (false, false) => return Err(RulesConfigError::TwoWaysIn),
+        (false, false) => return Err(RulesConfigError::ConflictingCredentials),
     };
     if let Some(authorization) = authorization {
         let key = "recording-rules.remote-write-bearer-token";
@@ -152,7 +151,7 @@ fn secret(mut value: HeaderValue) -> HeaderValue {
 
 #[async_trait]
 impl Receiver for RemoteWrite {
-    async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), Refusal> {
+    async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), WriteError> {
         let mut headers = self.headers.clone();
         if let Some(name) = &self.tenant_header {
             let value = HeaderValue::from_str(tenant.as_str()).expect("a tenant id is plain ASCII");
@@ -160,37 +159,37 @@ impl Receiver for RemoteWrite {
         }
         let request = self.http.post(self.url.clone()).headers(headers).body(body);
         let response = request.send().await.map_err(|error| {
-            // Its own text ends with the URL, which may hold a password.
+            // Remove the URL from the error, because it may contain a password.
             let why = format!("the receiver cannot be reached: {}", with_causes(&error.without_url()));
-            Refusal::Later { why, after: None }
+            WriteError::Retryable { why, after: None }
         })?;
         let status = response.status();
         if status.is_success() {
             return Ok(());
         }
         let after = retry_after(response.headers(), self.timeout);
-        let why = format!("the receiver answered {status}: {}", refusal(response).await);
+        let why = format!("the receiver answered {status}: {}", read_error_body(response).await);
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            Err(Refusal::Later { why, after })
+            Err(WriteError::Retryable { why, after })
         } else {
-            Err(Refusal::Never { why })
+            Err(WriteError::Permanent { why })
         }
     }
 }
 
-/// Not longer than one may wait for an answer.
+/// The `Retry-After` header in seconds, capped at `max`.
 fn retry_after(headers: &HeaderMap, max: Duration) -> Option<Duration> {
     let seconds = headers.get(header::RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     Some(Duration::from_secs(seconds).min(max))
 }
 
-async fn refusal(mut response: reqwest::Response) -> String {
+async fn read_error_body(mut response: reqwest::Response) -> String {
     let mut text = Vec::new();
-    while text.len() < REFUSAL_BYTES_MAX {
+    while text.len() < ERROR_BODY_BYTES_MAX {
         let Ok(Some(chunk)) = response.chunk().await else { break };
         text.extend_from_slice(&chunk);
     }
-    text.truncate(REFUSAL_BYTES_MAX);
+    text.truncate(ERROR_BODY_BYTES_MAX);
     String::from_utf8_lossy(&text).trim().to_owned()
 }
 
@@ -206,7 +205,7 @@ mod tests {
         Series { labels, value }
     }
 
-    /// What one rule has to say at second 1, and what ended.
+    /// A window that ends at second 1, with the series of one rule and the series that have ended.
     fn window(series: Vec<Series>, ended: Vec<Labels>) -> Window {
         let outcome = Outcome { id: "r".to_owned(), generation: 1, series, failed: None, waiting: Vec::new() };
         Window { start_ms: 0, end_ms: 1000, rules: vec![outcome], ended }
@@ -233,7 +232,7 @@ mod tests {
             &[0x12, 12, 0x09, 0, 0, 0, 0, 0, 0, 8, 0x40, 0x10, 0xe8, 7],
         ];
         assert_eq!(hex::encode(plain(value)), hex::encode(expected.concat()));
-        // The same but for its value.
+        // A stale marker differs only in its value.
         let mut stale = expected.concat();
         let at = stale.len() - 11;
         stale[at..at + 8].copy_from_slice(&0x7ff0_0000_0000_0002_u64.to_le_bytes());

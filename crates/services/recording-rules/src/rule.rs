@@ -1,4 +1,4 @@
-//! A rule: what a request may ask for, what is kept of it, and how clients read it.
+//! A recording rule: how it is parsed from a request, stored and returned to clients.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use flamelake_model::StatusError;
 use flamelake_model::recording_rule::RuleSpec;
 use serde::{Deserialize, Serialize};
 
-/// A rule as it is kept.
+/// A rule in its stored form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rule {
     pub(crate) id: String,
@@ -16,13 +16,13 @@ pub(crate) struct Rule {
     pub(crate) spec: RuleSpec,
     pub(crate) generation: i64,
     pub(crate) created_at_ms: i64,
-    /// Of the configuration, and never kept.
+    /// True for a rule from the configuration. Such rules are never stored.
     #[serde(skip)]
     pub(crate) provisioned: bool,
 }
 
 impl Rule {
-    /// The rule that a request asks for; `id`, generation and time of creation are the caller's to set.
+    /// Validates a request and converts it to a rule. The caller sets the final id, generation and creation time.
     pub(crate) fn parse(request: v1::UpsertRecordingRuleRequest) -> Result<Self, StatusError> {
         let spec = RuleSpec {
             metric_name: request.metric_name,
@@ -35,19 +35,19 @@ impl Rule {
         Ok(Self { id: request.id, spec, generation: request.generation, created_at_ms: 0, provisioned: false })
     }
 
-    /// One of the configuration.
+    /// Creates a rule from the configuration.
     pub(crate) fn provisioned(id: &str, spec: &RuleSpec, created_at_ms: i64) -> Self {
         Self { id: id.to_owned(), spec: spec.clone(), generation: 1, created_at_ms, provisioned: true }
     }
 
-    /// As clients read it.
+    /// Converts the rule to its API message.
     pub(crate) fn message(&self) -> v1::RecordingRule {
         let pair = |(name, value): (&String, &String)| LabelPair { name: name.clone(), value: value.clone() };
         let spec = &self.spec;
         v1::RecordingRule {
             id: self.id.clone(),
             metric_name: spec.metric_name.clone(),
-            // Checked before it was kept.
+            // This cannot fail, because the rule was validated before it was stored.
             profile_type: spec.asked().map(|asked| asked.profile_type.to_string()).unwrap_or_default(),
             matchers: spec.matchers.clone(),
             group_by: spec.group_by.clone(),
@@ -68,7 +68,7 @@ fn external_labels(given: Vec<LabelPair>) -> Result<BTreeMap<String, String>, St
     let mut labels = BTreeMap::new();
     for LabelPair { name, value } in given {
         if labels.insert(name.clone(), value).is_some() {
-            return Err(wrong(format!("external label {name:?} is given twice")));
+            return Err(invalid(format!("external label {name:?} is given twice")));
         }
     }
     Ok(labels)
@@ -77,12 +77,12 @@ fn external_labels(given: Vec<LabelPair>) -> Result<BTreeMap<String, String>, St
 fn function(filter: Option<v1::StacktraceFilter>) -> Result<Option<String>, StatusError> {
     let Some(function) = filter.and_then(|filter| filter.function_name) else { return Ok(None) };
     if function.metric_type != v1::MetricType::Total as i32 {
-        return Err(wrong(format!("metric_type {} is not known: use TOTAL", function.metric_type)));
+        return Err(invalid(format!("metric_type {} is not known: use TOTAL", function.metric_type)));
     }
     Ok(Some(function.function_name))
 }
 
-fn wrong(why: String) -> StatusError {
+fn invalid(why: String) -> StatusError {
     StatusError::invalid_argument(why)
 }
 
@@ -124,7 +124,7 @@ mod tests {
             function_name: Some(v1::StacktraceFilterFunctionName { function_name: name.to_owned(), metric_type }),
         };
         type Change = Box<dyn Fn(&mut v1::UpsertRecordingRuleRequest)>;
-        let wrong: Vec<(&str, Change)> = vec![
+        let invalid: Vec<(&str, Change)> = vec![
             ("metric_name", Box::new(|r| r.metric_name = String::new())),
             ("metric_name", Box::new(|r| r.metric_name = "1a".to_owned())),
             ("metric_name", Box::new(|r| r.metric_name = "a-b".to_owned())),
@@ -147,7 +147,7 @@ mod tests {
             ("function_name", Box::new(move |r| r.stacktrace_filter = Some(filter("", 0)))),
             ("metric_type", Box::new(move |r| r.stacktrace_filter = Some(filter("f", 1)))),
         ];
-        for (number, (part, change)) in wrong.into_iter().enumerate() {
+        for (number, (part, change)) in invalid.into_iter().enumerate() {
             let mut request = request();
             change(&mut request);
             let error = Rule::parse(request).unwrap_err();

@@ -1,4 +1,5 @@
-//! The life of rules: one task for each tenant that this process owns, one window after the other, each stored before it is sent.
+//! Schedules the evaluation of rules. Each tenant that this process owns has a task that evaluates its windows in order, and stores each
+//! window before sending it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -15,22 +16,22 @@ use tokio::task::{AbortHandle, JoinSet};
 use tracing::{info, warn};
 
 use crate::config::RecordingRulesConfig;
-use crate::evaluate::{Evaluator, Patience};
+use crate::evaluate::{Evaluator, RetryState};
 use crate::metrics::Metrics;
-use crate::remote_write::{Receiver, Refusal, Request, requests};
+use crate::remote_write::{Receiver, Request, WriteError, requests};
 use crate::rule::Rule;
-use crate::store::{ById, RuleStore};
-use crate::window::{Next, OpenSeries, Outcome, Schedule, Window};
+use crate::store::{RuleStore, RulesById};
+use crate::window::{NextStep, OpenSeries, Outcome, Schedule, Window};
 use crate::{RecordingRulesDeps, RuleOwnership};
 
-/// Windows that are evaluated at the same time, of all tenants.
+/// The number of windows that are evaluated concurrently, across all tenants.
 const WINDOWS_AT_ONCE: usize = 8;
-/// A rule has half of the interval for a window, or so long.
+/// A rule gets half of the interval to evaluate a window, but at least this long.
 const EVALUATE_WITHIN_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// See the module.
+/// Runs the evaluation tasks of all tenants that this process owns.
 #[derive(Debug)]
 pub(crate) struct Ruler {
     store: RuleStore,
@@ -43,23 +44,23 @@ pub(crate) struct Ruler {
     schedule: Schedule,
     interval: Duration,
     turns: Semaphore,
-    /// When the oldest window ended, or ends, that is not sent.
+    /// For each tenant, the end time of the oldest window that has not been sent. It may be in the future.
     unsent: Mutex<HashMap<TenantId, i64>>,
 }
 
-/// The newest window, known to have arrived.
+/// The newest window that is known to have been delivered.
 #[derive(Clone, Debug, Default)]
-struct Arrived {
+struct DeliveredWindow {
     place: Place,
-    /// `None`: there was never one.
+    /// `None` if the tenant has no window yet.
     end_ms: Option<i64>,
     start_ms: i64,
-    /// Rules that it has an outcome of.
+    /// The ids of the rules that have an outcome in the window.
     rules: BTreeSet<String>,
     open_series: Arc<OpenSeries>,
 }
 
-impl Arrived {
+impl DeliveredWindow {
     fn of(place: Place, window: &Window) -> Self {
         let rules = window.rules.iter().map(|outcome| outcome.id.clone()).collect();
         let open_series = Arc::new(window.open_series());
@@ -67,17 +68,17 @@ impl Arrived {
     }
 }
 
-/// What a tenant's task knows between windows.
+/// The state that a tenant's task keeps between windows.
 #[derive(Debug, Default)]
 struct Progress {
-    arrived: Option<Arrived>,
-    patience: Patience,
+    delivered: Option<DeliveredWindow>,
+    retries: RetryState,
     failures: u32,
-    /// Since when rules of the configuration are known here, Unix milliseconds.
-    seen: HashMap<String, i64>,
+    /// When this process first saw each rule from the configuration, in Unix milliseconds.
+    first_seen: HashMap<String, i64>,
 }
 
-/// Why a window is not done.
+/// Why a window could not be completed.
 #[derive(Debug, thiserror::Error)]
 enum StepError {
     #[error(transparent)]
@@ -117,7 +118,7 @@ impl Ruler {
         }
     }
 
-    /// Looks for tenants and works for those that are its own. Dropping it stops all work.
+    /// Periodically discovers tenants, and runs a task for each one that this process owns. Dropping the future stops all tasks.
     pub(crate) async fn run(self: &Arc<Self>) {
         let mut tasks = JoinSet::new();
         let mut running: HashMap<TenantId, AbortHandle> = HashMap::new();
@@ -137,12 +138,12 @@ impl Ruler {
                 }
                 Err(error) => info!(%error, "tenants with recording rules cannot be listed; it is tried again later"),
             }
-            self.tell_lag();
+            self.update_lag();
             self.clock.sleep(self.interval.min(PAUSE_MAX)).await;
         }
     }
 
-    /// Who has, or had, rules.
+    /// The tenants that have rules or once had any.
     async fn tenants(&self) -> Result<BTreeSet<TenantId>, StatusError> {
         let mut tenants: BTreeSet<TenantId> = self.store.tenants().await?.into_iter().collect();
         let mut others = self.limits.named();
@@ -169,33 +170,33 @@ impl Ruler {
                     pause
                 }
             };
-            self.tell_lag();
+            self.update_lag();
             self.clock.sleep(pause).await;
         }
         self.unsent.lock().remove(&tenant);
     }
 
-    /// One window, or none if none is due. How long to wait for the next.
+    /// Evaluates, stores and sends the next window if it is due. Returns how long to wait before the next step.
     async fn step(&self, tenant: &TenantId, progress: &mut Progress) -> Result<Duration, StepError> {
-        let arrived = match progress.arrived.clone() {
-            Some(arrived) => arrived,
-            None => self.newest_arrived(tenant, progress.failures > 0).await?,
+        let delivered = match progress.delivered.clone() {
+            Some(delivered) => delivered,
+            None => self.resend_newest(tenant, progress.failures > 0).await?,
         };
-        progress.arrived = Some(arrived.clone());
-        let rules = self.rules(tenant, &arrived, &mut progress.seen).await?;
-        // Without any rule there is one more window, which ends the series of the last ones.
-        let to_end = arrived
-            .end_ms
-            .filter(|end_ms| !arrived.open_series.is_empty() && self.schedule.is_kept(*end_ms, self.now_ms()));
+        progress.delivered = Some(delivered.clone());
+        let rules = self.rules(tenant, &delivered, &mut progress.first_seen).await?;
+        // After the last rule is deleted, one more window is needed to mark its series as stale.
+        let to_end = delivered.end_ms.filter(|end_ms| {
+            !delivered.open_series.is_empty() && self.schedule.is_within_catch_up(*end_ms, self.now_ms())
+        });
         let Some(created_at_ms) = rules.values().map(|rule| rule.created_at_ms).min().or(to_end) else {
             self.unsent.lock().remove(tenant);
             return Ok(self.interval);
         };
-        let (span, skipped_ms) = match self.schedule.next(arrived.end_ms, created_at_ms, self.now_ms()) {
-            Next::Due { span, skipped_ms } => (span, skipped_ms),
-            Next::At { ms, end_ms } => {
+        let (span, skipped_ms) = match self.schedule.next(delivered.end_ms, created_at_ms, self.now_ms()) {
+            NextStep::Due { span, skipped_ms } => (span, skipped_ms),
+            NextStep::At { ms, end_ms } => {
                 self.unsent.lock().insert(tenant.clone(), end_ms);
-                // A clock that jumps, and rules that come, are seen soon enough.
+                // Wait at most one interval, so that clock jumps and new rules are noticed in time.
                 let wait = Duration::from_millis(u64::try_from(ms - self.now_ms()).unwrap_or_default());
                 return Ok(wait.clamp(Duration::from_millis(1), self.interval));
             }
@@ -209,63 +210,67 @@ impl Ruler {
         let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end_ms).collect();
         let window = {
             let _turn = self.turns.acquire().await;
-            self.evaluator.window(tenant, due, span, &mut progress.patience).await?.after(&arrived.open_series)
+            self.evaluator
+                .window(tenant, due, span, &mut progress.retries)
+                .await?
+                .end_missing_series(&delivered.open_series)
         };
-        // From here on it may be stored, by whomever.
-        progress.arrived = None;
-        let Some(place) = self.store.windows.put_after(&arrived.place, tenant, &window).await? else {
+        // From here on, this or another process may have stored the window. After an error, reload the newest one from the bucket.
+        progress.delivered = None;
+        let Some(place) = self.store.windows.put_after(&delivered.place, tenant, &window).await? else {
             info!(%tenant, "another process was first with a window of recording rules");
             return Ok(Duration::ZERO);
         };
         self.count(&window);
         self.send(tenant, &window).await?;
-        progress.arrived = Some(Arrived::of(place, &window));
+        progress.delivered = Some(DeliveredWindow::of(place, &window));
         Ok(Duration::ZERO)
     }
 
-    /// Those that requests made, and those of the configuration: these count since the newest window if they are in it, else from now on.
+    /// Loads the stored rules and adds those from the configuration. The latter have no creation time: they count from the newest window if
+    /// they appear in it, and otherwise from when they were first seen.
     async fn rules(
         &self,
         tenant: &TenantId,
-        arrived: &Arrived,
-        seen: &mut HashMap<String, i64>,
-    ) -> Result<ById, StatusError> {
+        delivered: &DeliveredWindow,
+        first_seen: &mut HashMap<String, i64>,
+    ) -> Result<RulesById, StatusError> {
         let mut rules = self.store.load(tenant).await?;
         let provisioned = &self.limits.for_tenant(tenant).recording_rules;
-        seen.retain(|id, _| provisioned.iter().any(|(known, _)| known == id));
+        first_seen.retain(|id, _| provisioned.iter().any(|(known, _)| known == id));
         let now_ms = self.now_ms();
         for (id, spec) in provisioned.iter() {
-            let first_seen_ms = *seen.entry(id.to_owned()).or_insert(now_ms);
-            let created_at_ms = if arrived.rules.contains(id) { arrived.start_ms } else { first_seen_ms };
+            let first_seen_ms = *first_seen.entry(id.to_owned()).or_insert(now_ms);
+            let created_at_ms = if delivered.rules.contains(id) { delivered.start_ms } else { first_seen_ms };
             rules.insert(id.to_owned(), Rule::provisioned(id, spec, created_at_ms));
         }
         Ok(rules)
     }
 
-    /// The newest window is sent again: whoever stored it may have died before it arrived.
-    async fn newest_arrived(&self, tenant: &TenantId, is_again: bool) -> Result<Arrived, StepError> {
+    /// Loads the newest stored window and sends it again, because the process that stored it may have crashed before delivering it.
+    async fn resend_newest(&self, tenant: &TenantId, is_retry: bool) -> Result<DeliveredWindow, StepError> {
         let Some((place, window)) = self.store.windows.newest(tenant).await? else {
-            return Ok(Arrived::default());
+            return Ok(DeliveredWindow::default());
         };
         self.unsent.lock().insert(tenant.clone(), window.end_ms);
-        if self.schedule.is_kept(window.end_ms, self.now_ms()) {
+        if self.schedule.is_within_catch_up(window.end_ms, self.now_ms()) {
             self.send(tenant, &window).await?;
-        } else if is_again {
+        } else if is_retry {
             self.metrics.skipped_windows.inc();
             warn!(%tenant, "a window of recording rules could not be sent while it was young enough (recording-rules.catch-up)");
         }
-        Ok(Arrived::of(place, &window))
+        Ok(DeliveredWindow::of(place, &window))
     }
 
     async fn send(&self, tenant: &TenantId, window: &Window) -> Result<(), StepError> {
         for Request { rule, samples, body } in requests(window) {
             let outcome = match self.receiver.write(tenant, body).await {
                 Ok(()) => "sent",
-                Err(Refusal::Never { why }) => {
+                Err(WriteError::Permanent { why }) => {
                     warn!(%tenant, rule, samples, why, "samples of a recording rule are dropped");
                     "refused"
                 }
-                Err(Refusal::Later { why, after }) => return Err(StepError::Refused { why, after }),
+                Err(WriteError::Retryable { why, after }) => return Err(StepError::Refused { why, after }),
             };
             self.metrics.samples.with_label_values(&[outcome]).inc_by(samples as u64);
         }
@@ -286,7 +291,7 @@ impl Ruler {
         }
     }
 
-    fn tell_lag(&self) {
+    fn update_lag(&self) {
         let due_ms = self.now_ms() - self.schedule.delay_ms;
         let oldest = self.unsent.lock().values().min().copied();
         let lag_ms = oldest.map_or(0, |end_ms| (due_ms - end_ms).max(0));

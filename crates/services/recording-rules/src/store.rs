@@ -1,4 +1,4 @@
-//! Rules in the bucket, and which tenants have any.
+//! Stores rules and evaluated windows in the bucket, and lists the tenants that have rules.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,21 @@ use serde::{Deserialize, Serialize};
 use crate::rule::Rule;
 use crate::window::Window;
 
-/// One empty object for each tenant that has, or had, rules: so that nobody has to look at all tenants.
+/// The prefix of one empty marker object for each tenant that has or had rules. It avoids scanning all tenants.
 const TENANTS: &str = "recording-rules/";
 
-/// Rules by id, which is the order of their creation.
-pub(crate) type ById = BTreeMap<String, Rule>;
+/// Rules sorted by id, which is also the order of their creation.
+pub(crate) type RulesById = BTreeMap<String, Rule>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct All {
-    rules: ById,
+struct RulesDocument {
+    rules: RulesById,
 }
 
-/// See the module.
+/// The rules and windows of all tenants, as numbered documents in the bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct RuleStore {
-    rules: Numbered<All>,
+    rules: Numbered<RulesDocument>,
     pub(crate) windows: Numbered<Window>,
 }
 
@@ -36,29 +36,29 @@ impl RuleStore {
         Self { rules, windows }
     }
 
-    pub(crate) async fn load(&self, tenant: &TenantId) -> Result<ById, StatusError> {
+    pub(crate) async fn load(&self, tenant: &TenantId) -> Result<RulesById, StatusError> {
         Ok(self.rules.newest(tenant).await?.map(|(_, all)| all.rules).unwrap_or_default())
     }
 
     pub(crate) async fn change(
         &self,
         tenant: &TenantId,
-        change: impl Fn(&mut ById) -> Result<(), StatusError>,
+        change: impl Fn(&mut RulesById) -> Result<(), StatusError>,
     ) -> Result<(), StatusError> {
-        // Before the rule: who looks for tenants must find this one.
+        // Write the marker before the rule, so that a tenant with rules is always discovered.
         let marked = self.rules.bucket().put(&format!("{TENANTS}{tenant}"), Bytes::new()).await;
         marked.map_err(|error| StatusError::from_coded(&error))?;
         self.rules.change(tenant, |all| change(&mut all.rules)).await
     }
 
-    /// Everybody of whom there is anything in the bucket.
+    /// All tenants that have any data in the bucket.
     pub(crate) async fn tenants_with_data(&self) -> Result<Vec<TenantId>, StatusError> {
         let listed = self.rules.bucket().list_folders("tenants/").await;
         let names = listed.map_err(|error| StatusError::from_coded(&error))?;
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
 
-    /// For whom requests made rules, or once did.
+    /// The tenants that have ever created rules through the API.
     pub(crate) async fn tenants(&self) -> Result<Vec<TenantId>, StatusError> {
         let listed = self.rules.bucket().list(TENANTS).await.map_err(|error| StatusError::from_coded(&error))?;
         Ok(listed.iter().filter_map(|entry| TenantId::parse(entry.key.strip_prefix(TENANTS)?).ok()).collect())

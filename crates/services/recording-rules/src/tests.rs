@@ -1,4 +1,4 @@
-//! Every window yields one value, whatever dies, sleeps or runs twice.
+//! Tests that every window yields exactly one value, even if processes crash, are suspended or run twice.
 
 mod chaos;
 mod kept;
@@ -21,31 +21,31 @@ use object_store::memory::InMemory;
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use super::remote_write::Refusal;
+use super::remote_write::WriteError;
 use super::*;
 
 const CPU: &str = r#"{__profile_type__="process_cpu:cpu:nanoseconds:cpu:nanoseconds"}"#;
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Never says the same twice, so that a window that is evaluated twice is seen.
+/// A fake querier that returns a new value on every call, which reveals any window that is evaluated twice.
 #[derive(Debug, Default)]
-struct Profiles {
-    asked: AtomicI64,
-    /// There are none any more.
-    are_gone: AtomicBool,
-    /// Those of the word `unsure` cannot be asked.
-    are_away: AtomicBool,
+struct FakeQuerier {
+    calls: AtomicI64,
+    /// If set, queries find no profiles.
+    is_empty: AtomicBool,
+    /// If set, queries whose selector contains `unsure` fail.
+    is_unavailable: AtomicBool,
 }
 
 #[async_trait]
-impl WindowTotals for Profiles {
+impl WindowTotals for FakeQuerier {
     async fn window_totals(&self, query: WindowQuery) -> Result<flamelake_model::Answer<Vec<GroupTotal>>, StatusError> {
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
-        if has("broken") || (has("unsure") && self.are_away.load(Ordering::Relaxed)) {
+        if has("broken") || (has("unsure") && self.is_unavailable.load(Ordering::Relaxed)) {
             return Err(StatusError::unavailable("ingester one: no"));
         }
-        let groups = match self.are_gone.load(Ordering::Relaxed) {
+        let groups = match self.is_empty.load(Ordering::Relaxed) {
             true => 0,
             false if has("many") => 5,
             false => usize::from(!has("nothing")),
@@ -54,7 +54,7 @@ impl WindowTotals for Profiles {
             group: query.group_by.iter().map(|_| Some(format!("g{number}"))).collect(),
             total: match &query.function {
                 Some(name) => name.len() as i64,
-                None => self.asked.fetch_add(1, Ordering::Relaxed),
+                None => self.calls.fetch_add(1, Ordering::Relaxed),
             },
         };
         let set_aside = if has("gaps") { vec!["ingester x: away".to_owned()] } else { Vec::new() };
@@ -62,27 +62,27 @@ impl WindowTotals for Profiles {
     }
 }
 
-/// What a receiver does with a request.
+/// How the fake receiver handles a request.
 #[derive(Clone, Debug)]
 enum Answer {
     Take,
-    /// Takes it, and says that it did not.
+    /// Accepts the samples, but reports a failure.
     TakeAndFail,
     Fail,
     Refuse,
 }
 
-/// Remembers all that it took: tenant and series, time in milliseconds, value.
+/// A fake receiver that records each accepted sample: tenant and series, time in milliseconds, and value.
 #[derive(Debug, Default)]
-struct Taken {
+struct FakeReceiver {
     samples: Mutex<Vec<(String, i64, f64)>>,
-    /// Series that ended, and when.
+    /// The series that were marked as stale, and when.
     ended: Mutex<Vec<(String, i64)>>,
-    /// The next answers; then everything is taken.
+    /// The responses to the next requests. After these, all requests are accepted.
     answers: Mutex<VecDeque<Answer>>,
 }
 
-impl Taken {
+impl FakeReceiver {
     fn of(&self, metric: &str) -> Vec<(i64, f64)> {
         let named = format!("__name__={metric}");
         let all = self.samples.lock();
@@ -91,13 +91,13 @@ impl Taken {
 }
 
 #[async_trait]
-impl Receiver for Taken {
-    async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), Refusal> {
+impl Receiver for FakeReceiver {
+    async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), WriteError> {
         let answer = self.answers.lock().pop_front().unwrap_or(Answer::Take);
-        let later = Refusal::Later { why: "503".to_owned(), after: None };
+        let later = WriteError::Retryable { why: "503".to_owned(), after: None };
         match answer {
             Answer::Fail => return Err(later),
-            Answer::Refuse => return Err(Refusal::Never { why: "400".to_owned() }),
+            Answer::Refuse => return Err(WriteError::Permanent { why: "400".to_owned() }),
             Answer::Take | Answer::TakeAndFail => {}
         }
         let plain = snap::raw::Decoder::new().decompress_vec(&body).unwrap();
@@ -108,7 +108,7 @@ impl Receiver for Taken {
             let [sample] = series.samples[..] else { panic!("one sample a series") };
             let series = format!("{tenant} {}", labels.join(" "));
             if sample.value.is_nan() {
-                // Prometheus takes only this one NaN for an end.
+                // Prometheus treats only this particular NaN as a stale marker.
                 assert_eq!(sample.value.to_bits(), 0x7ff0_0000_0000_0002);
                 self.ended.lock().push((series, sample.timestamp));
             } else {
@@ -123,19 +123,19 @@ struct World {
     bucket: Bucket,
     faults: Faults,
     clock: FakeClock,
-    profiles: Arc<Profiles>,
-    taken: Arc<Taken>,
+    profiles: Arc<FakeQuerier>,
+    receiver: Arc<FakeReceiver>,
     config: RecordingRulesConfig,
     limits: Limits,
 }
 
 impl World {
-    /// Its clock stands at the begin of a minute.
+    /// The clock starts on a whole minute.
     fn new(config: RecordingRulesConfig) -> Self {
         let faults = Faults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-        // The store's clock is the machine's.
+        // Start near the real time, because the in-memory store uses the system clock.
         let now = flamelake_runtime::clock::SystemClock::shared().unix_nanos();
         let clock = FakeClock::at_unix_nanos(now - now % 60_000_000_000 + 60_000_000_000);
         Self {
@@ -143,7 +143,7 @@ impl World {
             faults,
             clock,
             profiles: Arc::default(),
-            taken: Arc::default(),
+            receiver: Arc::default(),
             config,
             limits: Limits { max_recording_rules: 3, ..Limits::default() },
         }
@@ -158,15 +158,15 @@ impl World {
             clock: self.clock.shared(),
             registry: Registry::new(),
         };
-        let taken = Arc::clone(&self.taken) as Arc<dyn Receiver>;
-        RecordingRules::with_receiver(self.config.clone(), deps, taken).unwrap()
+        let receiver = Arc::clone(&self.receiver) as Arc<dyn Receiver>;
+        RecordingRules::with_receiver(self.config.clone(), deps, receiver).unwrap()
     }
 
     fn now_ms(&self) -> i64 {
         self.clock.unix_nanos() / 1_000_000
     }
 
-    /// Time passes second by second, and everybody does what is due.
+    /// Advances the clock one second at a time, and lets all due work run.
     async fn pass(&self, time: Duration) {
         for _ in 0..time.as_secs() {
             self.clock.advance(Duration::from_secs(1));
@@ -175,7 +175,7 @@ impl World {
     }
 }
 
-/// Nobody has anything to do any more.
+/// Yields until all tasks are idle.
 async fn settle() {
     for _ in 0..300 {
         tokio::task::yield_now().await;
@@ -200,7 +200,7 @@ fn run(rules: &RecordingRules) -> (tokio::task::JoinHandle<()>, CancellationToke
     (tokio::spawn(rules.clone().run(stop.clone())), stop)
 }
 
-/// Ends of so many windows, the first a minute after `start_ms`.
+/// The end times of `count` windows. The first ends a minute after `start_ms`.
 fn ends(start_ms: i64, count: i64) -> Vec<i64> {
     (1..=count).map(|number| start_ms + number * 60_000).collect()
 }
@@ -223,15 +223,15 @@ async fn each_window_is_sent_once_after_its_delay() {
     rules.upsert(&tenant("b"), rule("o", "nothing")).await.unwrap();
     let (task, stop) = run(&rules);
     world.pass(MINUTE * 2 - Duration::from_secs(1)).await;
-    assert!(world.taken.samples.lock().is_empty());
+    assert!(world.receiver.samples.lock().is_empty());
     world.pass(Duration::from_secs(1)).await;
-    assert_eq!(times(&world.taken.of("m")), ends(start, 1));
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 1));
     world.pass(MINUTE * 4).await;
-    assert_eq!(times(&world.taken.of("m")), ends(start, 5));
-    assert_eq!(world.taken.of("n").len(), 5 * 5);
-    assert_eq!(world.taken.of("o"), []);
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 5));
+    assert_eq!(world.receiver.of("n").len(), 5 * 5);
+    assert_eq!(world.receiver.of("o"), []);
     let series: std::collections::BTreeSet<String> =
-        world.taken.samples.lock().iter().map(|(series, _, _)| series.clone()).collect();
+        world.receiver.samples.lock().iter().map(|(series, _, _)| series.clone()).collect();
     assert_eq!(series.len(), 6);
     assert!(series.contains("a __name__=m pod=g0 team=x tenant=a") && series.contains("b __name__=n pod=g4 tenant=b"));
     stop.cancel();
@@ -244,17 +244,17 @@ async fn a_receiver_that_is_away_gets_every_window_and_one_that_refuses_the_next
     let (rules, start) = (world.rules(), world.now_ms());
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let _task = run(&rules);
-    world.taken.answers.lock().extend(vec![Answer::Fail; 12]);
+    world.receiver.answers.lock().extend(vec![Answer::Fail; 12]);
     world.pass(MINUTE * 4).await;
-    assert!(world.taken.of("m").is_empty());
+    assert!(world.receiver.of("m").is_empty());
     assert!(rules.ruler.lag_seconds() >= 60.0, "{}", rules.ruler.lag_seconds());
-    world.taken.answers.lock().clear();
+    world.receiver.answers.lock().clear();
     world.pass(MINUTE * 2).await;
-    assert_eq!(times(&world.taken.of("m")), ends(start, 5));
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 5));
     assert!(rules.ruler.lag_seconds() < 60.0);
-    world.taken.answers.lock().push_back(Answer::Refuse);
+    world.receiver.answers.lock().push_back(Answer::Refuse);
     world.pass(MINUTE * 2).await;
-    assert_eq!(times(&world.taken.of("m")), [ends(start, 5), vec![start + 7 * 60_000]].concat());
+    assert_eq!(times(&world.receiver.of("m")), [ends(start, 5), vec![start + 7 * 60_000]].concat());
 }
 
 #[tokio::test]
@@ -264,16 +264,16 @@ async fn a_stored_window_is_sent_as_it_is_by_whoever_comes_next() {
     let first = world.rules();
     first.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let (task, stop) = run(&first);
-    // It is taken, but the process does not hear so, and dies.
-    world.taken.answers.lock().push_back(Answer::TakeAndFail);
+    // The receiver accepts the window, but the process sees a failure and then stops.
+    world.receiver.answers.lock().push_back(Answer::TakeAndFail);
     world.pass(MINUTE * 2).await;
     stop.cancel();
     task.await.unwrap();
-    let before = world.taken.of("m");
+    let before = world.receiver.of("m");
     assert_eq!(times(&before), ends(start, 1));
     let _task = run(&world.rules());
     world.pass(MINUTE).await;
-    let after = world.taken.of("m");
+    let after = world.receiver.of("m");
     assert_eq!(after[1], before[0], "the same sample once more");
     assert_eq!(times(&after[1..]), ends(start, 2));
 }
@@ -290,15 +290,15 @@ async fn a_downtime_is_made_up_for_within_bounds() {
     world.clock.advance(MINUTE * 5);
     let (task, stop) = run(&rules);
     world.pass(Duration::from_secs(1)).await;
-    assert_eq!(times(&world.taken.of("m"))[1..], ends(start, 6), "the last once more, then what was missed");
+    assert_eq!(times(&world.receiver.of("m"))[1..], ends(start, 6), "the last once more, then what was missed");
     stop.cancel();
     task.await.unwrap();
     world.clock.advance(MINUTE * 100);
-    world.taken.samples.lock().clear();
+    world.receiver.samples.lock().clear();
     let _task = run(&rules);
     world.pass(Duration::from_secs(1)).await;
     let now = world.now_ms();
-    let sent = times(&world.taken.of("m"));
+    let sent = times(&world.receiver.of("m"));
     assert_eq!(sent.len(), 10, "{sent:?}");
     assert_eq!(sent[9], now - now % 60_000 - 60_000);
     assert_eq!(rules.ruler.skipped_windows(), 90);
@@ -313,8 +313,8 @@ async fn a_rule_that_does_not_work_holds_up_no_other() {
     }
     let _task = run(&rules);
     world.pass(MINUTE * 6).await;
-    assert_eq!(times(&world.taken.of("m")), ends(start, 5));
-    assert!(world.taken.of("n").is_empty() && world.taken.of("o").is_empty());
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 5));
+    assert!(world.receiver.of("n").is_empty() && world.receiver.of("o").is_empty());
     let window = rules.store.windows.newest(&tenant("a")).await.unwrap().unwrap().1;
     let failed: Vec<&str> = window.rules.iter().filter_map(|outcome| outcome.failed.as_deref()).collect();
     let says = |word: &str| failed.iter().any(|why| why.contains(word));
@@ -328,9 +328,9 @@ async fn what_cannot_be_answered_whole_is_tried_again_for_a_while() {
     rules.upsert(&tenant("a"), rule("m", "gaps")).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 2 + Duration::from_secs(13)).await;
-    assert!(world.taken.of("m").is_empty());
+    assert!(world.receiver.of("m").is_empty());
     world.pass(Duration::from_secs(10)).await;
-    assert_eq!(times(&world.taken.of("m")), ends(start, 1));
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 1));
 }
 
 #[tokio::test]
@@ -344,7 +344,7 @@ async fn a_function_has_its_total() {
     rules.upsert(&tenant("a"), request).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 2).await;
-    assert_eq!(world.taken.of("m"), [(start + 60_000, 4.0)], "as long as its name");
+    assert_eq!(world.receiver.of("m"), [(start + 60_000, 4.0)], "as long as its name");
 }
 
 #[tokio::test]
@@ -356,7 +356,7 @@ async fn two_rules_do_not_write_one_series() {
     rules.upsert(&tenant("a"), rule("m", "many")).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 3).await;
-    assert_eq!(world.taken.of("m").len(), 2, "only those of the first");
+    assert_eq!(world.receiver.of("m").len(), 2, "only those of the first");
 }
 
 #[tokio::test]
@@ -367,14 +367,14 @@ async fn without_rules_nothing_is_sent_and_new_ones_begin_where_they_are() {
     let id = rules.upsert(&a, rule("m", "some")).await.unwrap().rule.unwrap().id;
     let _task = run(&rules);
     world.pass(MINUTE * 3).await;
-    assert_eq!(world.taken.of("m").len(), 2);
+    assert_eq!(world.receiver.of("m").len(), 2);
     rules.delete(&a, &id).await.unwrap();
     world.pass(MINUTE * 5).await;
-    assert_eq!(world.taken.of("m").len(), 2);
+    assert_eq!(world.receiver.of("m").len(), 2);
     let now = world.now_ms();
     rules.upsert(&a, rule("n", "some")).await.unwrap();
     world.pass(MINUTE * 3).await;
-    assert_eq!(times(&world.taken.of("n")), ends(now, 2));
+    assert_eq!(times(&world.receiver.of("n")), ends(now, 2));
 }
 
 #[tokio::test]
@@ -384,22 +384,22 @@ async fn a_series_that_ends_is_marked_once() {
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let (task, stop) = run(&rules);
     world.pass(MINUTE * 3).await;
-    assert_eq!(*world.taken.ended.lock(), []);
-    world.profiles.are_gone.store(true, Ordering::Relaxed);
-    // The answer to the marker is lost, and the next process sends the same again.
-    world.taken.answers.lock().push_back(Answer::TakeAndFail);
+    assert_eq!(*world.receiver.ended.lock(), []);
+    world.profiles.is_empty.store(true, Ordering::Relaxed);
+    // The response to the stale marker is lost, so the next process sends the marker again.
+    world.receiver.answers.lock().push_back(Answer::TakeAndFail);
     world.pass(MINUTE).await;
     let marked = ("a __name__=m pod=g0".to_owned(), start + 3 * 60_000);
-    assert_eq!(world.taken.ended.lock()[0], marked);
+    assert_eq!(world.receiver.ended.lock()[0], marked);
     stop.cancel();
     task.await.unwrap();
     let _task = run(&world.rules());
     world.pass(MINUTE * 3).await;
-    assert!(world.taken.ended.lock().iter().all(|again| *again == marked));
-    assert_eq!(times(&world.taken.of("m")), ends(start, 2));
-    world.profiles.are_gone.store(false, Ordering::Relaxed);
+    assert!(world.receiver.ended.lock().iter().all(|again| *again == marked));
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 2));
+    world.profiles.is_empty.store(false, Ordering::Relaxed);
     world.pass(MINUTE * 2).await;
-    assert_eq!(world.taken.of("m").len(), 4, "it begins again");
+    assert_eq!(world.receiver.of("m").len(), 4, "it begins again");
 }
 
 #[tokio::test]
@@ -412,22 +412,22 @@ async fn series_of_a_deleted_rule_end_and_those_of_a_failed_one_wait() {
     }
     let _task = run(&rules);
     world.pass(MINUTE * 3).await;
-    world.profiles.are_away.store(true, Ordering::Relaxed);
+    world.profiles.is_unavailable.store(true, Ordering::Relaxed);
     world.pass(MINUTE * 3).await;
-    assert_eq!(world.taken.of("n").len(), 2, "it has no values now");
-    assert_eq!(*world.taken.ended.lock(), [], "but it may have some again");
-    world.profiles.are_away.store(false, Ordering::Relaxed);
+    assert_eq!(world.receiver.of("n").len(), 2, "it has no values now");
+    assert_eq!(*world.receiver.ended.lock(), [], "but it may have some again");
+    world.profiles.is_unavailable.store(false, Ordering::Relaxed);
     rules.delete(&a, &ids[0]).await.unwrap();
     world.pass(MINUTE).await;
     let marked = |metric: &str, minute: i64| (format!("a __name__={metric} pod=g0"), start + minute * 60_000);
-    assert_eq!(*world.taken.ended.lock(), [marked("m", 6)]);
+    assert_eq!(*world.receiver.ended.lock(), [marked("m", 6)]);
     rules.delete(&a, &ids[1]).await.unwrap();
     world.pass(MINUTE * 5).await;
-    assert_eq!(*world.taken.ended.lock(), [marked("m", 6), marked("n", 7)], "without any rule, too");
+    assert_eq!(*world.receiver.ended.lock(), [marked("m", 6), marked("n", 7)], "without any rule, too");
     assert!(rules.ruler.lag_seconds() < 60.0);
 }
 
-/// Those of the configuration count from when they are first seen, over a restart and a downtime, and are not changed by requests.
+/// Rules from the configuration count from when they are first seen, survive restarts and downtime, and cannot be changed through the API.
 #[tokio::test]
 async fn rules_of_the_configuration_are_rules_too() {
     let mut world = World::new(RecordingRulesConfig::default());
@@ -439,23 +439,23 @@ async fn rules_of_the_configuration_are_rules_too() {
         ..RuleSpec::default()
     };
     world.limits.recording_rules = StaticRules::new([spec("m")]).unwrap();
-    // Whoever has data has them.
+    // Default rules apply to every tenant that has data.
     world.bucket.put("tenants/a/catalog/x", Bytes::new()).await.unwrap();
     let (rules, start) = (world.rules(), world.now_ms());
     let (task, stop) = run(&rules);
     world.pass(MINUTE * 3).await;
-    assert_eq!(times(&world.taken.of("m")), ends(start, 2));
+    assert_eq!(times(&world.receiver.of("m")), ends(start, 2));
     stop.cancel();
     task.await.unwrap();
-    // With a second one after a downtime: the first is made up for, the second begins.
+    // Add a second rule after a downtime. The first rule catches up on missed windows, and the second starts now.
     world.clock.advance(MINUTE * 5);
     world.limits.recording_rules = StaticRules::new([spec("m"), spec("n")]).unwrap();
     let (rules, again) = (world.rules(), world.now_ms());
     let _task = run(&rules);
-    world.taken.samples.lock().clear();
+    world.receiver.samples.lock().clear();
     world.pass(MINUTE * 3).await;
-    assert_eq!(times(&world.taken.of("m"))[1..], ends(start, 10)[2..], "the last once more, then what was missed");
-    assert_eq!(times(&world.taken.of("n")), ends(again, 2));
+    assert_eq!(times(&world.receiver.of("m"))[1..], ends(start, 10)[2..], "the last once more, then what was missed");
+    assert_eq!(times(&world.receiver.of("n")), ends(again, 2));
     assert_eq!(rules.ruler.skipped_windows(), 0);
 
     let listed = rules.list(&a).await.unwrap().rules;

@@ -1,4 +1,4 @@
-//! Several processes at once, each of which may die at any moment, over a store and a receiver that lose answers.
+//! A randomised test with several processes that can crash at any moment, and a bucket and receiver that lose responses.
 
 use super::*;
 use flamelake_object_storage::faulty::{Fault, Operation};
@@ -10,11 +10,11 @@ const PROCESSES: usize = 3;
 async fn no_window_is_missing_and_none_has_two_values() {
     let mut rng = seeded_rng("no_window_is_missing_and_none_has_two_values");
     for _ in 0..40 {
-        story(&mut rng).await;
+        run_scenario(&mut rng).await;
     }
 }
 
-async fn story(rng: &mut impl rand::Rng) {
+async fn run_scenario(rng: &mut impl rand::Rng) {
     let world = World::new(RecordingRulesConfig::default());
     let start = world.now_ms();
     world.rules().upsert(&tenant("a"), rule("m", "some")).await.unwrap();
@@ -34,9 +34,9 @@ async fn story(rng: &mut impl rand::Rng) {
             }
             2 => {
                 let answer = if rng.random_bool(0.5) { Answer::Fail } else { Answer::TakeAndFail };
-                world.taken.answers.lock().push_back(answer);
+                world.receiver.answers.lock().push_back(answer);
             }
-            // Nobody does anything meanwhile: all begin at once.
+            // No process runs during this jump, so they all wake at once.
             3 => world.clock.advance(Duration::from_secs(rng.random_range(60..200))),
             _ => {
                 world.clock.advance(Duration::from_secs(rng.random_range(1..40)));
@@ -47,10 +47,10 @@ async fn story(rng: &mut impl rand::Rng) {
         }
     }
     world.faults.clear();
-    world.taken.answers.lock().clear();
+    world.receiver.answers.lock().clear();
     world.pass(MINUTE * 3).await;
     let mut values: BTreeMap<i64, f64> = BTreeMap::new();
-    for (at, value) in world.taken.of("m") {
+    for (at, value) in world.receiver.of("m") {
         assert_eq!(*values.entry(at).or_insert(value), value, "two values at {at}");
     }
     let due = (world.now_ms() - start) / 60_000 - 1;

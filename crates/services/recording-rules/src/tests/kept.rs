@@ -1,4 +1,4 @@
-//! Rules are kept as they are given, of each tenant, and changed by who has read them.
+//! Tests that rules are stored unchanged and per tenant, and that an update requires the current generation.
 
 use super::*;
 
