@@ -1,4 +1,4 @@
-//! Files that people upload to look at (`adhocprofiles.v1.AdHocProfileService`; `docs/formats/adhoc.md`).
+//! Ad hoc profiles: files that users upload for viewing (`adhocprofiles.v1.AdHocProfileService`; `docs/formats/adhoc.md`).
 
 mod download;
 mod store;
@@ -22,29 +22,29 @@ use flamelake_object_storage::Bucket;
 use flamelake_rpc::{Idempotent, RequestMemory, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 
-use self::store::{Kept, Store};
-use self::trees::Typed;
+use self::store::{Store, StoredFile};
+use self::trees::TypeTree;
 
-/// As errors name it.
+/// The name of this feature in error messages.
 const WHAT: &str = "ad hoc profiles";
-/// A file, uncompressed or not.
+/// Maximum size of a file, both as uploaded and after decompression.
 const FILE_BYTES_MAX: usize = 64 << 20;
-/// An upload: base64, JSON and a name.
+/// Maximum size of an upload request: the file in base64, plus room for the JSON and the name.
 const MESSAGE_BYTES_MAX: usize = FILE_BYTES_MAX / 3 * 4 + (1 << 20);
 
-/// A profile of a file, with its name (label `__name__`).
+/// One profile from an uploaded file.
 #[derive(Clone, Debug)]
 pub struct AdHocPprof {
-    /// e.g. `process_cpu`.
+    /// The value of the label `__name__`, such as `process_cpu`.
     pub name: String,
-    /// The message, gzip or not.
+    /// The pprof message, optionally compressed with gzip.
     pub pprof: Bytes,
 }
 
-/// Makes pprof messages of a file of any format; the error is told to the user.
+/// Converts a file of any supported format to pprof messages. The error text is returned to the user.
 pub type AdHocFormats = dyn Fn(&Bytes) -> Result<Vec<AdHocPprof>, String> + Send + Sync;
 
-/// The service. Cheap to clone.
+/// The service that stores and renders ad hoc profiles. Cheap to clone.
 #[derive(Clone)]
 pub struct AdHocProfiles {
     store: Store,
@@ -59,7 +59,7 @@ impl fmt::Debug for AdHocProfiles {
 }
 
 impl AdHocProfiles {
-    /// Files in this bucket.
+    /// Creates the service, which stores files in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<dyn LimitsSource>, formats: Arc<AdHocFormats>) -> Self {
         Self { store: Store::new(bucket, clock), limits, formats }
     }
@@ -111,8 +111,8 @@ impl AdHocProfiles {
         drop(request.profile);
         RequestMemory::current().give_back(text_bytes);
         let types = self.read(file.clone()).await?;
-        let kept = self.store.add(tenant, &request.name, file).await?;
-        off_thread(move || answer(kept, &types, None, nodes)).await
+        let stored = self.store.add(tenant, &request.name, file).await?;
+        run_blocking(move || build_response(stored, &types, None, nodes)).await
     }
 
     async fn get(
@@ -121,13 +121,13 @@ impl AdHocProfiles {
         request: v1::AdHocProfilesGetRequest,
     ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let nodes = self.nodes(tenant, request.max_nodes)?;
-        let (kept, file) = self.store.get(tenant, &request.id).await?;
+        let (stored, file) = self.store.get(tenant, &request.id).await?;
         let read = self.reader(file);
-        off_thread(move || answer(kept, &read()?, request.profile_type.as_deref(), nodes)).await
+        run_blocking(move || build_response(stored, &read()?, request.profile_type.as_deref(), nodes)).await
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::AdHocProfilesListResponse, StatusError> {
-        let profile = |Kept { id, name, uploaded_at_ms }| v1::AdHocProfilesProfileMetadata {
+        let profile = |StoredFile { id, name, uploaded_at_ms }| v1::AdHocProfilesProfileMetadata {
             id,
             name,
             uploaded_at: uploaded_at_ms,
@@ -148,56 +148,56 @@ impl AdHocProfiles {
         let work = move || {
             let shared: Vec<String> = left
                 .iter()
-                .map(|one| one.word.clone())
-                .filter(|word| right.iter().any(|two| two.word == *word))
+                .map(|one| one.api_name.clone())
+                .filter(|api_name| right.iter().any(|two| two.api_name == *api_name))
                 .collect();
             if shared.is_empty() {
                 return Err(StatusError::invalid_argument("the two files have no type of values in common"));
             }
-            let wanted = request.profile_type.filter(|word| !word.is_empty());
-            let of = |types: &[Typed]| {
-                let word = wanted.as_ref().unwrap_or(&shared[0]);
-                trees::chosen(types, Some(word)).cloned()
+            let wanted = request.profile_type.filter(|api_name| !api_name.is_empty());
+            let of = |types: &[TypeTree]| {
+                let api_name = wanted.as_ref().unwrap_or(&shared[0]);
+                trees::choose(types, Some(api_name)).cloned()
             };
             let (left, right) = (of(&left)?, of(&right)?);
             let graph = FlameGraphDiff::new(&left.tree, &right.tree, nodes.0)?;
             let document = json(&Document::double(graph.into(), &left.profile_type))?;
             Ok(v1::AdHocProfilesDiffResponse { profile_types: shared, flamebearer_profile: document })
         };
-        off_thread(work).await
+        run_blocking(work).await
     }
 
-    async fn read(&self, file: Bytes) -> Result<Vec<Typed>, StatusError> {
-        off_thread(self.reader(file)).await
+    async fn read(&self, file: Bytes) -> Result<Vec<TypeTree>, StatusError> {
+        run_blocking(self.reader(file)).await
     }
 
-    /// The work of reading a file, for another thread.
-    fn reader(&self, file: Bytes) -> impl FnOnce() -> Result<Vec<Typed>, StatusError> + Send + use<> {
+    /// Returns a closure that decodes the file, to be run on a blocking thread.
+    fn reader(&self, file: Bytes) -> impl FnOnce() -> Result<Vec<TypeTree>, StatusError> + Send + use<> {
         let formats = Arc::clone(&self.formats);
-        move || trees::of(formats(&file).map_err(StatusError::invalid_argument)?)
+        move || trees::build(formats(&file).map_err(StatusError::invalid_argument)?)
     }
 
-    fn nodes(&self, tenant: &TenantId, asked: Option<i64>) -> Result<MaxNodes, StatusError> {
+    fn nodes(&self, tenant: &TenantId, requested: Option<i64>) -> Result<MaxNodes, StatusError> {
         let limits = self.limits.for_tenant(tenant);
         let (default, max) = (limits.max_flamegraph_nodes_default, limits.max_flamegraph_nodes_max);
-        MaxNodes::check(asked.unwrap_or_default(), default, max)
+        MaxNodes::check(requested.unwrap_or_default(), default, max)
     }
 }
 
-fn answer(
-    kept: Kept,
-    types: &[Typed],
+fn build_response(
+    stored: StoredFile,
+    types: &[TypeTree],
     wanted: Option<&str>,
     nodes: MaxNodes,
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
-    let chosen = trees::chosen(types, wanted.filter(|word| !word.is_empty()))?;
+    let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
     let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
     Ok(v1::AdHocProfilesGetResponse {
-        id: kept.id,
-        name: kept.name,
-        uploaded_at: kept.uploaded_at_ms,
-        profile_type: chosen.word.clone(),
-        profile_types: types.iter().map(|one| one.word.clone()).collect(),
+        id: stored.id,
+        name: stored.name,
+        uploaded_at: stored.uploaded_at_ms,
+        profile_type: chosen.api_name.clone(),
+        profile_types: types.iter().map(|one| one.api_name.clone()).collect(),
         flamebearer_profile: json(&Document::still(graph.into(), &chosen.profile_type))?,
     })
 }
@@ -206,7 +206,7 @@ fn json(document: &Document) -> Result<String, StatusError> {
     serde_json::to_string(document).map_err(|error| StatusError::internal(error.to_string()))
 }
 
-async fn off_thread<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StatusError> + Send + 'static,
 ) -> Result<T, StatusError> {
     let memory = RequestMemory::current();

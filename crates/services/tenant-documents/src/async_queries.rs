@@ -1,6 +1,6 @@
-//! Queries that are answered later: submit, poll, and what becomes of them when a querier stops or dies (`docs/formats/async.md`).
+//! Asynchronous queries: submitting, polling, and what happens when a querier stops or crashes (`docs/formats/async.md`).
 
-mod places;
+mod slots;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -22,26 +22,26 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use self::places::{Place, Places};
-use self::store::{Ended, Id, Store};
+use self::slots::{Slot, Slots};
+use self::store::{Id, Outcome, Store};
 
-/// How often a running query says that it runs.
-const BEAT_EVERY: Duration = Duration::from_secs(10);
-/// Who has not said so for this long is gone.
-const GONE_AFTER: Duration = Duration::from_secs(60);
-/// Results are there for so long.
-const KEEP: Duration = Duration::from_secs(30 * 60);
-/// How often old ones are deleted.
+/// How often a running query writes its heartbeat.
+const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
+/// A query with no heartbeat for this long counts as abandoned.
+const ABANDONED_AFTER: Duration = Duration::from_secs(60);
+/// How long results are kept.
+const RETENTION: Duration = Duration::from_secs(30 * 60);
+/// How often expired results are deleted.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
-/// A stop waits for no longer than this until every query is marked as stopped.
+/// How long a shutdown waits for all queries to be marked as stopped.
 const MARK_WITHIN: Duration = Duration::from_secs(10);
-/// Of one tenant.
-const KEPT_MAX: usize = 1000;
+/// Maximum number of stored queries per tenant.
+const STORED_MAX: usize = 1000;
 
 const GONE: &str = "the querier that ran it is gone: ask again";
 const STOPPED: &str = "the querier that ran it was stopped: ask again";
 
-/// What asynchronous queries need from outside.
+/// The dependencies of [`AsyncQueries`].
 #[derive(Clone)]
 pub struct AsyncQueriesDeps {
     /// Runs the queries.
@@ -52,7 +52,7 @@ pub struct AsyncQueriesDeps {
     pub limits: Arc<dyn LimitsSource>,
     /// Maximum size of a stored result (`query-frontend.async-result-bytes-max`).
     pub result_bytes_max: ByteSize,
-    /// Time.
+    /// The source of time and of random ids.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -64,7 +64,7 @@ impl fmt::Debug for AsyncQueriesDeps {
     }
 }
 
-/// See the module. Cheap to clone.
+/// Wraps a querier to run queries in the background and store their results in the bucket. Cheap to clone.
 #[derive(Clone)]
 pub struct AsyncQueries {
     shared: Arc<Shared>,
@@ -76,9 +76,9 @@ struct Shared {
     limits: Arc<dyn LimitsSource>,
     result_bytes_max: usize,
     clock: SharedClock,
-    /// By outcome.
+    /// Counts ended queries by outcome.
     ended: IntCounterVec,
-    places: Places,
+    slots: Slots,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -104,14 +104,14 @@ impl AsyncQueries {
             result_bytes_max: result_bytes_max.as_usize(),
             clock,
             ended,
-            places: Places::default(),
+            slots: Slots::default(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Deletes old results until stopped; then every query that runs here ends and is marked.
+    /// Deletes expired results until `stop` is cancelled. Then cancels this process's queries and marks them as stopped.
     pub async fn run(self, stop: CancellationToken) {
         let sweeping = async {
             loop {
@@ -142,32 +142,32 @@ impl AsyncQueries {
                 "asynchronous queries are off for this tenant (query-frontend.max-async-query-concurrency is 0): ask without async",
             ));
         }
-        // Of this process, without asking the store; those of all processes below.
-        let place = self.shared.places.enter(tenant, max).ok_or_else(|| too_many(max))?;
+        // Check this process's count first, which needs no request to the bucket. `admit` then checks the count of all processes.
+        let slot = self.shared.slots.acquire(tenant, max).ok_or_else(|| too_many(max))?;
         let id = self.shared.store.begin(tenant).await?;
         if let Err(refused) = self.admit(tenant, max).await {
             self.shared.store.withdraw(tenant, &id).await;
             return Err(refused);
         }
-        let task = Task { queries: self.clone(), tenant: tenant.clone(), id, _place: place };
+        let task = Task { queries: self.clone(), tenant: tenant.clone(), id, _slot: slot };
         self.shared.tasks.spawn(task.run(request));
         Ok(id)
     }
 
-    /// The own one is among those that are listed.
+    /// Checks the tenant's limits across all processes. The new query is already in the bucket, so the counts include it.
     async fn admit(&self, tenant: &TenantId, max: usize) -> Result<(), StatusError> {
         let kept = self.shared.store.list(tenant).await?;
-        if kept.len() > KEPT_MAX {
+        if kept.len() > STORED_MAX {
             return Err(StatusError::resource_exhausted(format!(
-                "{KEPT_MAX} asynchronous queries of this tenant are kept already, each for {} minutes: ask again later, or without async",
-                KEEP.as_secs() / 60
+                "{STORED_MAX} asynchronous queries of this tenant are kept already, each for {} minutes: ask again later, or without async",
+                RETENTION.as_secs() / 60
             )));
         }
         let open: Vec<Id> = kept.into_iter().filter(|kept| !kept.has_ended).map(|kept| kept.id).collect();
         let mut running = 0;
         for id in open {
-            let beat = self.shared.store.beat(tenant, &id).await?;
-            running += usize::from(beat.is_some_and(|at_ms| !self.is_gone(at_ms)));
+            let heartbeat = self.shared.store.heartbeat(tenant, &id).await?;
+            running += usize::from(heartbeat.is_some_and(|at_ms| !self.is_abandoned(at_ms)));
         }
         if running > max { Err(too_many(max)) } else { Ok(()) }
     }
@@ -178,32 +178,34 @@ impl AsyncQueries {
         id: &str,
     ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
         let missing = || {
-            let why =
-                format!("there is no asynchronous query {id:?}; results are kept for {} minutes", KEEP.as_secs() / 60);
+            let why = format!(
+                "there is no asynchronous query {id:?}; results are kept for {} minutes",
+                RETENTION.as_secs() / 60
+            );
             StatusError::new(ErrorCode::NotFound, why)
         };
         let id = Id::parse(id).ok_or_else(missing)?;
         let store = &self.shared.store;
-        if let Some(ended) = store.ended(tenant, &id).await? {
-            return Ok(told(&id, ended));
+        if let Some(ended) = store.outcome(tenant, &id).await? {
+            return Ok(outcome_response(&id, ended));
         }
-        let beat_at_ms = store.beat(tenant, &id).await?.ok_or_else(missing)?;
-        if !self.is_gone(beat_at_ms) {
-            return Ok(state(&id, v1::AsyncQueryStatus::InProgress, String::new()));
+        let beat_at_ms = store.heartbeat(tenant, &id).await?.ok_or_else(missing)?;
+        if !self.is_abandoned(beat_at_ms) {
+            return Ok(status_response(&id, v1::AsyncQueryStatus::InProgress, String::new()));
         }
         info!(%tenant, %id, "an asynchronous query was left behind by its querier");
-        store.end(tenant, &id, Ended::Failure { error: GONE.to_owned() }).await?;
-        // Whoever was first: it may have ended after all.
-        Ok(told(&id, store.ended(tenant, &id).await?.ok_or_else(missing)?))
+        store.end(tenant, &id, Outcome::Failure { error: GONE.to_owned() }).await?;
+        // Read the outcome back, because the query may have finished and written its result first.
+        Ok(outcome_response(&id, store.outcome(tenant, &id).await?.ok_or_else(missing)?))
     }
 
-    fn is_gone(&self, beat_at_ms: i64) -> bool {
+    fn is_abandoned(&self, beat_at_ms: i64) -> bool {
         let now_ms = self.shared.clock.unix_nanos() / 1_000_000;
-        now_ms.saturating_sub(beat_at_ms) > GONE_AFTER.as_millis() as i64
+        now_ms.saturating_sub(beat_at_ms) > ABANDONED_AFTER.as_millis() as i64
     }
 
     async fn sweep(&self) {
-        if let Err(error) = self.shared.store.sweep(KEEP).await {
+        if let Err(error) = self.shared.store.sweep(RETENTION).await {
             info!(%error, "old results of asynchronous queries are deleted later");
         }
     }
@@ -229,16 +231,16 @@ impl MergeStacktraces for AsyncQueries {
             return self.poll(tenant, &wanted.request_id).await;
         }
         let id = self.submit(tenant, request).await?;
-        Ok(state(&id, v1::AsyncQueryStatus::InProgress, String::new()))
+        Ok(status_response(&id, v1::AsyncQueryStatus::InProgress, String::new()))
     }
 }
 
-/// One query that runs.
+/// A running query.
 struct Task {
     queries: AsyncQueries,
     tenant: TenantId,
     id: Id,
-    _place: Place,
+    _slot: Slot,
 }
 
 impl Task {
@@ -246,9 +248,9 @@ impl Task {
         let Shared { store, stop, ended: count, .. } = &*self.queries.shared;
         let ended = tokio::select! {
             biased;
-            () = stop.cancelled() => Ended::Failure { error: STOPPED.to_owned() },
+            () = stop.cancelled() => Outcome::Failure { error: STOPPED.to_owned() },
             ended = self.query(request) => ended,
-            () = self.beat() => Ended::Failure { error: GONE.to_owned() },
+            () = self.heartbeat() => Outcome::Failure { error: GONE.to_owned() },
         };
         count.with_label_values(&[ended.name()]).inc();
         if let Err(error) = store.end(&self.tenant, &self.id, ended).await {
@@ -256,11 +258,11 @@ impl Task {
         }
     }
 
-    async fn query(&self, request: v1::SelectMergeStacktracesRequest) -> Ended {
+    async fn query(&self, request: v1::SelectMergeStacktracesRequest) -> Outcome {
         let Shared { querier, result_bytes_max: bytes_max, .. } = &*self.queries.shared;
         let answer = match querier.merge_stacktraces(std::slice::from_ref(&self.tenant), request).await {
             Ok(answer) => answer,
-            Err(error) => return Ended::Failure { error: format!("{}: {error}", error.code) },
+            Err(error) => return Outcome::Failure { error: format!("{}: {error}", error.code) },
         };
         let bytes = answer.value.encoded_len();
         if bytes > *bytes_max {
@@ -268,17 +270,17 @@ impl Task {
                 "resource_exhausted: the result has {bytes} bytes and {bytes_max} are kept (query-frontend.async-result-bytes-max): \
                  shorten the range, add matchers or lower max_nodes"
             );
-            return Ended::Failure { error };
+            return Outcome::Failure { error };
         }
-        Ended::Success(Box::new(answer))
+        Outcome::Success(Box::new(answer))
     }
 
-    /// Says that the query runs, and never ends.
-    async fn beat(&self) {
+    /// Writes heartbeats periodically. Never returns.
+    async fn heartbeat(&self) {
         let Shared { store, clock, .. } = &*self.queries.shared;
         loop {
-            clock.sleep(BEAT_EVERY).await;
-            if let Err(error) = store.put_beat(&self.tenant, &self.id).await {
+            clock.sleep(HEARTBEAT_EVERY).await;
+            if let Err(error) = store.put_heartbeat(&self.tenant, &self.id).await {
                 info!(tenant = %self.tenant, id = %self.id, %error, "an asynchronous query could not tell that it runs");
             }
         }
@@ -291,17 +293,17 @@ fn too_many(max: usize) -> StatusError {
     ))
 }
 
-fn told(id: &Id, ended: Ended) -> Answer<v1::SelectMergeStacktracesResponse> {
+fn outcome_response(id: &Id, ended: Outcome) -> Answer<v1::SelectMergeStacktracesResponse> {
     match ended {
-        Ended::Failure { error } => state(id, v1::AsyncQueryStatus::Failure, error),
-        Ended::Success(answer) => (*answer).map(|response| v1::SelectMergeStacktracesResponse {
+        Outcome::Failure { error } => status_response(id, v1::AsyncQueryStatus::Failure, error),
+        Outcome::Success(answer) => (*answer).map(|response| v1::SelectMergeStacktracesResponse {
             r#async: Some(message(id, v1::AsyncQueryStatus::Success, String::new())),
             ..response
         }),
     }
 }
 
-fn state(id: &Id, status: v1::AsyncQueryStatus, error: String) -> Answer<v1::SelectMergeStacktracesResponse> {
+fn status_response(id: &Id, status: v1::AsyncQueryStatus, error: String) -> Answer<v1::SelectMergeStacktracesResponse> {
     let r#async = Some(message(id, status, error));
     Answer { value: v1::SelectMergeStacktracesResponse { r#async, ..Default::default() }, set_aside: Vec::new() }
 }

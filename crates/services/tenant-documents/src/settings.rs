@@ -1,4 +1,4 @@
-//! Settings of tenants (`settings.v1.SettingsService`; `docs/formats/settings.md`).
+//! Per-tenant settings (`settings.v1.SettingsService`; `docs/formats/settings.md`).
 
 #[cfg(test)]
 mod tests;
@@ -14,31 +14,31 @@ use serde::{Deserialize, Serialize};
 
 const NAME_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 64 << 10;
-/// Of one tenant.
+/// Maximum number of settings per tenant.
 const SETTINGS_MAX: usize = 256;
 
-/// One setting.
+/// The stored form of one setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Kept {
+struct StoredSetting {
     value: String,
     modified_at_ms: i64,
 }
 
-/// Those of a tenant, by name.
+/// All settings of a tenant, by name.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct All {
-    settings: BTreeMap<String, Kept>,
+struct SettingsDocument {
+    settings: BTreeMap<String, StoredSetting>,
 }
 
-/// The service. Cheap to clone.
+/// The service that stores each tenant's settings. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    store: Numbered<All>,
+    store: Numbered<SettingsDocument>,
     clock: SharedClock,
 }
 
 impl Settings {
-    /// Settings in this bucket.
+    /// Creates the service, which stores settings in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock) -> Self {
         Self { store: Numbered::new(bucket, SharedClock::clone(&clock), "settings", "settings"), clock }
     }
@@ -67,11 +67,13 @@ impl Settings {
     }
 
     async fn get(&self, tenant: &TenantId) -> Result<v1::GetSettingsResponse, StatusError> {
-        let kept = self.load(tenant).await?;
-        Ok(v1::GetSettingsResponse { settings: kept.into_iter().map(|(name, kept)| setting(name, kept)).collect() })
+        let stored = self.load(tenant).await?;
+        Ok(v1::GetSettingsResponse {
+            settings: stored.into_iter().map(|(name, stored)| setting(name, stored)).collect(),
+        })
     }
 
-    async fn load(&self, tenant: &TenantId) -> Result<BTreeMap<String, Kept>, StatusError> {
+    async fn load(&self, tenant: &TenantId) -> Result<BTreeMap<String, StoredSetting>, StatusError> {
         Ok(self.store.newest(tenant).await?.map(|(_, all)| all.settings).unwrap_or_default())
     }
 
@@ -84,8 +86,8 @@ impl Settings {
         check(&given)?;
         let now_ms = self.clock.unix_nanos() / 1_000_000;
         let modified_at_ms = if given.modified_at > 0 { given.modified_at } else { now_ms };
-        let kept = Kept { value: given.value, modified_at_ms };
-        let change = |All { settings }: &mut All| {
+        let stored = StoredSetting { value: given.value, modified_at_ms };
+        let change = |SettingsDocument { settings }: &mut SettingsDocument| {
             match settings.get(&given.name) {
                 Some(before) if before.modified_at_ms > modified_at_ms => {
                     let why = format!("setting {:?} was changed later than that: read it again", given.name);
@@ -97,14 +99,14 @@ impl Settings {
                 }
                 _ => {}
             }
-            settings.insert(given.name.clone(), kept.clone());
+            settings.insert(given.name.clone(), stored.clone());
             Ok(())
         };
         self.store.change(tenant, change).await?;
-        Ok(v1::SetSettingsResponse { setting: Some(setting(given.name, kept)) })
+        Ok(v1::SetSettingsResponse { setting: Some(setting(given.name, stored)) })
     }
 
-    /// Deleting what is not there is done already.
+    /// Deletes a setting. Succeeds even if it does not exist.
     async fn delete(
         &self,
         tenant: &TenantId,
@@ -139,6 +141,6 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
     Ok(())
 }
 
-fn setting(name: String, kept: Kept) -> v1::Setting {
-    v1::Setting { name, value: kept.value, modified_at: kept.modified_at_ms }
+fn setting(name: String, stored: StoredSetting) -> v1::Setting {
+    v1::Setting { name, value: stored.value, modified_at: stored.modified_at_ms }
 }

@@ -1,4 +1,4 @@
-//! Uploaded files as they are. The web UI reads more from some formats than the merged stacks: what ran when.
+//! Serves uploaded files unchanged. For some formats, the web UI reads the timeline from them, which the merged stacks do not contain.
 
 use axum::Router;
 use axum::extract::{Path, State};
@@ -10,7 +10,7 @@ use http::{HeaderMap, header};
 use super::{AdHocProfiles, WHAT};
 
 impl AdHocProfiles {
-    /// The plain route of the public port.
+    /// The download route on the public port.
     pub fn http(&self, tenancy: Tenancy) -> Router {
         Router::new().route("/api/v1/files/{id}", get(file)).with_state((self.clone(), tenancy))
     }
@@ -23,7 +23,7 @@ async fn file(
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
     let (_, file) = profiles.store.get(tenants.exactly_one(WHAT)?, &id).await?;
-    // Whatever somebody uploaded, a browser must not show it as a page of this server.
+    // An uploaded file can contain anything, so a browser must never render it as a page of this server.
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, "attachment"),

@@ -1,4 +1,4 @@
-//! Uploaded files in the bucket, one object each.
+//! Stores uploaded files in the bucket, one object per file.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,23 +9,23 @@ use flamelake_rpc::RequestMemory;
 use flamelake_runtime::clock::SharedClock;
 
 const NAME_BYTES_MAX: usize = 128;
-/// Of one tenant.
+/// Maximum number of files per tenant.
 const FILES_MAX: usize = 1000;
-/// Longer names are written in base64: in hexadecimal digits, twice as long, the name of the object would be too long for a file system.
+/// Longer file names are encoded in base64. Hex doubles their length, which would make the object name too long for a file system.
 const HEX_BYTES_MAX: usize = 100;
-/// Characters of a ulid.
+/// The length of a ULID as text.
 const ULID_CHARS: usize = 26;
 
-/// A file's place and name.
+/// The id of a stored file, with the name and upload time that it encodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Kept {
+pub(super) struct StoredFile {
     pub(super) id: String,
     pub(super) name: String,
     pub(super) uploaded_at_ms: i64,
 }
 
-impl Kept {
-    /// `None`: no id of ours.
+impl StoredFile {
+    /// Returns `None` if the id is not well-formed.
     fn parse(id: &str) -> Option<Self> {
         let (ulid, name) = id.split_at_checked(ULID_CHARS)?;
         let uploaded_at_ms = i64::try_from(ulid::Ulid::from_string(ulid).ok()?.timestamp_ms()).ok()?;
@@ -57,7 +57,7 @@ impl Store {
         Self { bucket, clock }
     }
 
-    pub(super) async fn add(&self, tenant: &TenantId, name: &str, file: Bytes) -> Result<Kept, StatusError> {
+    pub(super) async fn add(&self, tenant: &TenantId, name: &str, file: Bytes) -> Result<StoredFile, StatusError> {
         let bytes = name.len();
         if bytes == 0 || bytes > NAME_BYTES_MAX {
             let why = format!("the name of the file has {bytes} bytes; 1 to {NAME_BYTES_MAX} are allowed");
@@ -70,32 +70,33 @@ impl Store {
         self.bucket.check_room().map_err(status)?;
         let now_ms = u64::try_from(self.clock.unix_nanos() / 1_000_000).unwrap_or_default();
         let ulid = ulid::Ulid::from_parts(now_ms, self.clock.random());
-        let id = Kept::id(ulid, name);
+        let id = StoredFile::id(ulid, name);
         self.bucket.put(&format!("{}{id}", folder(tenant)), file).await.map_err(status)?;
-        Kept::parse(&id).ok_or_else(|| StatusError::internal("internal error: the id of the new file is not valid"))
+        StoredFile::parse(&id)
+            .ok_or_else(|| StatusError::internal("internal error: the id of the new file is not valid"))
     }
 
-    pub(super) async fn get(&self, tenant: &TenantId, id: &str) -> Result<(Kept, Bytes), StatusError> {
+    pub(super) async fn get(&self, tenant: &TenantId, id: &str) -> Result<(StoredFile, Bytes), StatusError> {
         let missing = || StatusError::new(ErrorCode::NotFound, format!("there is no ad hoc profile {id:?}"));
-        let kept = Kept::parse(id).ok_or_else(missing)?;
+        let stored = StoredFile::parse(id).ok_or_else(missing)?;
         match self.bucket.get(&format!("{}{id}", folder(tenant))).await {
             Ok(file) => {
                 RequestMemory::current().take(file.len())?;
-                Ok((kept, file))
+                Ok((stored, file))
             }
             Err(StorageError::NotFound { .. }) => Err(missing()),
             Err(error) => Err(status(error)),
         }
     }
 
-    /// The newest first.
-    pub(super) async fn list(&self, tenant: &TenantId) -> Result<Vec<Kept>, StatusError> {
+    /// Lists a tenant's files, newest first.
+    pub(super) async fn list(&self, tenant: &TenantId) -> Result<Vec<StoredFile>, StatusError> {
         let folder = folder(tenant);
         let entries = self.bucket.list(&folder).await.map_err(status)?;
-        let mut kept: Vec<Kept> =
-            entries.iter().filter_map(|entry| Kept::parse(entry.key.strip_prefix(&folder)?)).collect();
-        kept.sort_by(|a, b| b.id.cmp(&a.id));
-        Ok(kept)
+        let mut stored: Vec<StoredFile> =
+            entries.iter().filter_map(|entry| StoredFile::parse(entry.key.strip_prefix(&folder)?)).collect();
+        stored.sort_by(|a, b| b.id.cmp(&a.id));
+        Ok(stored)
     }
 }
 
@@ -111,7 +112,7 @@ fn status(error: StorageError) -> StatusError {
 mod tests {
     use super::*;
 
-    /// Names of files have 255 bytes; the store adds some while it writes one.
+    /// A file name can have 255 bytes, and the store adds a suffix while it writes the file.
     const OBJECT_BYTES_MAX: usize = 240;
 
     #[test]
@@ -123,18 +124,18 @@ mod tests {
                 "\u{7f}".repeat(bytes),
                 format!("{}{}", "é".repeat(bytes / 2), "x".repeat(bytes % 2)),
             ] {
-                let id = Kept::id(ulid, &name);
+                let id = StoredFile::id(ulid, &name);
                 assert!(id.len() <= OBJECT_BYTES_MAX, "{bytes}: {}", id.len());
-                assert_eq!(Kept::parse(&id).unwrap(), Kept { id, name, uploaded_at_ms: 7 });
+                assert_eq!(StoredFile::parse(&id).unwrap(), StoredFile { id, name, uploaded_at_ms: 7 });
             }
         }
-        // Older ids of long names, in a bucket.
+        // A bucket may still contain older ids that encode long names in hex.
         let older = format!("{ulid}-{}", hex::encode("y".repeat(NAME_BYTES_MAX)));
-        assert_eq!(Kept::parse(&older).unwrap().name.len(), NAME_BYTES_MAX);
+        assert_eq!(StoredFile::parse(&older).unwrap().name.len(), NAME_BYTES_MAX);
         for wrong in
             ["", "~", "01ARZ3NDEKTSV4RRFFQ69G5FAV", "01ARZ3NDEKTSV4RRFFQ69G5FAV~*", "01ARZ3NDEKTSV4RRFFQ69G5FAVé"]
         {
-            assert_eq!(Kept::parse(wrong), None, "{wrong}");
+            assert_eq!(StoredFile::parse(wrong), None, "{wrong}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Uploads, what is listed, what is shown.
+//! Tests of uploading, listing and viewing ad hoc profiles.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tower::ServiceExt as _;
 
 use super::*;
 
-/// As the program reads it.
+/// Decodes a flame graph document as the server does.
 fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let limits = DecodeLimits::of_bytes(1 << 30);
     let app = AppName::parse("adhoc").unwrap();
@@ -73,11 +73,14 @@ fn names(document: &str) -> Vec<String> {
 #[tokio::test]
 async fn what_is_uploaded_can_be_seen_again() {
     let world = World::new();
-    let told = world.upload("my cpu.pprof", &cpu("main;a 3\nmain;b 4")).await.unwrap();
-    assert_eq!((&told.name[..], told.uploaded_at, &told.profile_type[..]), ("my cpu.pprof", 1_700_000_001_000, "cpu"));
-    assert_eq!(told.profile_types, ["cpu"]);
-    assert_eq!(names(&told.flamebearer_profile), ["a", "b", "main", "total"]);
-    assert_eq!(world.get(&told.id, None).await.unwrap(), told);
+    let response = world.upload("my cpu.pprof", &cpu("main;a 3\nmain;b 4")).await.unwrap();
+    assert_eq!(
+        (&response.name[..], response.uploaded_at, &response.profile_type[..]),
+        ("my cpu.pprof", 1_700_000_001_000, "cpu")
+    );
+    assert_eq!(response.profile_types, ["cpu"]);
+    assert_eq!(names(&response.flamebearer_profile), ["a", "b", "main", "total"]);
+    assert_eq!(world.get(&response.id, None).await.unwrap(), response);
     let heap = ProfileBuilder::heap().time_ns(5).stack("main;c", &[1, 2, 3, 4]).gzip();
     let heap = world.upload("heap", &heap).await.unwrap();
     assert_eq!((heap.profile_type.as_str(), heap.profile_types.len()), ("inuse_space", 4));
@@ -98,12 +101,12 @@ async fn two_files_are_compared() {
         profile_type: kind.map(str::to_owned),
         max_nodes: None,
     };
-    let told = world.profiles.diff(&world.tenant, request(&right, None)).await.unwrap();
+    let response = world.profiles.diff(&world.tenant, request(&right, None)).await.unwrap();
     assert_eq!(
-        (told.profile_types, names(&told.flamebearer_profile)),
+        (response.profile_types, names(&response.flamebearer_profile)),
         (vec!["cpu".to_owned()], ["a", "b", "main", "total"].map(str::to_owned).to_vec())
     );
-    let document: Value = serde_json::from_str(&told.flamebearer_profile).unwrap();
+    let document: Value = serde_json::from_str(&response.flamebearer_profile).unwrap();
     assert_eq!((&document["leftTicks"], &document["rightTicks"]), (&3.into(), &4.into()));
     let heap = ProfileBuilder::heap().time_ns(5).stack("main;c", &[1, 2, 3, 4]).gzip();
     let heap = world.upload("heap", &heap).await.unwrap().id;

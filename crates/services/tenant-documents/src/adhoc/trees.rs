@@ -1,4 +1,4 @@
-//! From pprof messages to a tree for each type of values.
+//! Converts pprof messages to one tree per profile type.
 
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileId, ProfileType, StatusError};
@@ -8,25 +8,25 @@ use flamelake_rpc::RequestMemory;
 
 use super::{AdHocPprof, FILE_BYTES_MAX};
 
-/// What a file shows first, if it has it.
-const FIRST: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
+/// The types to show by default, in order of preference.
+const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
 
-/// Stacks share few bytes of a file and many nodes of a tree, so the request is charged for these as they come.
+/// The memory charged per tree node. A small file can expand to a large tree, so the request is charged as the tree grows.
 const NODE_BYTES: usize = 64;
 const NODES_CHARGED: usize = 1 << 12;
 
-/// The values of one type.
+/// The tree of one profile type.
 #[derive(Clone, Debug)]
-pub(super) struct Typed {
-    /// As the API calls it.
-    pub(super) word: String,
+pub(super) struct TypeTree {
+    /// The name of the type in the API.
+    pub(super) api_name: String,
     pub(super) profile_type: ProfileType,
     pub(super) tree: Tree,
 }
 
-/// Types in order of the file; those of one name and type are one.
-pub(super) fn of(profiles: Vec<AdHocPprof>) -> Result<Vec<Typed>, StatusError> {
-    let mut out: Vec<Typed> = Vec::new();
+/// Builds one tree per profile type, in the order of the file. Profiles with the same name and type are merged.
+pub(super) fn build(profiles: Vec<AdHocPprof>) -> Result<Vec<TypeTree>, StatusError> {
+    let mut out: Vec<TypeTree> = Vec::new();
     let mut decoder = Decoder::new();
     let limits = ProfileLimits {
         max_profile_size_bytes: FILE_BYTES_MAX,
@@ -48,7 +48,7 @@ pub(super) fn of(profiles: Vec<AdHocPprof>) -> Result<Vec<Typed>, StatusError> {
     for at in 0..out.len() {
         let kind = out[at].profile_type.sample_type.clone();
         let is_alone = out.iter().filter(|one| one.profile_type.sample_type == kind).count() == 1;
-        out[at].word = if is_alone { kind } else { format!("{}:{kind}", out[at].profile_type.name) };
+        out[at].api_name = if is_alone { kind } else { format!("{}:{kind}", out[at].profile_type.name) };
     }
     if out.is_empty() {
         return Err(StatusError::invalid_argument("the file holds no samples"));
@@ -56,7 +56,7 @@ pub(super) fn of(profiles: Vec<AdHocPprof>) -> Result<Vec<Typed>, StatusError> {
     Ok(out)
 }
 
-fn add(out: &mut Vec<Typed>, name: &str, frame: &Frame) -> Result<(), StatusError> {
+fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame) -> Result<(), StatusError> {
     let memory = RequestMemory::current();
     let pair = |of: ValueType| (frame.strings.get(of.kind).to_owned(), frame.strings.get(of.unit).to_owned());
     let columns = frame.sample_types.len();
@@ -65,7 +65,7 @@ fn add(out: &mut Vec<Typed>, name: &str, frame: &Frame) -> Result<(), StatusErro
         let ((sample_type, sample_unit), (period_type, period_unit)) = (pair(*value_type), pair(frame.period_type));
         let profile_type = ProfileType { name: name.to_owned(), sample_type, sample_unit, period_type, period_unit };
         let at = out.iter().position(|one| one.profile_type == profile_type).unwrap_or_else(|| {
-            out.push(Typed { word: String::new(), profile_type, tree: Tree::new() });
+            out.push(TypeTree { api_name: String::new(), profile_type, tree: Tree::new() });
             out.len() - 1
         });
         let tree = &mut out[at].tree;
@@ -74,7 +74,7 @@ fn add(out: &mut Vec<Typed>, name: &str, frame: &Frame) -> Result<(), StatusErro
             let value = frame.sample_values[sample * columns + column];
             if value > 0 {
                 names.path(frame, *stack, &mut path);
-                // They may all be new.
+                // Charge in advance, assuming that every frame of the stack adds a node.
                 if let Some(more) = (tree.len() + path.len()).checked_sub(charged).filter(|more| *more > 0) {
                     let more = more.max(NODES_CHARGED);
                     memory.take(more * NODE_BYTES)?;
@@ -87,7 +87,7 @@ fn add(out: &mut Vec<Typed>, name: &str, frame: &Frame) -> Result<(), StatusErro
     Ok(())
 }
 
-/// What locations without functions are called.
+/// The display names of locations that have no function, indexed by location.
 struct Names(Vec<String>);
 
 impl Names {
@@ -101,7 +101,7 @@ impl Names {
         Self(frame.locations.iter().map(name).collect())
     }
 
-    /// Names of a stack, root first; as stored profiles are shown, callers without names above the first function are left out.
+    /// Writes a stack's names to `path`, root first. Unnamed callers above the first function are dropped, as for stored profiles.
     fn path<'a>(&'a self, frame: &'a Frame, stack: u32, path: &mut Vec<&'a str>) {
         path.clear();
         let mut has_function = false;
@@ -120,15 +120,15 @@ impl Names {
     }
 }
 
-/// The type of this word; without one that which people look at first.
-pub(super) fn chosen<'a>(types: &'a [Typed], wanted: Option<&str>) -> Result<&'a Typed, StatusError> {
-    let by_word = |word: &str| types.iter().find(|one| one.word == word);
+/// Finds the requested type. If no type is requested, picks the one that users most likely want to see.
+pub(super) fn choose<'a>(types: &'a [TypeTree], wanted: Option<&str>) -> Result<&'a TypeTree, StatusError> {
+    let by_api_name = |api_name: &str| types.iter().find(|one| one.api_name == api_name);
     let found = match wanted {
-        Some(word) => by_word(word),
-        None => FIRST.iter().find_map(|word| by_word(word)).or_else(|| types.first()),
+        Some(api_name) => by_api_name(api_name),
+        None => DEFAULT_TYPES.iter().find_map(|api_name| by_api_name(api_name)).or_else(|| types.first()),
     };
     found.ok_or_else(|| {
-        let known: Vec<&str> = types.iter().map(|one| one.word.as_str()).collect();
+        let known: Vec<&str> = types.iter().map(|one| one.api_name.as_str()).collect();
         StatusError::invalid_argument(format!("the file has no values of that type; it has {}", known.join(", ")))
     })
 }

@@ -1,4 +1,5 @@
-//! The objects of asynchronous queries. A name ends in `.run` while a query runs and has a sister in `.end` once it has ended.
+//! Stores asynchronous queries in the bucket. A query has a `.run` object with its heartbeat, and gets an `.end` object with its outcome
+//! when it ends.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,12 +18,12 @@ pub(super) const ROOT: &str = "async-queries/";
 const RUN: &str = ".run";
 const END: &str = ".end";
 
-/// Names one query.
+/// The id of an asynchronous query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Id(Ulid);
 
 impl Id {
-    /// `None`: no id of ours, as we write them.
+    /// Returns `None` unless the text is an id in canonical form.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let id = Self(Ulid::from_string(text).ok()?);
         (id.to_string() == text).then_some(id)
@@ -35,16 +36,16 @@ impl fmt::Display for Id {
     }
 }
 
-/// How a query ended.
+/// The outcome of a query.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Ended {
-    /// With an answer.
+pub(super) enum Outcome {
+    /// The query returned an answer.
     Success(Box<Answer<v1::SelectMergeStacktracesResponse>>),
-    /// Without.
+    /// The query failed.
     Failure { error: String },
 }
 
-impl Ended {
+impl Outcome {
     pub(super) fn name(&self) -> &'static str {
         match self {
             Self::Success(_) => "success",
@@ -53,24 +54,24 @@ impl Ended {
     }
 }
 
-/// A query that is kept.
+/// A query that has objects in the bucket.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Kept {
+pub(super) struct StoredQuery {
     pub(super) id: Id,
     pub(super) has_ended: bool,
-    /// Last written, by the store's clock.
+    /// When it was last written, by the object store's clock.
     modified_ms: i64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Beat {
+struct Heartbeat {
     format: u32,
     beat_at_ms: i64,
 }
 
-/// The first line of an end.
+/// The first line of an `.end` object.
 #[derive(Debug, Serialize, Deserialize)]
-struct Head {
+struct OutcomeHeader {
     format: u32,
     status: Status,
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -86,7 +87,7 @@ enum Status {
     Failure,
 }
 
-/// See the module.
+/// Reads and writes the heartbeats and outcomes of queries.
 #[derive(Clone, Debug)]
 pub(super) struct Store {
     bucket: Bucket,
@@ -98,30 +99,30 @@ impl Store {
         Self { bucket, clock }
     }
 
-    /// A new query that runs.
+    /// Registers a new running query and returns its id.
     pub(super) async fn begin(&self, tenant: &TenantId) -> Result<Id, StatusError> {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or_default();
         let id = Id(Ulid::from_parts(now_ms, self.clock.random()));
-        self.put_beat(tenant, &id).await?;
+        self.put_heartbeat(tenant, &id).await?;
         Ok(id)
     }
 
-    /// It still runs.
-    pub(super) async fn put_beat(&self, tenant: &TenantId, id: &Id) -> Result<(), StatusError> {
-        let beat = json(&Beat { format: FORMAT, beat_at_ms: self.now_ms() })?;
-        self.bucket.put(&key(tenant, id, RUN), beat.into()).await.map_err(status)
+    /// Records that the query is still running.
+    pub(super) async fn put_heartbeat(&self, tenant: &TenantId, id: &Id) -> Result<(), StatusError> {
+        let heartbeat = json(&Heartbeat { format: FORMAT, beat_at_ms: self.now_ms() })?;
+        self.bucket.put(&key(tenant, id, RUN), heartbeat.into()).await.map_err(status)
     }
 
-    /// When it last said that it runs; `None`: there is none of this id.
-    pub(super) async fn beat(&self, tenant: &TenantId, id: &Id) -> Result<Option<i64>, StatusError> {
+    /// The time of the query's last heartbeat, or `None` if the id is unknown.
+    pub(super) async fn heartbeat(&self, tenant: &TenantId, id: &Id) -> Result<Option<i64>, StatusError> {
         let key = key(tenant, id, RUN);
         let Some(bytes) = self.get(&key).await? else { return Ok(None) };
-        let beat: Beat = serde_json::from_slice(&bytes).map_err(|error| damaged(&key, &error))?;
-        check_format(&key, beat.format)?;
-        Ok(Some(beat.beat_at_ms))
+        let heartbeat: Heartbeat = serde_json::from_slice(&bytes).map_err(|error| damaged(&key, &error))?;
+        check_format(&key, heartbeat.format)?;
+        Ok(Some(heartbeat.beat_at_ms))
     }
 
-    /// Forgets a query that did not begin after all.
+    /// Deletes a query that was registered but then not admitted.
     pub(super) async fn withdraw(&self, tenant: &TenantId, id: &Id) {
         if let Err(error) = self.bucket.delete(&key(tenant, id, RUN)).await {
             let error = &error as &dyn std::error::Error;
@@ -129,53 +130,53 @@ impl Store {
         }
     }
 
-    /// Ends it, unless it has ended already.
-    pub(super) async fn end(&self, tenant: &TenantId, id: &Id, ended: Ended) -> Result<(), StatusError> {
+    /// Stores the outcome, unless the query already has one.
+    pub(super) async fn end(&self, tenant: &TenantId, id: &Id, ended: Outcome) -> Result<(), StatusError> {
         let (head, body) = match ended {
-            Ended::Success(answer) => {
+            Outcome::Success(answer) => {
                 let Answer { value, set_aside } = *answer;
-                let head = Head { format: FORMAT, status: Status::Success, error: String::new(), set_aside };
+                let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), set_aside };
                 (head, value.encode_to_vec())
             }
-            Ended::Failure { error } => {
-                (Head { format: FORMAT, status: Status::Failure, error, set_aside: Vec::new() }, Vec::new())
+            Outcome::Failure { error } => {
+                (OutcomeHeader { format: FORMAT, status: Status::Failure, error, set_aside: Vec::new() }, Vec::new())
             }
         };
         let mut bytes = json(&head)?;
         bytes.push(b'\n');
         bytes.extend(body);
-        // Whose it is, is the same to everybody.
+        // The first writer wins, so that all polls see the same outcome.
         self.bucket.put_if_absent(&key(tenant, id, END), bytes.into()).await.map(drop).map_err(status)
     }
 
-    /// `None`: it has not ended, or there is none of this id.
-    pub(super) async fn ended(&self, tenant: &TenantId, id: &Id) -> Result<Option<Ended>, StatusError> {
+    /// The query's outcome, or `None` if it is still running or the id is unknown.
+    pub(super) async fn outcome(&self, tenant: &TenantId, id: &Id) -> Result<Option<Outcome>, StatusError> {
         let key = key(tenant, id, END);
         let Some(bytes) = self.get(&key).await? else { return Ok(None) };
         parse_end(&key, &bytes).map(Some)
     }
 
-    /// The oldest first.
-    pub(super) async fn list(&self, tenant: &TenantId) -> Result<Vec<Kept>, StatusError> {
+    /// Lists a tenant's queries, oldest first.
+    pub(super) async fn list(&self, tenant: &TenantId) -> Result<Vec<StoredQuery>, StatusError> {
         let folder = folder(tenant);
-        let mut kept: BTreeMap<Id, Kept> = BTreeMap::new();
+        let mut kept: BTreeMap<Id, StoredQuery> = BTreeMap::new();
         for ObjectEntry { key, last_modified_ms, .. } in self.bucket.list(&folder).await.map_err(status)? {
             let Some((id, is_end)) = key.strip_prefix(&folder).and_then(parse_name) else { continue };
-            let one = kept.entry(id).or_insert(Kept { id, has_ended: false, modified_ms: i64::MIN });
+            let one = kept.entry(id).or_insert(StoredQuery { id, has_ended: false, modified_ms: i64::MIN });
             one.has_ended |= is_end;
             one.modified_ms = one.modified_ms.max(last_modified_ms);
         }
         Ok(kept.into_values().collect())
     }
 
-    /// Deletes what was last written so long ago, of all tenants.
+    /// Deletes the queries of all tenants that were last written more than `keep` ago.
     pub(super) async fn sweep(&self, keep: Duration) -> Result<(), StatusError> {
         let before_ms = self.now_ms().saturating_sub(keep.as_millis() as i64);
         for name in self.bucket.list_folders(ROOT).await.map_err(status)? {
             let Ok(tenant) = TenantId::parse(&name) else { continue };
             let old = self.list(&tenant).await?.into_iter().filter(|kept| kept.modified_ms < before_ms);
             let old: Vec<Id> = old.map(|kept| kept.id).collect();
-            // An end without a run is an answer; a run without an end would be taken for one left behind.
+            // Delete `.run` first. An `.end` alone is still a valid result, but a `.run` alone would look like an abandoned query.
             for suffix in [RUN, END] {
                 let keys: Vec<String> = old.iter().map(|id| key(&tenant, id, suffix)).collect();
                 self.bucket.delete_all(&keys).await.map_err(status)?;
@@ -197,18 +198,18 @@ impl Store {
     }
 }
 
-fn parse_end(key: &str, bytes: &[u8]) -> Result<Ended, StatusError> {
+fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
     let at = bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| damaged(key, &"it has no line"))?;
-    let head: Head = serde_json::from_slice(&bytes[..at]).map_err(|error| damaged(key, &error))?;
+    let head: OutcomeHeader = serde_json::from_slice(&bytes[..at]).map_err(|error| damaged(key, &error))?;
     check_format(key, head.format)?;
     if head.status == Status::Failure {
-        return Ok(Ended::Failure { error: head.error });
+        return Ok(Outcome::Failure { error: head.error });
     }
     let value = v1::SelectMergeStacktracesResponse::decode(&bytes[at + 1..]).map_err(|error| damaged(key, &error))?;
-    Ok(Ended::Success(Box::new(Answer { value, set_aside: head.set_aside })))
+    Ok(Outcome::Success(Box::new(Answer { value, set_aside: head.set_aside })))
 }
 
-/// The id, and whether it is an end.
+/// Returns the id in an object name, and whether it is an `.end` object.
 fn parse_name(name: &str) -> Option<(Id, bool)> {
     match name.strip_suffix(END) {
         Some(id) => Some((Id::parse(id)?, true)),

@@ -1,4 +1,4 @@
-//! Asked now, answered later: whoever polls, whatever becomes of the querier that ran it.
+//! Tests of submitting and polling queries, across tenants and queriers, and when a querier stops or crashes.
 
 use std::sync::Arc;
 
@@ -12,11 +12,11 @@ use tokio::sync::Semaphore;
 
 use super::*;
 
-/// Answers once it is let, each time it is.
-struct Held(Semaphore);
+/// A fake querier that answers one query for each permit that the test adds.
+struct GatedQuerier(Semaphore);
 
 #[async_trait]
-impl MergeStacktraces for Held {
+impl MergeStacktraces for GatedQuerier {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
@@ -39,7 +39,7 @@ impl MergeStacktraces for Held {
 
 struct World {
     queries: AsyncQueries,
-    held: Arc<Held>,
+    querier: Arc<GatedQuerier>,
     clock: FakeClock,
     bucket: Bucket,
     faults: Faults,
@@ -55,24 +55,24 @@ impl World {
         let faults = Faults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-        // The store's clock is the machine's.
+        // Start at the real time, because the in-memory store uses the system clock.
         let now = SystemClock::shared().unix_nanos();
-        let (clock, held) = (FakeClock::at_unix_nanos(now), Arc::new(Held(Semaphore::new(0))));
-        let queries = Self::another(concurrency, result_bytes_max, &bucket, &clock, &held);
-        Self { queries, held, clock, bucket, faults }
+        let (clock, querier) = (FakeClock::at_unix_nanos(now), Arc::new(GatedQuerier(Semaphore::new(0))));
+        let queries = Self::another(concurrency, result_bytes_max, &bucket, &clock, &querier);
+        Self { queries, querier, clock, bucket, faults }
     }
 
-    /// A querier of the same world.
+    /// Another querier with the same bucket and clock.
     fn another(
         concurrency: usize,
         result_bytes_max: ByteSize,
         bucket: &Bucket,
         clock: &FakeClock,
-        held: &Arc<Held>,
+        querier: &Arc<GatedQuerier>,
     ) -> AsyncQueries {
         let limits = Limits { max_async_query_concurrency: concurrency, ..Limits::default() };
         AsyncQueries::new(AsyncQueriesDeps {
-            querier: Arc::clone(held) as Arc<dyn MergeStacktraces>,
+            querier: Arc::clone(querier) as Arc<dyn MergeStacktraces>,
             bucket: bucket.clone(),
             limits: Arc::new(Arc::new(limits)),
             result_bytes_max,
@@ -82,7 +82,7 @@ impl World {
     }
 
     async fn submit(&self, tenant: &str) -> Result<String, StatusError> {
-        self.ask(tenant, "{}", "").await.map(|answer| {
+        self.send(tenant, "{}", "").await.map(|answer| {
             let state = answer.value.r#async.clone().unwrap();
             assert_eq!(state.status, v1::AsyncQueryStatus::InProgress as i32);
             let r#async = Some(state.clone());
@@ -92,7 +92,7 @@ impl World {
         })
     }
 
-    async fn ask(
+    async fn send(
         &self,
         tenant: &str,
         selector: &str,
@@ -105,7 +105,7 @@ impl World {
     }
 
     async fn poll(&self, tenant: &str, id: &str) -> (v1::AsyncQueryStatus, Answer<v1::SelectMergeStacktracesResponse>) {
-        let answer = self.ask(tenant, "not looked at", id).await.unwrap();
+        let answer = self.send(tenant, "not looked at", id).await.unwrap();
         let state = answer.value.r#async.clone().unwrap();
         assert_eq!(state.request_id, id);
         (v1::AsyncQueryStatus::try_from(state.status).unwrap(), answer)
@@ -117,10 +117,10 @@ impl World {
         answer.value.r#async.unwrap().error_message
     }
 
-    /// Lets one query answer, and waits until it has ended.
+    /// Lets one query answer, and waits until its task has ended.
     async fn release(&self) {
         let before = self.queries.shared.tasks.len();
-        self.held.0.add_permits(1);
+        self.querier.0.add_permits(1);
         while self.queries.shared.tasks.len() == before {
             tokio::task::yield_now().await;
         }
@@ -149,24 +149,24 @@ async fn a_query_is_answered_later_as_it_would_be_now_and_to_its_tenant_alone() 
     assert_eq!(status, v1::AsyncQueryStatus::Success);
     assert_eq!(answer.set_aside, ["block X: cut"]);
 
-    world.held.0.add_permits(1);
+    world.querier.0.add_permits(1);
     let now = world.queries.merge_stacktraces(&[TenantId::parse("a").unwrap()], request("{}")).await.unwrap();
     assert_eq!(answer.value.flamegraph, now.value.flamegraph);
     assert!(answer.value.flamegraph.unwrap().names.contains(&"a".to_owned()));
 
     for (tenant, id) in [("b", id.as_str()), ("a", "01J00000000000000000000000"), ("a", "x"), ("a", "../b/x")] {
-        assert_eq!(world.ask(tenant, "{}", id).await.unwrap_err().code, ErrorCode::NotFound, "{id}");
+        assert_eq!(world.send(tenant, "{}", id).await.unwrap_err().code, ErrorCode::NotFound, "{id}");
     }
-    assert_eq!(world.ask("a", "{}", &id.to_lowercase()).await.unwrap_err().code, ErrorCode::NotFound);
+    assert_eq!(world.send("a", "{}", &id.to_lowercase()).await.unwrap_err().code, ErrorCode::NotFound);
 }
 
 #[tokio::test]
 async fn a_tenant_runs_so_many_over_all_queriers() {
     let world = World::new();
-    let queries = World::another(2, ByteSize(1 << 20), &world.bucket, &world.clock, &world.held);
+    let queries = World::another(2, ByteSize(1 << 20), &world.bucket, &world.clock, &world.querier);
     let other = World {
         queries,
-        held: Arc::clone(&world.held),
+        querier: Arc::clone(&world.querier),
         clock: world.clock.clone(),
         bucket: world.bucket.clone(),
         faults: world.faults.clone(),
@@ -177,7 +177,7 @@ async fn a_tenant_runs_so_many_over_all_queriers() {
     assert_eq!(code_of(other.submit("a")).await, ErrorCode::ResourceExhausted);
     assert_eq!(world.objects().await, 2, "what was refused leaves nothing");
     world.submit("b").await.unwrap();
-    world.held.0.add_permits(3);
+    world.querier.0.add_permits(3);
     while world.queries.shared.tasks.len() + other.queries.shared.tasks.len() > 0 {
         tokio::task::yield_now().await;
     }
@@ -192,10 +192,10 @@ async fn a_tenant_runs_so_many_over_all_queriers() {
 async fn a_query_that_fails_says_why() {
     let world = World::new();
     let id_of = |answer: Answer<v1::SelectMergeStacktracesResponse>| answer.value.r#async.unwrap().request_id;
-    let broken = id_of(world.ask("a", "{x=\"broken\"}", "").await.unwrap());
+    let broken = id_of(world.send("a", "{x=\"broken\"}", "").await.unwrap());
     world.release().await;
     assert_eq!(world.error("a", &broken).await, "internal: broken");
-    let wrong = id_of(world.ask("a", "{x=", "").await.unwrap());
+    let wrong = id_of(world.send("a", "{x=", "").await.unwrap());
     while !world.queries.shared.tasks.is_empty() {
         tokio::task::yield_now().await;
     }
@@ -213,16 +213,16 @@ async fn a_query_runs_as_long_as_its_querier_says_so() {
     let id = world.submit("a").await.unwrap();
     for _ in 0..12 {
         world.clock.until_sleepers(1).await;
-        world.clock.advance(BEAT_EVERY);
+        world.clock.advance(HEARTBEAT_EVERY);
     }
     world.clock.until_sleepers(1).await;
     assert_eq!(world.poll("a", &id).await.0, v1::AsyncQueryStatus::InProgress);
 
-    // From now on it cannot say so.
+    // From now on, its heartbeats fail.
     world.faults.plan(Operation::Put, ".run", 0, 1_000, Fault::Fail);
     for _ in 0..7 {
         world.clock.until_sleepers(1).await;
-        world.clock.advance(BEAT_EVERY);
+        world.clock.advance(HEARTBEAT_EVERY);
     }
     world.clock.until_sleepers(1).await;
     assert_eq!(world.error("a", &id).await, GONE);
@@ -240,7 +240,7 @@ async fn a_query_whose_querier_died_counts_for_a_minute_and_fails_then() {
     ];
     assert_eq!(world.poll("a", &left[0].to_string()).await.0, v1::AsyncQueryStatus::InProgress);
     assert_eq!(code_of(world.submit("a")).await, ErrorCode::ResourceExhausted);
-    world.clock.advance(GONE_AFTER + Duration::from_secs(1));
+    world.clock.advance(ABANDONED_AFTER + Duration::from_secs(1));
     world.submit("a").await.unwrap();
     assert_eq!(world.error("a", &left[0].to_string()).await, GONE);
 }
@@ -267,14 +267,14 @@ async fn results_are_kept_for_half_an_hour() {
     let ended = world.submit("a").await.unwrap();
     world.release().await;
     world.queries.shared.store.begin(&TenantId::parse("b").unwrap()).await.unwrap();
-    world.clock.advance(KEEP - Duration::from_secs(60));
+    world.clock.advance(RETENTION - Duration::from_secs(60));
     world.queries.sweep().await;
     assert_eq!(world.objects().await, 3);
     assert_eq!(world.poll("a", &ended).await.0, v1::AsyncQueryStatus::Success);
     world.clock.advance(Duration::from_secs(120));
     world.queries.sweep().await;
     assert_eq!(world.objects().await, 0);
-    assert_eq!(world.ask("a", "{}", &ended).await.unwrap_err().code, ErrorCode::NotFound);
+    assert_eq!(world.send("a", "{}", &ended).await.unwrap_err().code, ErrorCode::NotFound);
 }
 
 #[tokio::test]
@@ -286,8 +286,8 @@ async fn what_is_stored_is_read_for_ever() {
     };
     put(".run", br#"{"format":1,"beat_at_ms":1795359600000}"#).await;
     let parsed = Id::parse(id).unwrap();
-    assert_eq!(world.queries.shared.store.beat(&a, &parsed).await.unwrap(), Some(1_795_359_600_000));
-    // Field 3, `dot`.
+    assert_eq!(world.queries.shared.store.heartbeat(&a, &parsed).await.unwrap(), Some(1_795_359_600_000));
+    // The body is a protobuf message with field 3, `dot`.
     put(".end", b"{\"format\":1,\"status\":\"success\",\"set_aside\":[\"block X: cut\"]}\n\x1a\x03dot").await;
     let (status, answer) = world.poll("a", id).await;
     assert_eq!((status, answer.value.dot.as_str()), (v1::AsyncQueryStatus::Success, "dot"));
@@ -301,6 +301,6 @@ async fn what_is_stored_is_read_for_ever() {
         b"{\"format\":1,\"status\":\"success\"}\n\x1a\x09x",
     ] {
         put(".end", damaged).await;
-        assert_eq!(world.ask("a", "{}", id).await.unwrap_err().code, ErrorCode::DataLoss);
+        assert_eq!(world.send("a", "{}", id).await.unwrap_err().code, ErrorCode::DataLoss);
     }
 }

@@ -1,4 +1,4 @@
-//! What is set is there, for its tenant alone, whoever sets at the same time.
+//! Tests that settings persist, are isolated per tenant, and survive concurrent changes.
 
 use std::sync::Arc;
 

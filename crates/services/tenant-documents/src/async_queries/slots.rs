@@ -1,4 +1,4 @@
-//! Asynchronous queries of each tenant that this process runs: what it refuses without a question to the store.
+//! Counts the asynchronous queries that this process runs per tenant, so that it can reject further ones without a request to the bucket.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,31 +8,31 @@ use parking_lot::Mutex;
 
 type Counts = Arc<Mutex<HashMap<TenantId, usize>>>;
 
-/// See the module.
+/// The number of running queries of each tenant.
 #[derive(Debug, Default)]
-pub(super) struct Places(Counts);
+pub(super) struct Slots(Counts);
 
-/// One that runs, until it is dropped.
+/// Counts as one running query until it is dropped.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Slot {
     counts: Counts,
     tenant: TenantId,
 }
 
-impl Places {
-    /// `None`: `max` run already.
-    pub(super) fn enter(&self, tenant: &TenantId, max: usize) -> Option<Place> {
+impl Slots {
+    /// Takes a slot, or returns `None` if the tenant already runs `max` queries.
+    pub(super) fn acquire(&self, tenant: &TenantId, max: usize) -> Option<Slot> {
         let mut counts = self.0.lock();
         let own = counts.entry(tenant.clone()).or_default();
         if *own >= max {
             return None;
         }
         *own += 1;
-        Some(Place { counts: Arc::clone(&self.0), tenant: tenant.clone() })
+        Some(Slot { counts: Arc::clone(&self.0), tenant: tenant.clone() })
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         let mut counts = self.counts.lock();
         if let Some(own) = counts.get_mut(&self.tenant) {
