@@ -1,4 +1,4 @@
-//! The load: four series shapes of two services, each pod a profile every 15 s, ending now.
+//! Generates the load: four kinds of series from two services. Each pod sends a profile every 15 s, up to the present.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,18 +10,18 @@ use flamelake_testkit::ProfileBuilder;
 use flamelake_testkit::profile::{at_time, gunzip, gzip};
 use prost::Message as _;
 
-/// Pods of a shape at most.
+/// Maximum number of pods per shape.
 const PODS_MAX: usize = 100;
 pub(crate) const HOUR_NS: i64 = 3_600_000_000_000;
-/// Each pod sends this often.
+/// How often each pod sends a profile.
 const INTERVAL_NS: i64 = 15_000_000_000;
 
-/// Profiles of one kind of one service.
+/// One kind of profile from one service.
 #[derive(Clone, Copy, Debug)]
 struct Shape {
-    /// Corpus file without `.pb.gz`.
+    /// The name of the corpus file, without `.pb.gz`.
     file: &'static str,
-    /// Profiles at scale 1.
+    /// The number of profiles at scale 1.
     profiles: usize,
     service: &'static str,
     name: &'static str,
@@ -35,7 +35,7 @@ const SHAPES: [Shape; 4] = [
 ];
 
 impl Shape {
-    /// Of each service.
+    /// The number of pods per service.
     fn pods(&self, load: &Load) -> usize {
         (self.profiles * load.scale / 4).clamp(1, PODS_MAX).div_ceil(load.copies())
     }
@@ -66,19 +66,19 @@ pub(crate) fn now_ns() -> i64 {
     i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// How much is sent, and how it is spread.
+/// How many profiles are sent, and how they are spread over services and time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
-    /// Times the 2,800 profiles.
+    /// A multiplier for the standard load of 2,800 profiles.
     pub(crate) scale: usize,
-    /// Services; an even number. The first two are `checkout` and `billing`, the others have a number too.
+    /// The number of services, which should be even. The first two are `checkout` and `billing`; the others add a number to these names.
     pub(crate) services: usize,
-    /// The profiles are spread evenly over this time; else each pod sends every 15 s.
+    /// If set, the profiles are spread evenly over this many hours. Otherwise each pod sends one every 15 s.
     pub(crate) hours: Option<u32>,
 }
 
 impl Load {
-    /// The range that holds everything, in milliseconds.
+    /// The time range that covers all profiles, in milliseconds.
     pub(crate) fn range_ms(&self, now_ns: i64) -> (i64, i64) {
         let rounds = |shape: &Shape| (shape.profiles * self.scale).div_ceil(shape.pods(self) * self.copies());
         let longest = SHAPES.iter().map(rounds).max().unwrap_or(1);
@@ -86,7 +86,7 @@ impl Load {
         ((now_ns - span_ns) / 1_000_000, now_ns / 1_000_000)
     }
 
-    /// Services of each shape.
+    /// The number of services per shape.
     fn copies(&self) -> usize {
         (self.services / 2).max(1)
     }
@@ -96,10 +96,10 @@ impl Load {
     }
 }
 
-/// A pod that exists.
+/// The name of a pod that is part of every load.
 pub(crate) const POD: &str = "checkout-process-cpu-0";
 
-/// All requests of a load, by time. Zipping them takes a while and is not part of what is measured.
+/// Encodes all requests of a load, sorted by time. Compressing them is slow, so it is done before the measurement starts.
 pub(crate) fn requests(load: &Load, now_ns: i64) -> anyhow::Result<Requests> {
     let copies = load.copies();
     let mut jobs = Vec::new();
@@ -110,7 +110,7 @@ pub(crate) fn requests(load: &Load, now_ns: i64) -> anyhow::Result<Requests> {
         let rounds = count.div_ceil(senders);
         for at in 0..count {
             let (copy, pod, round) = (at % copies, at / copies % pods, at / senders);
-            // Pods do not send in the same nanosecond.
+            // Stagger the pods, so that they do not send in the same nanosecond.
             let since_ns = match load.span_ns() {
                 Some(span_ns) => span_ns / count as i64 * (count - at) as i64,
                 None => (rounds - round) as i64 * INTERVAL_NS - (at % senders) as i64 * 1_000_003,
@@ -138,7 +138,7 @@ pub(crate) fn requests(load: &Load, now_ns: i64) -> anyhow::Result<Requests> {
     Ok(Requests(encoded))
 }
 
-/// Which of the services of a shape, and which of its pods.
+/// Identifies a pod within a shape: the index of its service, and its index in that service.
 #[derive(Clone, Copy, Debug)]
 struct Sender {
     copy: usize,
@@ -162,7 +162,7 @@ fn encode(shape: &Shape, Sender { copy, pod }: Sender, time_ns: i64, plain: &[u8
     PushRequest { series: vec![RawProfileSeries { labels, samples, annotations: Vec::new() }] }.encode_to_vec()
 }
 
-/// From the corpus, else one of about the same size made up.
+/// Loads the shape's profile from the corpus, or generates one of about the same size if the corpus is missing.
 fn profile(shape: Shape) -> Vec<u8> {
     match flamelake_testkit::shared_file(shape.file, &format!("corpus/pprof/{}.pb.gz", shape.file)) {
         Some(bytes) => gunzip(&bytes),
@@ -170,7 +170,7 @@ fn profile(shape: Shape) -> Vec<u8> {
     }
 }
 
-/// A tree of 12 levels with shared prefixes; about what a busy service shows.
+/// Generates a tree of 12 levels with shared prefixes, which resembles the profile of a busy service.
 fn synthetic(heap: bool) -> Vec<u8> {
     let (builder, columns, stacks) =
         if heap { (ProfileBuilder::heap(), 4, 2000) } else { (ProfileBuilder::cpu(), 1, 600) };

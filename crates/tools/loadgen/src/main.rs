@@ -1,7 +1,7 @@
-//! A synthetic fleet: pushes real profiles moved in time, asks the usual questions, prints the numbers that we publish.
+//! A load generator. It pushes real profiles with shifted timestamps, runs the standard queries, and prints the figures that we publish.
 //!
-//! The load is that of docs/benchmarks.md, so that each number stands beside the one measured for Grafana Pyroscope.
-//! Knows the server only by its URL, its process id and its data folder.
+//! The load is the one in docs/benchmarks.md, so each figure can be compared with the one measured for Grafana Pyroscope. The tool knows
+//! only the server's URL, process ids and data folder.
 
 #![expect(clippy::disallowed_methods, reason = "it measures and waits for real processes")]
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
@@ -22,22 +22,23 @@ use crate::fleet::Load;
 use crate::process::ServerProcess;
 use crate::report::Report;
 
-/// Pushes the standard load to a server and asks the standard questions.
+/// Pushes the standard load to a server and runs the standard queries.
 #[derive(Debug, Parser)]
 struct Args {
     /// Base URL of the server.
     #[arg(long, default_value = "http://127.0.0.1:4040")]
     url: String,
-    /// Process ids of the server, one flag each: CPU and memory are read from /proc and summed. Without any those figures are left out.
+    /// Process id of the server; repeat the flag for several. CPU and memory are read from /proc and summed. Without this flag, they are
+    /// not reported.
     #[arg(long)]
     pid: Vec<u32>,
-    /// The server's data folder: its size is the bytes at rest.
+    /// Data folder of the server. Its size is reported as bytes at rest.
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Times the load: 1 = 2,800 profiles, 4 = 11,200.
+    /// Multiplier for the load: 1 = 2,800 profiles, 4 = 11,200.
     #[arg(long, default_value_t = 1)]
     scale: usize,
-    /// Services that send them, an even number; each has its own pods.
+    /// Number of services that send profiles, an even number. Each has its own pods.
     #[arg(long, default_value_t = 2)]
     services: usize,
     /// Spread the profiles evenly over the last hours [default: each pod sends one every 15 s]
@@ -46,28 +47,28 @@ struct Args {
     /// Age of the last profile in hours, such as 0.25.
     #[arg(long, default_value_t = 0.0)]
     age: f64,
-    /// Connections that push at the same time.
+    /// Number of connections that push at the same time.
     #[arg(long, default_value_t = 64)]
     connections: usize,
     /// `X-Scope-OrgID` of every request.
     #[arg(long, default_value = "load")]
     tenant: String,
-    /// Seconds to wait between the last push and the questions.
+    /// Seconds to wait between the last push and the queries.
     #[arg(long, default_value_t = 0)]
     settle: u64,
-    /// Cut all heads into blocks (POST /ingester/flush) before the questions.
+    /// Write all heads to blocks (POST /ingester/flush) before the queries.
     #[arg(long)]
     flush: bool,
-    /// Only ask; the data are there from an earlier run, whose `now` in nanoseconds this is.
+    /// Do not push, and query the data of an earlier run. Give the `now` that this run printed, in nanoseconds.
     #[arg(long)]
     now: Option<i64>,
-    /// Ask nothing.
+    /// Only push, and run no queries.
     #[arg(long)]
     push_only: bool,
-    /// Runs of each question; the median counts.
+    /// Number of runs of each query. The median is reported.
     #[arg(long, default_value_t = 7)]
     runs: usize,
-    /// Write all figures as JSON to this file too.
+    /// Also write all figures to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
@@ -98,7 +99,7 @@ async fn main() -> anyhow::Result<()> {
         print!("{}", report.table());
         return Ok(());
     }
-    queries::ask_all(&args.url, &args.tenant, &args.load(), args.runs, now_ns, server.as_ref(), &mut report).await?;
+    queries::run_all(&args.url, &args.tenant, &args.load(), args.runs, now_ns, server.as_ref(), &mut report).await?;
     if let Some(memory) = server.as_ref().and_then(|s| s.resident_bytes().ok()) {
         report.figure("resident memory after the questions", memory as f64 / 1e6, "MB");
     }
@@ -109,7 +110,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Pushes the fleet's profiles; tells the `now` they are laid out around.
+/// Pushes the fleet's profiles. Returns the `now` that their timestamps lead up to.
 async fn push(args: &Args, server: Option<&ServerProcess>, report: &mut Report) -> anyhow::Result<i64> {
     let now_ns = fleet::now_ns() - (args.age * fleet::HOUR_NS as f64) as i64;
     let requests = fleet::requests(&args.load(), now_ns)?;

@@ -1,4 +1,4 @@
-//! Pushes all requests over many connections and measures what the server spends.
+//! Pushes all requests over many connections and measures the server's resource use.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use crate::report::Report;
 const PUSH: &str = "/push.v1.PusherService/Push";
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
-/// What was measured.
+/// The measurements of the push phase.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     profiles: usize,
@@ -26,7 +26,7 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// Adds its figures.
+    /// Adds the measurements to the report.
     pub(crate) fn report(mut self, report: &mut Report) {
         self.latencies.sort_unstable();
         if let Some(cpu) = self.cpu_seconds.filter(|cpu| *cpu > 0.0) {
@@ -45,18 +45,18 @@ impl Outcome {
     }
 }
 
-/// In milliseconds.
+/// Converts a duration to milliseconds.
 pub(crate) fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-/// Of sorted values; zero of none.
+/// A percentile of sorted values, or zero if the slice is empty.
 pub(crate) fn percentile(sorted: &[Duration], part: f64) -> Duration {
     let at = (sorted.len() as f64 * part).ceil() as usize;
     sorted.get(at.saturating_sub(1)).copied().unwrap_or_default()
 }
 
-/// Every request once; refused ones are counted, not repeated.
+/// Sends every request once. Rejected requests are counted and not retried.
 pub(crate) async fn push_all(
     url: &str,
     tenant: &str,
@@ -68,7 +68,8 @@ pub(crate) async fn push_all(
     let queue = Arc::new(Mutex::new(VecDeque::from(requests.into_vec())));
     let done = Arc::new(AtomicBool::new(false));
     let watch = server.map(|server| tokio::spawn(peak(server.clone(), Arc::clone(&done))));
-    // Each reads the certificates of the machine: the first answers would wait for that, and the server would seem to be slow.
+    // Create the clients before the clock starts. Each one loads the system's certificates, which would delay the first responses and make
+    // the server look slow.
     let clients = (0..connections.max(1)).map(|_| client()).collect::<anyhow::Result<Vec<_>>>()?;
     let cpu_before = server.map(ServerProcess::cpu_seconds).transpose()?;
     let begun = Instant::now();
@@ -129,12 +130,12 @@ async fn peak(server: ServerProcess, done: Arc<AtomicBool>) -> u64 {
     peak
 }
 
-/// A client with one connection of its own.
+/// Creates a client that keeps a single connection.
 pub(crate) fn client() -> anyhow::Result<reqwest::Client> {
     Ok(reqwest::Client::builder().pool_max_idle_per_host(1).timeout(Duration::from_secs(120)).no_proxy().build()?)
 }
 
-/// An empty POST that must succeed.
+/// Sends an empty POST, and fails on an error status.
 pub(crate) async fn post(url: &str, path: &str) -> anyhow::Result<()> {
     client()?.post(format!("{url}{path}")).send().await?.error_for_status()?;
     Ok(())

@@ -1,4 +1,4 @@
-//! The questions of the table, asked one at a time over Connect binary; the median counts.
+//! Runs the standard queries one at a time over Connect with binary protobuf, and reports the median time of each.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use crate::report::Report;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
 
-struct Asker<'a> {
+struct QueryRunner<'a> {
     http: reqwest::Client,
     url: &'a str,
     tenant: &'a str,
@@ -29,8 +29,8 @@ struct Asker<'a> {
     end: i64,
 }
 
-/// All questions; their answers' sizes go to the report too, so that two servers can be compared.
-pub(crate) async fn ask_all(
+/// Runs all queries. The size of each answer is reported too, so that the results of two servers can be compared.
+pub(crate) async fn run_all(
     url: &str,
     tenant: &str,
     load: &Load,
@@ -40,7 +40,7 @@ pub(crate) async fn ask_all(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let (start, end) = load.range_ms(now_ns);
-    let asker = Asker { http: client()?, url, tenant, runs, server, start, end };
+    let runner = QueryRunner { http: client()?, url, tenant, runs, server, start, end };
     let flames = [
         ("flame graph, all services, CPU type", CPU, "{}".to_owned(), None),
         ("flame graph, one service, 2,048 nodes", CPU, r#"{service_name="checkout"}"#.to_owned(), Some(2048)),
@@ -48,7 +48,7 @@ pub(crate) async fn ask_all(
         ("flame graph, heap, 2,048 nodes", HEAP, "{}".to_owned(), Some(2048)),
     ];
     for (what, profile_type, selector, max_nodes) in flames {
-        asker.flame(what, profile_type, selector, max_nodes, report).await?;
+        runner.flame(what, profile_type, selector, max_nodes, report).await?;
     }
     for (what, group_by) in
         [("SelectSeries by pod, step 15 s", vec!["pod".to_owned()]), ("SelectSeries total", Vec::new())]
@@ -62,15 +62,15 @@ pub(crate) async fn ask_all(
             step: 15.0,
             ..Default::default()
         };
-        let answer: SelectSeriesResponse = asker.ask(what, "SelectSeries", &request, report).await?;
+        let answer: SelectSeriesResponse = runner.measure(what, "SelectSeries", &request, report).await?;
         let points: usize = answer.series.iter().map(|series| series.points.len()).sum();
         report.answer(what, format!("{} series, {points} points", answer.series.len()));
     }
-    asker.profile(report).await?;
-    asker.metadata(report).await
+    runner.profile(report).await?;
+    runner.metadata(report).await
 }
 
-impl Asker<'_> {
+impl QueryRunner<'_> {
     async fn flame(
         &self,
         what: &str,
@@ -87,7 +87,8 @@ impl Asker<'_> {
             max_nodes,
             ..Default::default()
         };
-        let answer: SelectMergeStacktracesResponse = self.ask(what, "SelectMergeStacktraces", &request, report).await?;
+        let answer: SelectMergeStacktracesResponse =
+            self.measure(what, "SelectMergeStacktraces", &request, report).await?;
         let graph = answer.flamegraph.unwrap_or_default();
         let bars: usize = graph.levels.iter().map(|level| level.values.len() / 4).sum();
         report.answer(what, format!("total {}, {bars} bars", graph.total));
@@ -103,7 +104,7 @@ impl Asker<'_> {
             end: self.end,
             ..Default::default()
         };
-        let profile: Profile = self.ask(what, "SelectMergeProfile", &request, report).await?;
+        let profile: Profile = self.measure(what, "SelectMergeProfile", &request, report).await?;
         let total: i64 = profile.sample.iter().filter_map(|sample| sample.value.first()).sum();
         report.answer(what, format!("total {total}, {} samples", profile.sample.len()));
         Ok(())
@@ -112,20 +113,20 @@ impl Asker<'_> {
     async fn metadata(&self, report: &mut Report) -> anyhow::Result<()> {
         let (start, end) = (self.start, self.end);
         let request = ProfileTypesRequest { start, end };
-        let types: ProfileTypesResponse = self.ask("ProfileTypes", "ProfileTypes", &request, report).await?;
+        let types: ProfileTypesResponse = self.measure("ProfileTypes", "ProfileTypes", &request, report).await?;
         report.answer("ProfileTypes", format!("{} types", types.profile_types.len()));
         let request = LabelValuesRequest { name: "pod".to_owned(), start, end, ..Default::default() };
-        let values: LabelValuesResponse = self.ask("LabelValues", "LabelValues", &request, report).await?;
+        let values: LabelValuesResponse = self.measure("LabelValues", "LabelValues", &request, report).await?;
         report.answer("LabelValues", format!("{} values", values.names.len()));
         let label_names = vec!["service_name".to_owned(), "__profile_type__".to_owned()];
         let request = SeriesRequest { label_names, start, end, ..Default::default() };
-        let series: SeriesResponse = self.ask("Series", "Series", &request, report).await?;
+        let series: SeriesResponse = self.measure("Series", "Series", &request, report).await?;
         report.answer("Series", format!("{} sets", series.labels_set.len()));
         Ok(())
     }
 
-    /// Once to warm up, then `runs` times; the answer is the last one.
-    async fn ask<Req: Message, Resp: Message + Default>(
+    /// Runs a query once to warm up and then `runs` times, and reports its times. Returns the last answer.
+    async fn measure<Req: Message, Resp: Message + Default>(
         &self,
         what: &str,
         method: &str,
@@ -133,12 +134,12 @@ impl Asker<'_> {
         report: &mut Report,
     ) -> anyhow::Result<Resp> {
         let body = request.encode_to_vec();
-        let mut answer = self.once(method, body.clone()).await?;
+        let mut answer = self.send(method, body.clone()).await?;
         let cpu_before = self.server.map(ServerProcess::cpu_seconds).transpose()?;
         let mut times = Vec::with_capacity(self.runs);
         for _ in 0..self.runs.max(1) {
             let begun = Instant::now();
-            answer = self.once(method, body.clone()).await?;
+            answer = self.send(method, body.clone()).await?;
             times.push(begun.elapsed());
         }
         times.sort_unstable();
@@ -150,7 +151,7 @@ impl Asker<'_> {
         Ok(Resp::decode(answer)?)
     }
 
-    async fn once(&self, method: &str, body: Vec<u8>) -> anyhow::Result<prost::bytes::Bytes> {
+    async fn send(&self, method: &str, body: Vec<u8>) -> anyhow::Result<prost::bytes::Bytes> {
         let url = format!("{}/querier.v1.QuerierService/{method}", self.url);
         let request =
             self.http.post(url).header("content-type", "application/proto").header("x-scope-orgid", self.tenant);

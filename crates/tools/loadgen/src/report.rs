@@ -1,10 +1,10 @@
-//! The figures beside the reference's, as a table and as JSON.
+//! Reports the figures next to those of Grafana Pyroscope, as a table and as JSON.
 
 use std::fmt::Write as _;
 
 use serde::Serialize;
 
-/// Of Grafana Pyroscope (docs/benchmarks.md): name, at scale 1, at scale 4, whether more is better.
+/// The figures of Grafana Pyroscope (docs/benchmarks.md): name, value at scale 1, value at scale 4, and whether more is better.
 const REFERENCE: [(&str, f64, f64, bool); 16] = [
     ("profiles per CPU second", 127.0, 136.0, true),
     ("acknowledgement p50", 499.0, 510.0, false),
@@ -24,19 +24,19 @@ const REFERENCE: [(&str, f64, f64, bool); 16] = [
     ("Series", 2.6, 2.5, false),
 ];
 
-/// One line.
+/// One row of the report.
 #[derive(Clone, Debug, Serialize)]
 struct Figure {
     name: String,
     value: f64,
     unit: &'static str,
-    /// The reference's value at this scale.
+    /// Grafana Pyroscope's value at this scale.
     reference: Option<f64>,
-    /// How many times better than the reference; below 1 is worse.
+    /// How many times better the value is than Grafana Pyroscope's. Below 1 means worse.
     times_better: Option<f64>,
-    /// Server CPU a question, milliseconds.
+    /// The server's CPU time per query, in milliseconds.
     cpu_ms: Option<f64>,
-    /// What the answer held.
+    /// A summary of the query's answer.
     answer: Option<String>,
 }
 
@@ -52,7 +52,7 @@ impl Report {
         Self { scale, figures: Vec::new() }
     }
 
-    /// Adds a figure and finds the reference's.
+    /// Adds a figure, with Grafana Pyroscope's value if one is known.
     pub(crate) fn figure(&mut self, name: &str, value: f64, unit: &'static str) {
         let known = REFERENCE.iter().find(|(known, ..)| *known == name);
         let reference = known.and_then(|(_, one, four, _)| match self.scale {
@@ -67,14 +67,14 @@ impl Report {
         self.figures.push(Figure { name, value, unit, reference, times_better, cpu_ms: None, answer: None });
     }
 
-    /// The server's CPU time for a question that has a figure already.
+    /// Adds the server's CPU time to a query's existing figure.
     pub(crate) fn cpu(&mut self, name: &str, cpu_ms: f64) {
         if let Some(figure) = self.find(name) {
             figure.cpu_ms = Some(cpu_ms);
         }
     }
 
-    /// What a question's answer held.
+    /// Adds a summary of the answer to a query's existing figure.
     pub(crate) fn answer(&mut self, name: &str, answer: String) {
         if let Some(figure) = self.find(name) {
             figure.answer = Some(answer);
@@ -85,7 +85,7 @@ impl Report {
         self.figures.iter_mut().find(|figure| figure.name == name)
     }
 
-    /// For people: Markdown.
+    /// Formats the report as a Markdown table.
     pub(crate) fn table(&self) -> String {
         let mut table = format!(
             "scale {}\n\n| figure | reference | ours | times better | CPU | answer |\n|---|---|---|---|---|---|\n",
@@ -109,13 +109,13 @@ impl Report {
         table
     }
 
-    /// For programs.
+    /// Formats the report as JSON.
     pub(crate) fn json(&self) -> String {
         serde_json::to_string_pretty(self).expect("numbers and texts are JSON")
     }
 }
 
-/// Three digits that count.
+/// Formats a value with about three significant digits.
 fn round(value: f64) -> String {
     let digits = if value >= 100.0 {
         0
