@@ -1,7 +1,7 @@
-//! What a merge costs: CPU time a sample (read, merged, encoded, stored) and peak memory, for blocks of one size and of ten times that: once
-//! because there are ten times as many services, once because the one service sent ten times as much.
+//! Measures the CPU time per sample and the peak memory of a merge, including reading, encoding and storing. It compares a base size with
+//! ten times as many services, and with one service that sends ten times as much.
 //!
-//! Each size runs in a process of its own (this program again), so that its memory is its own; blocks lie in a folder.
+//! Each size runs in a child process of this program, so that its peak memory is measured separately. The blocks are stored in a folder.
 #![expect(clippy::print_stdout, reason = "a table is what it is for")]
 
 use std::path::Path;
@@ -26,19 +26,19 @@ use prometheus::Registry;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// As in the server.
+/// The same allocator as in the server.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 const BLOCKS: u64 = 8;
 const SERIES: usize = 25;
-/// Of a profile.
+/// Samples per profile.
 const SAMPLES: usize = 500;
 const STACKS: usize = 5_000;
 const LOG: &str = "one/01ARZ3NDEKTSV4RRFFQ69G5FAV";
-const TICKS_A_SECOND: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Nobody is asked: nothing is deleted here.
+/// A placeholder that is never called, because this benchmark runs no deletes.
 #[derive(Debug)]
 struct NoIngester;
 
@@ -61,7 +61,7 @@ impl IngesterApi for NoIngester {
     }
 }
 
-/// Stacks by a power law; one in twenty is of this block alone.
+/// Builds a partition whose stacks follow a power law. One stack in twenty is unique to this block.
 fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     let mut names = StdRng::seed_from_u64(0);
     let mut frame = FrameBuilder::cpu("bench").group(&[]);
@@ -136,7 +136,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
     }
 }
 
-/// CPU seconds and bytes that the merge took.
+/// Runs the merge, and returns its CPU seconds and its peak memory in bytes.
 async fn merge(folder: &Path) -> (f64, u64) {
     let bucket = bucket(folder);
     let catalog = catalog(&bucket);
@@ -166,7 +166,7 @@ fn proc(file: &str) -> String {
 fn cpu_seconds() -> f64 {
     let stat = proc("stat");
     let fields: Vec<&str> = stat.rsplit(") ").next().unwrap_or_default().split(' ').collect();
-    fields[11..13].iter().filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / TICKS_A_SECOND
+    fields[11..13].iter().filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / TICKS_PER_SECOND
 }
 
 fn peak_bytes() -> u64 {
@@ -209,7 +209,7 @@ fn table() {
     for size in [(3, 40), (30, 40), (1, 400)] {
         let (services, profiles) = size;
         let (seconds, kept) = measure(size, "");
-        // Pages that are free go back at once: what is left is in use.
+        // Make the allocator return free pages at once, so that only memory in use is measured.
         let (_, used) = measure(size, "dirty_decay_ms:0,muzzy_decay_ms:0");
         let samples = BLOCKS as usize * services * SERIES * SAMPLES * profiles;
         println!(
@@ -222,11 +222,11 @@ fn table() {
     }
 }
 
-/// CPU seconds and bytes of one merge.
+/// The CPU seconds and peak bytes of one merge, measured in a child process.
 fn measure(size: (usize, usize), allocator: &str) -> (f64, f64) {
     let folder = tempfile::tempdir().expect("a folder");
     run("prepare", folder.path(), size, "");
-    let told = run("merge", folder.path(), size, allocator);
-    let (seconds, bytes) = told.split_once(' ').expect("two numbers");
+    let output = run("merge", folder.path(), size, allocator);
+    let (seconds, bytes) = output.split_once(' ').expect("two numbers");
     (seconds.parse().expect("a number"), bytes.parse().expect("a number"))
 }

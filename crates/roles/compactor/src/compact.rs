@@ -1,7 +1,7 @@
-//! One tenant's blocks: plan, merge, upload, commit, until nothing is left to merge.
+//! Compacts a tenant's blocks: plans, merges, uploads and commits until nothing is left to merge.
 //!
-//! Nothing is deleted here. A merge that stops anywhere before its commit leaves files that no catalog names, for the sweeper; the commit removes the sources
-//! and adds the result in one step, or changes nothing because somebody else was first.
+//! This module deletes no files. A merge that stops before its commit leaves files that no catalog refers to, and the sweeper removes them.
+//! The commit replaces the sources with the result atomically, or changes nothing if a conflicting commit came first.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,50 +17,53 @@ use crate::error::MergeError;
 use crate::merge::{MergeJob, Merged, merge};
 use crate::plan::{Job, PlanLimits, plan};
 
-/// Races lost in a row after which a tenant is left to the next round.
+/// After this many commit conflicts in a row, the tenant waits for the next round.
 const LOST_RACES_MAX: usize = 3;
 
 impl Compactor {
-    /// Merges until the plan is empty; how many merges were committed.
+    /// Merges a tenant's blocks until the plan is empty, and returns the number of committed merges.
     ///
-    /// Errors: the first merge that failed for a reason that may pass. Damaged blocks are set aside instead.
+    /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
     pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
         let limits = PlanLimits::from(&self.config);
         let (mut done, mut lost) = (0, 0);
-        // A merge needs room for its result until its sources are deleted.
+        // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
         while lost < LOST_RACES_MAX && self.deps.ownership.owns(tenant) && self.deps.bucket.room() == Room::Enough {
             let state = self.deps.catalog.load(tenant).await?;
-            let mut aside = self.blocks_aside(tenant, &state);
+            let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
-            let plan = |aside: &BTreeSet<Ulid>| plan(state.blocks.values().map(Arc::as_ref), aside, &limits, now_ns);
-            if plan(&aside).is_empty() {
+            let plan =
+                |excluded: &BTreeSet<Ulid>| plan(state.blocks.values().map(Arc::as_ref), excluded, &limits, now_ns);
+            if plan(&excluded).is_empty() {
                 break;
             }
-            // After the state, not before: that is what keeps the two sides of a delete's fence apart.
-            let Some(apart) = self.blocks_kept_apart(tenant, &state).await? else { break };
-            aside.extend(apart);
-            let jobs = plan(&aside);
+            // Read the deletes after the catalog state, not before. This order guarantees that blocks from the two sides of a delete's
+            // fence are never merged.
+            let Some(apart) = self.blocks_held_by_deletes(tenant, &state).await? else { break };
+            excluded.extend(apart);
+            let jobs = plan(&excluded);
             let Some(job) = jobs.first() else { break };
             match self.run_job(tenant, &state, job).await {
                 Ok(true) => (done, lost) = (done + 1, 0),
                 Ok(false) => lost += 1,
-                Err(failed) => self.judge_failure(tenant, job, failed).await?,
+                Err(failed) => self.handle_failure(tenant, job, failed).await?,
             }
         }
         Ok(done)
     }
 
-    /// Replaces blocks by one that holds the same rows; `false` if another commit was first and the blocks are no longer all live.
+    /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of
+    /// them.
     pub async fn run_job(&self, tenant: &TenantId, state: &CatalogState, job: &Job) -> Result<bool, MergeError> {
         let started = self.deps.clock.monotonic();
-        let _working = self.under_way.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
+        let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
         let id = self.deps.catalog.next_block_id_after(state, &job.blocks);
         let merge_job = MergeJob {
             ulid: id,
             level: job.level,
             sources: &job.blocks,
             rows_bytes_max: self.config.rows_bytes_max(),
-            doomed: None,
+            predicate: None,
         };
         let Merged { block, uploads, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
         uploads.finish(&block).await?;
@@ -78,7 +81,7 @@ impl Compactor {
                 info!(%tenant, block = %id, %why, "merge came too late: another commit was first");
                 return Ok(false);
             }
-            // Only commits that cover logs are told to rebuild.
+            // Not expected, because only commits that cover logs get this outcome.
             CommitOutcome::Rebuild { .. } => return Ok(false),
         }
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
@@ -92,37 +95,37 @@ impl Compactor {
         Ok(true)
     }
 
-    /// Sets aside what would fail the same way again; all else ends the tenant's round.
-    async fn judge_failure(&self, tenant: &TenantId, job: &Job, failed: MergeError) -> Result<(), MergeError> {
+    /// Excludes the blocks that would fail in the same way again. Any other error is returned, which ends the tenant's round.
+    async fn handle_failure(&self, tenant: &TenantId, job: &Job, failed: MergeError) -> Result<(), MergeError> {
         let live = self.deps.catalog.load(tenant).await?;
         let is_live = |block: &Ulid| live.blocks.contains_key(block);
-        let aside: Vec<Ulid> = match (&failed, failed.missing_block()) {
-            // Merged by somebody else and swept meanwhile: the plan was old.
+        let excluded: Vec<Ulid> = match (&failed, failed.missing_block()) {
+            // The plan was outdated: another process has merged the block, and it has been swept.
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
             (MergeError::Write(_), _) => job.blocks.clone(),
             _ => failed.damaged_block().into_iter().collect(),
         };
-        if aside.is_empty() {
+        if excluded.is_empty() {
             return Err(failed);
         }
         self.metrics.merge_failures_total.inc();
-        for block in &aside {
+        for block in &excluded {
             error!(%tenant, %block, error = &failed as &dyn std::error::Error, "block excluded: it is not merged until the compactor restarts");
         }
-        self.aside.lock().entry(tenant.clone()).or_default().extend(aside);
+        self.excluded.lock().entry(tenant.clone()).or_default().extend(excluded);
         Ok(())
     }
 
-    /// Blocks set aside that are still live.
-    fn blocks_aside(&self, tenant: &TenantId, state: &CatalogState) -> BTreeSet<Ulid> {
-        let mut all = self.aside.lock();
-        let Some(aside) = all.get_mut(tenant) else { return BTreeSet::new() };
-        aside.retain(|block| state.blocks.contains_key(block));
-        aside.clone()
+    /// The tenant's excluded blocks. Blocks that are no longer live are dropped from the set.
+    fn excluded_blocks(&self, tenant: &TenantId, state: &CatalogState) -> BTreeSet<Ulid> {
+        let mut all = self.excluded.lock();
+        let Some(excluded) = all.get_mut(tenant) else { return BTreeSet::new() };
+        excluded.retain(|block| state.blocks.contains_key(block));
+        excluded.clone()
     }
 
-    /// One round over all tenants; a tenant that fails is tried again in the next.
+    /// Runs one round of merges for all owned tenants. A tenant that fails is retried in the next round.
     pub async fn compact_all(&self) {
         use futures::StreamExt;
         let failures = self.metrics.merge_failures_total.get();
@@ -151,7 +154,7 @@ impl Compactor {
         self.metrics.round_ended("merge", failures, &self.metrics.merge_failures_total, now_ns);
     }
 
-    /// Sets the gauges, by the catalogs that are known now.
+    /// Updates the block gauges from the cached catalogs.
     pub(crate) fn count_blocks(&self, tenants: &[TenantId]) {
         let mut levels = [0_i64; 3];
         for state in tenants.iter().filter_map(|tenant| self.deps.catalog.cached(tenant)) {
@@ -162,7 +165,7 @@ impl Compactor {
         for (level, count) in levels.into_iter().enumerate() {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }
-        let aside: usize = self.aside.lock().values().map(BTreeSet::len).sum();
-        self.metrics.blocks_aside.set(i64::try_from(aside).unwrap_or(i64::MAX));
+        let excluded: usize = self.excluded.lock().values().map(BTreeSet::len).sum();
+        self.metrics.blocks_aside.set(i64::try_from(excluded).unwrap_or(i64::MAX));
     }
 }

@@ -1,4 +1,4 @@
-//! Keys of the compactor.
+//! The configuration keys `compactor.*`.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ flamelake_config::section! {
 }
 
 impl CompactorConfig {
-    /// Rows that a merge has at hand: a service with more becomes several partitions.
+    /// The limit for the rows that a merge holds in memory. A service with more is split into several partitions.
     pub(crate) fn rows_bytes_max(&self) -> u64 {
         self.memory_bytes_max.0 / 8
     }

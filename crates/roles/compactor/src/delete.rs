@@ -1,7 +1,7 @@
-//! Deletes by selector: asked for once, durable, done when no stored byte is left (docs/formats/delete.md).
+//! Deletes by selector. An accepted delete is durable, and it is done when no stored copy of its rows is left (docs/formats/delete.md).
 //!
-//! Invariant: what a delete has come to is told by the objects in its folder alone. Each step is put-if-absent or a catalog commit, so that any process may
-//! take it at any time, twice too.
+//! The objects in a delete's folder alone determine its progress. Each step is a put-if-absent or a catalog commit, so any process can
+//! perform it at any time, even twice.
 
 mod http;
 mod objects;
@@ -20,11 +20,11 @@ pub use self::http::delete_routes;
 pub use self::objects::{DeleteState, DeleteStatus, Receipt};
 use self::objects::{Folder, Request};
 use crate::Compactor;
-use crate::doomed::DeleteRequest;
 use crate::error::DeleteError;
+use crate::predicate::DeleteRequest;
 
 impl Compactor {
-    /// Accepts a delete: when this returns without an error it is durable and will be done. Its fence is set too, if all ingesters answer.
+    /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. It also sets the fence if all ingesters respond.
     pub async fn create_delete(&self, tenant: &TenantId, request: &DeleteRequest) -> Result<DeleteStatus, DeleteError> {
         let max = self.config.deletes_pending_max;
         if self.pending_deletes(tenant).await?.len() >= max {
@@ -38,12 +38,12 @@ impl Compactor {
         if let Err(error) = self.fence(tenant, &folder).await {
             warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete waits for the ingesters");
         }
-        self.wanted_deletes.lock().insert(tenant.clone());
-        self.deletes_wanted.notify_one();
+        self.new_delete_tenants.lock().insert(tenant.clone());
+        self.delete_accepted.notify_one();
         folder.status().await?.ok_or_else(|| folder.damaged("request.json", "it is gone"))
     }
 
-    /// What a delete has come to; `None` if there is none with this id.
+    /// The status of a delete, or `None` if the id is unknown.
     pub async fn show_delete(&self, tenant: &TenantId, id: Ulid) -> Result<Option<DeleteStatus>, DeleteError> {
         Folder::new(&self.deps.bucket, tenant, id).status().await
     }
@@ -57,7 +57,7 @@ impl Compactor {
         Ok(out)
     }
 
-    /// Takes every pending delete of a tenant as far as it goes now; tells how many are still pending.
+    /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     pub async fn work_on_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
         let (mut pending, mut failed) = (0, None);
         for id in self.pending_deletes(tenant).await? {
@@ -74,18 +74,18 @@ impl Compactor {
         failed.map_or(Ok(pending), Err)
     }
 
-    /// True when it is done.
+    /// Advances one delete, and returns whether it is done.
     async fn work_on_delete(&self, tenant: &TenantId, id: Ulid) -> Result<bool, DeleteError> {
         let folder = Folder::new(&self.deps.bucket, tenant, id);
         let Some(request) = folder.request().await? else { return Ok(false) };
-        let doomed = request.doomed().map_err(|error| folder.damaged("request.json", &error.message))?;
+        let predicate = request.predicate().map_err(|error| folder.damaged("request.json", &error.message))?;
         let fence = self.fence(tenant, &folder).await?;
         let rewritten = match folder.rewritten().await? {
             Some(rewritten) => rewritten,
-            None => self.rewrite_blocks(tenant, &folder, &fence, &doomed).await?,
+            None => self.rewrite_blocks(tenant, &folder, &fence, &predicate).await?,
         };
         let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
-        let state = self.rewrite_until_clean(tenant, &folder, &doomed, suspects).await?;
+        let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
         self.purge(tenant, &folder, &request, &rewritten, &state).await
     }
 
@@ -94,8 +94,9 @@ impl Compactor {
         Ok(all.into_iter().filter(|(_, files)| !files.contains("receipt.json")).map(|(id, _)| id).collect())
     }
 
-    /// Blocks that must not be merged because of deletes, asked for after `state` was loaded; `None`: nothing of the tenant may be.
-    pub(crate) async fn blocks_kept_apart(
+    /// The blocks that pending deletes exclude from merging. Call it after `state` was loaded. Returns `None` if a delete has no fence yet;
+    /// no block of the tenant may be merged then.
+    pub(crate) async fn blocks_held_by_deletes(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
@@ -116,9 +117,9 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// One round over the tenants that were asked for here, and at times over all that this process owns.
+    /// Works on the tenants for which this process has accepted deletes. With `all`, it also covers every tenant that this process owns.
     pub(crate) async fn delete_round(&self, all: bool) {
-        let mut tenants = std::mem::take(&mut *self.wanted_deletes.lock());
+        let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         if all {
             match self.deps.catalog.tenants().await {
                 Ok(known) => tenants.extend(known.into_iter().filter(|tenant| self.deps.ownership.owns(tenant))),
@@ -132,7 +133,7 @@ impl Compactor {
         for tenant in &tenants {
             match self.work_on_deletes(tenant).await {
                 Ok(left) => pending += left,
-                // Each delete that failed is logged.
+                // `work_on_deletes` has already logged each failure.
                 Err(_) => {
                     pending += 1;
                     self.metrics.delete_failures_total.inc();

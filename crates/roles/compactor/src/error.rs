@@ -1,4 +1,5 @@
-//! Why a merge or a step of a delete came to nothing; the blocks are as they were. A delete merges, and merges ask for deletes.
+//! Errors of merges and of the steps of a delete. Neither leaves blocks half changed. Each type wraps the other, because deletes run merges
+//! and merges read the pending deletes.
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::ReadError;
@@ -10,12 +11,12 @@ use flamelake_object_storage::StorageError;
 /// Why blocks were not merged.
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
-    /// A source cannot be read.
+    /// A source block cannot be read.
     #[error("read block {block}")]
     Read {
-        /// Which source.
+        /// The source block.
         block: Ulid,
-        /// Why.
+        /// The reader's error.
         #[source]
         source: ReadError,
     },
@@ -25,19 +26,19 @@ pub enum MergeError {
     /// A file of the result was not stored.
     #[error("upload {key}")]
     Upload {
-        /// Where to.
+        /// The key of the file.
         key: String,
-        /// Why.
+        /// The object store's error.
         #[source]
         source: StorageError,
     },
-    /// The catalog cannot be read, or it is open whether the commit was done: the next round will tell.
+    /// The catalog cannot be read, or the outcome of the commit is unknown. The next round finds out.
     #[error("catalog")]
     Catalog(#[from] CatalogError),
-    /// Deletes that are under way cannot be read: what may be merged is open.
+    /// The pending deletes cannot be read, so it is unknown which blocks may be merged.
     #[error("read deletes")]
     Deletes(#[source] Box<DeleteError>),
-    /// The thread that encodes died.
+    /// The thread that encodes the block panicked or was stopped.
     #[error("the block writer panicked or was stopped")]
     WriterDied,
 }
@@ -49,7 +50,7 @@ impl From<DeleteError> for MergeError {
 }
 
 impl MergeError {
-    /// The block to set aside, if trying again would meet the same.
+    /// The block to exclude, if it is damaged and a retry would fail in the same way.
     pub(crate) fn damaged_block(&self) -> Option<Ulid> {
         match self {
             Self::Read { block, source: ReadError::Damaged { .. } } => Some(*block),
@@ -57,7 +58,7 @@ impl MergeError {
         }
     }
 
-    /// The block of which a file is gone: merged by somebody else and swept, or lost.
+    /// The block that has a missing file. Either another process has merged the block and it was swept, or the file is lost.
     pub(crate) fn missing_block(&self) -> Option<Ulid> {
         match self {
             Self::Read { block, source: ReadError::Storage { source: StorageError::NotFound { .. }, .. } } => {
@@ -68,32 +69,32 @@ impl MergeError {
     }
 }
 
-/// Why a step was not done; the next round tries again.
+/// Why a step of a delete failed. The next round retries it.
 #[derive(Debug, thiserror::Error)]
 pub enum DeleteError {
     /// An object of a delete cannot be read or written.
     #[error("{key}")]
     Storage {
-        /// Which.
+        /// The key of the object.
         key: String,
-        /// Why.
+        /// The object store's error.
         #[source]
         source: StorageError,
     },
-    /// An object of a delete is not what was written.
+    /// An object of a delete is corrupt.
     #[error("{key} is damaged: {reason}")]
     Damaged {
-        /// Which.
+        /// The key of the object.
         key: String,
-        /// Why.
+        /// What is wrong with it.
         reason: String,
     },
-    /// An ingester could not do its part.
+    /// An ingester failed to flush or to purge its log.
     #[error("ingester {name}: {error}")]
     Ingester {
         /// Its name in the ring.
         name: String,
-        /// Why.
+        /// The ingester's error.
         error: StatusError,
     },
     /// A block cannot be rewritten.
@@ -102,13 +103,13 @@ pub enum DeleteError {
     /// The catalog cannot be read.
     #[error("catalog")]
     Catalog(#[from] CatalogError),
-    /// Too many of this tenant's deletes are not done.
+    /// The tenant has too many unfinished deletes.
     #[error("{max} deletes of this tenant are not done yet: wait for them, or raise compactor.deletes-pending-max")]
     TooMany {
-        /// The bound.
+        /// The value of `compactor.deletes-pending-max`.
         max: usize,
     },
-    /// Other commits were always first.
+    /// Concurrent commits kept changing the blocks during the rewrite.
     #[error("blocks were merged or removed under the rewrite too often")]
     Contention,
 }

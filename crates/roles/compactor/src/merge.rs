@@ -1,9 +1,17 @@
-//! Several blocks to one, a partition at a time.
+//! Merges several blocks into one, a partition at a time.
 //!
-//! In memory at once: what one service needs of all sources (index, symbols), its rows up to a bound, bytes of some services that were fetched
-//! ahead, and what of the result is encoded but no full part of an upload yet. A service with more rows than the bound becomes several partitions,
-//! cut between series, and a series with more is cut in time. Symbols are merged by content; the block writer renumbers them in preorder.
-//! A profile that several sources hold (a retry that reached two ingesters) is stored once: same series, same profile id.
+//! At any moment, memory holds:
+//!
+//! - the index and symbols of one service from all sources,
+//! - that service's rows, up to a limit,
+//! - prefetched bytes of a few services,
+//! - encoded output that does not yet fill a part of an upload.
+//!
+//! A service with more rows than the limit is split between series into several partitions. A series with more is split by time. Symbols
+//! are merged by content, and the block writer renumbers them in preorder.
+//!
+//! A profile that is in several sources, because a retry reached two ingesters, is stored once. Duplicates have the same series and profile
+//! id.
 
 mod ahead;
 mod rows;
@@ -26,19 +34,19 @@ use flamelake_symbols::{SymbolSource, SymbolTable};
 use self::rows::RowsMerger;
 use self::slices::slices;
 use self::uploads::Uploads;
-use crate::doomed::Doomed;
 use crate::error::MergeError;
+use crate::predicate::DeletePredicate;
 
-/// Memory of a sample at hand: its stack and value, once read and once more on the way into the file.
+/// The memory per buffered sample: its stack and value, once as read and once more while they are encoded.
 const SAMPLE_BYTES: u64 = 24;
-/// The same of a sample that may have a span and a trace.
+/// The memory per buffered sample that may have a span id and a trace id.
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
-/// What is fetched ahead takes this share of the bound on rows.
+/// Prefetched data may use `1 / AHEAD_SHARE` of the limit for rows.
 const AHEAD_SHARE: u64 = 4;
-/// Memory of a profile at hand.
+/// The memory per buffered profile.
 const PROFILE_BYTES: u64 = 80;
 
-/// A merged block, of which only full parts of large files are stored yet, and what was met on the way.
+/// The result of a merge. Only the full parts of its large files have been uploaded so far.
 #[derive(Debug)]
 pub(crate) struct Merged {
     pub(crate) block: FinishedBlock,
@@ -46,14 +54,14 @@ pub(crate) struct Merged {
     pub(crate) counts: Counts,
 }
 
-/// Rows met in the sources.
+/// Counts of the rows read from the sources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) profiles: u64,
     pub(crate) samples: u64,
-    /// Profiles left out because an earlier source holds them.
+    /// Profiles that were dropped because an earlier source has them too.
     pub(crate) duplicates: u64,
-    /// Profiles, and their samples, left out because they are to be deleted.
+    /// Profiles that were dropped by a delete. `deleted_samples` counts their samples.
     pub(crate) deleted_profiles: u64,
     pub(crate) deleted_samples: u64,
 }
@@ -61,17 +69,17 @@ pub(crate) struct Counts {
 /// One partition of one source.
 #[derive(Debug)]
 struct Input {
-    /// Index into the readers.
+    /// The index of the source's reader.
     source: usize,
     part: u16,
-    /// Ids in the merged symbols of its stacks; `None`: as they are.
+    /// Maps its stack ids to ids in the merged symbols. `None` if they are unchanged.
     stacks: Option<Vec<u32>>,
-    /// Memory of one of its samples at hand.
+    /// The memory per buffered sample of this partition.
     sample_bytes: u64,
 }
 
 impl Input {
-    /// Memory of a profile and its samples.
+    /// The memory for a profile and its samples.
     fn row_bytes(&self, row: &ProfileRow) -> u64 {
         PROFILE_BYTES + row_samples(row) * self.sample_bytes
     }
@@ -81,17 +89,17 @@ impl Input {
 #[derive(Clone, Debug, Default)]
 struct MergedSeries {
     labels: Labels,
-    /// (index into the inputs, series there).
+    /// Where its rows come from: pairs of input index and series id in that input.
     from: Vec<(usize, u32)>,
     bytes: u64,
     samples: u64,
-    /// Rows in this range go.
-    doomed: Option<TimeRange>,
+    /// Rows in this time range are deleted.
+    delete_range: Option<TimeRange>,
 }
 
 impl MergedSeries {
-    fn dooms(&self, row: &ProfileRow) -> bool {
-        self.doomed.is_some_and(|range| range.contains(TimestampNs(row.time_ns)))
+    fn is_deleted(&self, row: &ProfileRow) -> bool {
+        self.delete_range.is_some_and(|range| range.contains(TimestampNs(row.time_ns)))
     }
 }
 
@@ -99,21 +107,21 @@ fn row_samples(row: &ProfileRow) -> u64 {
     u64::from(row.samples_end.saturating_sub(row.samples_start))
 }
 
-/// What to make of what.
+/// The sources and parameters of a merge.
 #[derive(Debug)]
 pub(crate) struct MergeJob<'a> {
-    /// Id of the result.
+    /// The id of the resulting block.
     pub(crate) ulid: Ulid,
-    /// Level of the result.
+    /// The level of the resulting block.
     pub(crate) level: u32,
     pub(crate) sources: &'a [Ulid],
-    /// Bounds the rows at hand.
+    /// The limit for the rows held in memory.
     pub(crate) rows_bytes_max: u64,
-    /// Rows that are left out.
-    pub(crate) doomed: Option<&'a Doomed>,
+    /// Rows that match this predicate are dropped.
+    pub(crate) predicate: Option<&'a DeletePredicate>,
 }
 
-/// Reads the sources and encodes the result, which has no partition if no row is left.
+/// Reads the sources and encodes the result. The result has no partitions if no rows are left.
 pub(crate) async fn merge(bucket: &Bucket, tenant: &TenantId, job: MergeJob<'_>) -> Result<Merged, MergeError> {
     let mut uploads = Uploads::new(bucket.clone(), block_folder(tenant, job.ulid));
     match Box::pin(encode(bucket, tenant, job, &mut uploads)).await {
@@ -131,7 +139,7 @@ async fn encode(
     job: MergeJob<'_>,
     uploads: &mut Uploads,
 ) -> Result<(FinishedBlock, Counts), MergeError> {
-    let MergeJob { ulid, level, sources, rows_bytes_max, doomed } = job;
+    let MergeJob { ulid, level, sources, rows_bytes_max, predicate } = job;
     let mut readers = Vec::with_capacity(sources.len());
     for block in sources {
         let reader = BlockReader::open(bucket.clone(), tenant, *block).await;
@@ -145,7 +153,7 @@ async fn encode(
         let _ahead = ahead::fetch(&readers, &run, ahead_bytes_max).await?;
         for (service, mut inputs) in run.services {
             let symbols = merge_symbols(&readers, &mut inputs).await?;
-            let series = all_series(&readers, &inputs, doomed).await?;
+            let series = all_series(&readers, &inputs, predicate).await?;
             for slice in slices(&readers, &inputs, series, rows_bytes_max).await? {
                 let mut series = RowsMerger::new(&readers, &inputs, rows_bytes_max).rows(&slice, &mut counts).await?;
                 series.retain(|one| !one.profiles.is_empty());
@@ -168,7 +176,7 @@ async fn encode(
     Ok((block, counts))
 }
 
-/// In order of service; of one service in order of sources.
+/// Groups the partitions of all sources by service. Each service's inputs are in the order of the sources.
 async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, Vec<Input>>, MergeError> {
     let mut services: BTreeMap<String, Vec<Input>> = BTreeMap::new();
     for (source, reader) in readers.iter().enumerate() {
@@ -183,7 +191,7 @@ async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, V
     Ok(services)
 }
 
-/// Symbols of all inputs, each of which learns its stacks' ids in them.
+/// Merges the symbols of all inputs, and stores each input's mapping of stack ids in `Input::stacks`.
 async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<Arc<dyn SymbolSource>, MergeError> {
     let symbols_of = async |input: &Input| {
         let reader = &readers[input.source];
@@ -201,11 +209,11 @@ async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<
     Ok(Arc::new(table.snapshot()))
 }
 
-/// Distinct label sets in order, with where their rows lie.
+/// The distinct series of all inputs, sorted by labels, with the location and size of their rows.
 async fn all_series(
     readers: &[BlockReader],
     inputs: &[Input],
-    doomed: Option<&Doomed>,
+    predicate: Option<&DeletePredicate>,
 ) -> Result<Vec<MergedSeries>, MergeError> {
     let mut merged: BTreeMap<Labels, MergedSeries> = BTreeMap::new();
     for (at, input) in inputs.iter().enumerate() {
@@ -230,11 +238,13 @@ async fn all_series(
             one.samples += samples;
         }
     }
-    let range = |labels: &Labels| doomed.filter(|doomed| doomed.takes_series(labels)).map(|doomed| doomed.range);
-    Ok(merged.into_iter().map(|(labels, one)| MergedSeries { doomed: range(&labels), labels, ..one }).collect())
+    let range = |labels: &Labels| {
+        predicate.filter(|predicate| predicate.matches_series(labels)).map(|predicate| predicate.range)
+    };
+    Ok(merged.into_iter().map(|(labels, one)| MergedSeries { delete_range: range(&labels), labels, ..one }).collect())
 }
 
-/// The ranges of all sources; of one log, ranges that touch become one.
+/// Combines the log ranges of all sources. Adjacent or overlapping ranges of the same log are joined.
 fn log_ranges<'a>(ranges: impl Iterator<Item = &'a LogRange>) -> Vec<LogRange> {
     let mut sorted: Vec<&LogRange> = ranges.collect();
     sorted.sort_by_key(|range| (&range.log, range.from, range.to));

@@ -1,11 +1,11 @@
-//! What the compactor counts.
+//! The metrics of the compactor.
 
 use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use crate::merge::Counts;
 
-/// See each registration for name and meaning.
+/// The help texts in [`Metrics::new`] describe each metric.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     pub(crate) cleanups_total: IntCounter,
@@ -122,7 +122,7 @@ impl Metrics {
         })
     }
 
-    /// A round of `work` ended at `now_ns` that had begun when so many failures were counted.
+    /// Records `now_ns` as the end of a successful round of `work`, unless the count of failures has risen above `failures_before`.
     pub(crate) fn round_ended(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
         if failures.get() == failures_before {
             self.last_round.with_label_values(&[work]).set(now_ns / 1_000_000_000);

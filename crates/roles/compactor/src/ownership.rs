@@ -1,16 +1,16 @@
-//! Who works for whom. Two owners at once cost work, never data.
+//! Decides which process works for which tenant. If two processes both own a tenant, work is duplicated but no data is lost.
 
 use std::fmt::Debug;
 
 use flamelake_model::TenantId;
 
-/// Tells whether this process merges a tenant's blocks now.
+/// Decides whether this process merges a tenant's blocks.
 pub trait Ownership: Debug + Send + Sync {
-    /// Asked before each merge.
+    /// Whether this process owns the tenant now. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 }
 
-/// The only process there is owns all tenants.
+/// The ownership for a single process, which owns all tenants.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnsAll;
 

@@ -1,7 +1,8 @@
-//! Which blocks to merge next. Pure: a state of one tenant's catalog and the time in, jobs out.
+//! Plans which blocks to merge next. It is a pure function of a tenant's blocks and the current time.
 //!
-//! A block belongs to the window that holds its newest row. Level 1 is made of fresh blocks (level 0) of a short window, as soon as there are enough of
-//! them or the window is complete; level 2 of all blocks below it in a complete long window. Each merge leaves fewer blocks, so planning and merging end.
+//! A block belongs to the window that contains its newest row. New blocks (level 0) in a short window are merged to level 1 as soon as
+//! there are enough of them or the window is complete. All lower-level blocks in a complete long window are merged to level 2. Every merge
+//! reduces the number of blocks, so compaction terminates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,25 +12,25 @@ use flamelake_block::writer::PARTITIONS_MAX;
 
 use crate::CompactorConfig;
 
-/// Blocks to be replaced by one.
+/// A set of blocks to merge into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// Level of the result.
+    /// The level of the resulting block.
     pub level: u32,
-    /// At least two.
+    /// The source blocks; at least two.
     pub blocks: Vec<Ulid>,
 }
 
-/// What bounds a plan.
+/// The windows and size limits for planning.
 #[derive(Clone, Copy, Debug)]
 pub struct PlanLimits {
-    /// Window lengths of level 1 and 2, nanoseconds.
+    /// The window lengths of levels 1 and 2, in nanoseconds.
     pub windows_ns: [i64; 2],
-    /// A window is complete so many nanoseconds after its end.
+    /// How long after its end a window counts as complete, in nanoseconds.
     pub grace_ns: i64,
-    /// Blocks in a job at most.
+    /// Maximum number of blocks per job.
     pub blocks_max: usize,
-    /// Sum of the blocks' file sizes at most.
+    /// Maximum total file size of a job's blocks.
     pub bytes_max: u64,
 }
 
@@ -45,7 +46,8 @@ impl From<&CompactorConfig> for PlanLimits {
     }
 }
 
-/// Jobs that share no block, oldest window first, level 1 before level 2; none if all is merged as far as it goes. Blocks of `set_aside` are left alone.
+/// Returns jobs that share no block: level 1 before level 2, and the oldest window first. The result is empty if nothing is left to merge.
+/// Blocks in `set_aside` are ignored.
 pub fn plan<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     set_aside: &BTreeSet<Ulid>,
@@ -78,13 +80,13 @@ pub fn plan<'a>(
     jobs
 }
 
-/// Neighbours in time as long as their number, bytes and partitions allow.
+/// Groups blocks that are adjacent in time, within the limits on blocks, bytes and partitions.
 fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
-    // Half, because a partition too large for the memory is written as several.
+    // Allow only half, because a partition that does not fit into memory is written as several.
     let partitions_max = PARTITIONS_MAX / 2;
     let mut out: Vec<Vec<Ulid>> = Vec::new();
     let (mut bytes, mut partitions) = (u64::MAX, 0);
-    // What is too large for any company would only part the others.
+    // Skip blocks that are too large to merge with any other. They would only separate their neighbours.
     for block in candidates.iter().filter(|block| block.bytes < limits.bytes_max) {
         bytes = bytes.saturating_add(block.bytes);
         partitions += block.partitions.len();

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use crate::Compactor;
 
-/// An operator is alerted if more than this share of a tenant's bytes expires at once.
+/// Operators are alerted if more than `1 / SUDDEN_SHARE` of a tenant's bytes expires at once.
 const SUDDEN_SHARE: u64 = 10;
 
 /// What retention found for one tenant.
@@ -22,7 +22,7 @@ const SUDDEN_SHARE: u64 = 10;
 pub(crate) struct Expiry {
     /// Size of the expired blocks that are still in their grace period.
     pub(crate) waiting_bytes: u64,
-    /// Has more than a tenth of the data expired at once?
+    /// Whether more than a tenth of the data has expired at once.
     pub(crate) is_sudden: bool,
 }
 
@@ -56,7 +56,7 @@ impl Compactor {
             return Ok(0);
         }
         let commit = Commit { remove: due, reason: Some(Removal::Expired), ..Commit::default() };
-        // Otherwise a merge took one of them meanwhile, and the next round checks again.
+        // The commit fails if a merge has consumed one of the blocks meanwhile. The next round then checks again.
         let CommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? else { return Ok(0) };
         info!(%tenant, blocks, "blocks past their retention removed");
         Ok(blocks)
@@ -70,7 +70,7 @@ impl Compactor {
     }
 }
 
-/// How long ago the block's newest row passed the retention; `None` if it has not. A retention of 0 is for ever.
+/// How long ago the block's newest row passed the retention, or `None` if it has not. A retention of 0 means that data is kept for ever.
 fn overdue(meta: &BlockMeta, retention: Duration, now_ns: i64) -> Option<Duration> {
     let retention_ns = i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0)?;
     let overdue_ns = now_ns.saturating_sub(retention_ns).saturating_sub(meta.max_time_ns);

@@ -1,4 +1,4 @@
-//! The life of a compactor: rounds over all tenants, one kind for cleaning up, one for merging and one for deletes, each at its own interval.
+//! The compactor's main loops. Cleanup, merging and deletes each run in periodic rounds over all tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,25 +16,25 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use crate::active_merges::ActiveMerges;
 use crate::config::CompactorConfig;
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
-use crate::under_way::UnderWay;
 
-/// What a compactor works with.
+/// The dependencies of a [`Compactor`].
 #[derive(Clone)]
 pub struct CompactorDeps {
-    /// Where the blocks lie.
+    /// The bucket that holds the blocks.
     pub bucket: Bucket,
-    /// Whose blocks are live.
+    /// The catalogs, which list each tenant's live blocks.
     pub catalog: Arc<CatalogStore>,
-    /// Whose blocks this process merges.
+    /// Decides which tenants this process works for.
     pub ownership: Arc<dyn Ownership>,
-    /// Who may hold rows that no block holds: deletes ask all of them.
+    /// The ingesters, which may hold rows that are not in blocks yet. A delete involves all of them.
     pub ingesters: Arc<dyn Ingesters>,
-    /// Retention of each tenant.
+    /// Provides each tenant's retention.
     pub limits: Arc<dyn LimitsSource>,
-    /// Time.
+    /// The source of time.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -46,38 +46,38 @@ impl std::fmt::Debug for CompactorDeps {
     }
 }
 
-/// See the crate.
+/// Merges blocks, applies retention and runs deletes for the tenants that this process owns.
 #[derive(Debug)]
 pub struct Compactor {
     pub(crate) config: CompactorConfig,
     pub(crate) deps: CompactorDeps,
     pub(crate) metrics: Metrics,
-    /// Blocks that cannot be merged.
-    pub(crate) aside: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
-    /// Tenants whose deletes were accepted here.
-    pub(crate) wanted_deletes: Mutex<BTreeSet<TenantId>>,
-    pub(crate) deletes_wanted: Notify,
-    pub(crate) under_way: UnderWay,
+    /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
+    pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
+    /// The tenants for which this process has accepted a delete since the last round.
+    pub(crate) new_delete_tenants: Mutex<BTreeSet<TenantId>>,
+    pub(crate) delete_accepted: Notify,
+    pub(crate) active_merges: ActiveMerges,
 }
 
 impl Compactor {
-    /// A compactor that does nothing until [`Compactor::run`].
+    /// Creates a compactor. It does nothing until you call [`Compactor::run`].
     pub fn new(config: CompactorConfig, deps: CompactorDeps) -> Result<Self, prometheus::Error> {
         let metrics = Metrics::new(&deps.registry)?;
         Ok(Self {
             config,
             deps,
             metrics,
-            aside: Mutex::default(),
-            wanted_deletes: Mutex::default(),
-            deletes_wanted: Notify::new(),
-            under_way: UnderWay::default(),
+            excluded: Mutex::default(),
+            new_delete_tenants: Mutex::default(),
+            delete_accepted: Notify::new(),
+            active_merges: ActiveMerges::default(),
         })
     }
 
-    /// Works until stopped; a merge that is not done by then is dropped, which loses nothing.
+    /// Runs until `stop` is cancelled. An unfinished merge is then abandoned, which loses no data.
     pub fn run(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
-        // Boxed, so that callers do not compile merges once more.
+        // Boxed, so that the merge code is not compiled again in the caller's crate.
         Box::pin(self.work_until(stop))
     }
 
@@ -102,7 +102,7 @@ impl Compactor {
                 loop {
                     tokio::select! {
                         () = &mut next => break,
-                        () = self.deletes_wanted.notified() => self.delete_round(false).await,
+                        () = self.delete_accepted.notified() => self.delete_round(false).await,
                     }
                 }
             }
@@ -116,7 +116,7 @@ impl Compactor {
         }
     }
 
-    /// One round over all tenants; a tenant that fails is tried again in the next.
+    /// Runs one round of retention and sweeping for all tenants. A tenant that fails is retried in the next round.
     pub async fn clean_all(&self) {
         let failures = self.metrics.cleanup_failures_total.get();
         let tenants = match self.deps.catalog.tenants().await {
@@ -140,16 +140,16 @@ impl Compactor {
         self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
         self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
         self.metrics.sudden_expiries.set(findings.sudden_expiries);
-        // A round of merges that does not keep up ends late, and its numbers are wanted then most.
+        // Update the gauges here too. If merging falls behind, its round ends late, just when the gauges matter most.
         self.count_blocks(&tenants);
         let now_ns = self.deps.clock.unix_nanos();
         self.metrics.round_ended("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
     }
 
     async fn clean(&self, tenant: &TenantId, findings: &mut Findings) -> Result<(), CatalogError> {
-        // Of every tenant, because the gauges of blocks count them all.
+        // Load the catalog even if another process owns the tenant, because the block gauges count all tenants.
         let state = self.deps.catalog.load(tenant).await?;
-        // With one cleaner for each tenant, a destroyed block has one log line.
+        // Only the owner cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
             self.deps.catalog.stop_observing(tenant);
             return Ok(());

@@ -1,4 +1,4 @@
-//! What a compactor tells of its work: `flamelake.compactor.v1` for other processes, `GET /compactor/status` for people.
+//! Reports the compactor's status: as `flamelake.compactor.v1` to other processes, and at `GET /compactor/status` to operators.
 
 use std::sync::Arc;
 
@@ -14,53 +14,54 @@ use serde::Serialize;
 use tonic::{Request, Response, Status};
 
 use crate::Compactor;
-use crate::under_way::MergeStatus;
+use crate::active_merges::MergeStatus;
 
-/// A block that cannot be merged; the log says why.
+/// A block that is excluded from merging. The server logs give the reason.
 #[derive(Clone, Debug, Serialize)]
 pub struct SetAside {
-    /// Whose block.
+    /// The tenant that owns the block.
     pub tenant: String,
-    /// Its id.
+    /// The id of the block.
     pub block: String,
 }
 
-/// What a compactor does.
+/// The current status of a compactor.
 #[derive(Clone, Debug, Serialize)]
 pub struct CompactorStatus {
-    /// Of this moment.
+    /// The merges in progress.
     pub merges: Vec<MergeStatus>,
-    /// Unix milliseconds, to the second, of the end of the last round over all tenants without a failure; 0 = none so far.
+    /// When the last round of merges without a failure ended, in Unix milliseconds truncated to whole seconds. 0 before the first such
+    /// round.
     pub last_merge_round_ms: i64,
-    /// The same of retention and sweeping.
+    /// The same for the last round of retention and sweeping.
     pub last_cleanup_round_ms: i64,
-    /// What is left as it is.
+    /// The blocks that are excluded from merging.
     pub set_aside: Vec<SetAside>,
 }
 
 impl Compactor {
-    /// What it does now, and when its rounds last went well.
+    /// The current merges, the excluded blocks, and the times of the last successful rounds.
     pub fn status(&self) -> CompactorStatus {
         let round = |work: &str| self.metrics.last_round.with_label_values(&[work]).get().saturating_mul(1000);
-        let aside = self.aside.lock();
+        let excluded = self.excluded.lock();
         let of_tenant = |(tenant, blocks): (&TenantId, &std::collections::BTreeSet<Ulid>)| {
             let block = |block: &Ulid| SetAside { tenant: tenant.to_string(), block: block.to_string() };
             blocks.iter().map(block).collect::<Vec<_>>()
         };
         CompactorStatus {
-            merges: self.under_way.all(),
+            merges: self.active_merges.all(),
             last_merge_round_ms: round("merge"),
             last_cleanup_round_ms: round("cleanup"),
-            set_aside: aside.iter().flat_map(of_tenant).collect(),
+            set_aside: excluded.iter().flat_map(of_tenant).collect(),
         }
     }
 }
 
-/// Answers on the internal port.
+/// Serves the compactor's status on the internal gRPC port.
 #[derive(Debug)]
 pub struct CompactorRpc(Arc<Compactor>);
 
-/// The service, for `flamelake_rpc::App::grpc`.
+/// Creates the gRPC service for `flamelake_rpc::App::grpc`.
 pub fn compactor_service(compactor: Arc<Compactor>) -> CompactorServiceServer<CompactorRpc> {
     CompactorServiceServer::new(CompactorRpc(compactor))
 }
@@ -74,17 +75,17 @@ impl CompactorService for CompactorRpc {
             let MergeStatus { tenant, level, blocks, since_ms } = merge;
             v1::Merge { tenant, level, blocks, since_ms }
         };
-        let aside = |SetAside { tenant, block }: SetAside| v1::SetAside { tenant, block };
+        let excluded = |SetAside { tenant, block }: SetAside| v1::SetAside { tenant, block };
         Ok(Response::new(v1::StatusResponse {
             merges: merges.into_iter().map(merge).collect(),
             last_merge_round_ms,
             last_cleanup_round_ms,
-            set_aside: set_aside.into_iter().map(aside).collect(),
+            set_aside: set_aside.into_iter().map(excluded).collect(),
         }))
     }
 }
 
-/// For operators: it names tenants.
+/// The status route. Serve it only to operators, because it reveals the names of tenants.
 pub fn status_routes(compactor: Arc<Compactor>) -> Router {
     Router::new()
         .route("/compactor/status", get(async |State(compactor): State<Arc<Compactor>>| Json(compactor.status())))

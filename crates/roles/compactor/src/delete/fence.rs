@@ -1,4 +1,4 @@
-//! The fence: up to where in each log a delete reaches.
+//! Sets the fence of a delete: the position in each write-ahead log up to which the delete applies.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::Compactor;
 use crate::error::DeleteError;
 
 impl Compactor {
-    /// The fence of a delete; sets it if there is none, which needs all ingesters.
+    /// Returns the delete's fence, and sets it first if necessary. Setting it requires every ingester to flush.
     pub(super) async fn fence(&self, tenant: &TenantId, folder: &Folder) -> Result<Fence, DeleteError> {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
@@ -21,13 +21,13 @@ impl Compactor {
         for (member, flushed) in members.iter().zip(flushed) {
             flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
         }
-        // If the catalog is behind its blocks, the fence would leave their rows out.
+        // Rebuild the catalog first. If it lacked some stored blocks, the fence would miss their rows.
         let (_, state) = self.deps.catalog.rebuild(tenant).await?;
-        folder.put_first(&Fence::new(self.now_ms(), state.version, logs(&state))).await
+        folder.put_or_get(&Fence::new(self.now_ms(), state.version, logs(&state))).await
     }
 }
 
-/// Watermarks, and logs that only blocks remember.
+/// The covered position of each log: its watermark, or the end of its rows in any live block if that is higher or the log has no watermark.
 fn logs(state: &CatalogState) -> BTreeMap<String, u64> {
     let mut logs = state.covered.clone();
     for range in state.blocks.values().flat_map(|meta| &meta.log_ranges) {

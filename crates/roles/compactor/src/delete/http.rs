@@ -1,4 +1,4 @@
-//! `/api/v1/delete`: plain JSON in and out.
+//! The JSON API under `/api/v1/delete`.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{DeleteState, DeleteStatus};
 use crate::Compactor;
-use crate::doomed::DeleteRequest;
 use crate::error::DeleteError;
+use crate::predicate::DeleteRequest;
 
-/// Largest request.
+/// Maximum size of a request body.
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// Deletes in a list at most.
+/// Maximum number of deletes in a listing.
 const LISTED_MAX: usize = 1000;
 
 #[derive(Clone)]
@@ -30,10 +30,10 @@ struct Deletes {
     tenancy: Tenancy,
 }
 
-/// What a client asks for. A misspelt field must not widen a delete.
+/// The body of a delete request. Unknown fields are rejected, because a misspelt field must not widen a delete.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
+struct DeleteBody {
     selector: String,
     #[serde(default)]
     profile_type: Option<String>,
@@ -44,11 +44,11 @@ struct Wanted {
 }
 
 #[derive(Serialize)]
-struct Listed {
+struct DeleteList {
     deletes: Vec<DeleteStatus>,
 }
 
-/// The routes, for the public port of a process with a compactor.
+/// The delete routes, for the public port of a process that runs a compactor.
 pub fn delete_routes(compactor: Arc<Compactor>, tenancy: Tenancy) -> Router {
     Router::new()
         .route("/api/v1/delete", post(create).get(list))
@@ -70,18 +70,18 @@ async fn create(State(deletes): State<Deletes>, headers: HeaderMap, body: Body) 
         StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
     })?;
     let request = parse(&body)?;
-    // Goes on even if the client does not wait.
+    // Spawn the work, so that it continues if the client disconnects.
     let work = async move { deletes.compactor.create_delete(&tenant, &request).await };
     let status = tokio::spawn(work).await.map_err(|_| StatusError::internal("the delete was stopped"))?;
-    let status = status.map_err(told)?;
+    let status = status.map_err(to_client_error)?;
     let code = if status.state == DeleteState::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK };
     Ok((code, Json(status)).into_response())
 }
 
 async fn list(State(deletes): State<Deletes>, headers: HeaderMap) -> Result<Response, HttpError> {
     let tenant = deletes.tenant(&headers)?;
-    let all = deletes.compactor.list_deletes(&tenant, LISTED_MAX).await.map_err(told)?;
-    Ok(Json(Listed { deletes: all }).into_response())
+    let all = deletes.compactor.list_deletes(&tenant, LISTED_MAX).await.map_err(to_client_error)?;
+    Ok(Json(DeleteList { deletes: all }).into_response())
 }
 
 async fn show(
@@ -92,15 +92,15 @@ async fn show(
     let tenant = deletes.tenant(&headers)?;
     let id = Ulid::from_string(&id)
         .map_err(|_| StatusError::invalid_argument("invalid id of a delete: GET /api/v1/delete lists them"))?;
-    match deletes.compactor.show_delete(&tenant, id).await.map_err(told)? {
+    match deletes.compactor.show_delete(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),
         None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete {id}"))),
     }
 }
 
-/// For any bytes, an error at worst.
+/// Parses a request body. It never panics, whatever the input.
 pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
-    let Wanted { selector, profile_type, start, end } = serde_json::from_slice(body).map_err(|error| {
+    let DeleteBody { selector, profile_type, start, end } = serde_json::from_slice(body).map_err(|error| {
         StatusError::invalid_argument(format!(
             "{error}: send {{\"selector\": \"{{service_name=\\\"a\\\"}}\", \"profile_type\": …, \"start\": Unix ms, \"end\": Unix ms}}"
         ))
@@ -108,6 +108,6 @@ pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
     DeleteRequest::parse(&selector, profile_type.as_deref(), start.map(TimestampMs), end.map(TimestampMs))
 }
 
-fn told(error: DeleteError) -> StatusError {
+fn to_client_error(error: DeleteError) -> StatusError {
     StatusError::from_coded(&error)
 }

@@ -1,4 +1,4 @@
-//! The objects of a delete, as stored and as told.
+//! The objects that record a delete's progress in the bucket, and the status that clients see.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use flamelake_object_storage::{Bucket, StorageError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::doomed::{DeleteRequest, Doomed};
 use crate::error::DeleteError;
+use crate::predicate::{DeletePredicate, DeleteRequest};
 
 /// The format that this code writes and reads.
 const FORMAT: u32 = 1;
 
-/// An object with a fixed name.
+/// An object that has a fixed name in the delete's folder.
 pub(super) trait Stored: Serialize + DeserializeOwned {
     const NAME: &'static str;
 }
 
-/// What was asked for.
+/// The accepted request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Request {
     format: u32,
@@ -36,7 +36,7 @@ pub(super) struct Request {
     end_ms: i64,
 }
 
-/// Rows at or below it were there when the delete began.
+/// Separates older rows from later ones. Rows at or below the fence existed when the delete began.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Fence {
     pub(super) format: u32,
@@ -45,7 +45,7 @@ pub(super) struct Fence {
     pub(super) logs: BTreeMap<String, u64>,
 }
 
-/// No live block holds a match any more.
+/// Records that no live block contains a matching row any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Rewritten {
     pub(super) format: u32,
@@ -54,7 +54,7 @@ pub(super) struct Rewritten {
     pub(super) waiting: BTreeSet<Ulid>,
 }
 
-/// What the rewrite of one block left out.
+/// What the rewrite of one block removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Removed {
     pub(super) format: u32,
@@ -64,73 +64,73 @@ pub(super) struct Removed {
     pub(super) bytes: u64,
 }
 
-/// The evidence that it is done.
+/// The proof that a delete is complete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
     #[serde(default)]
     pub(super) format: u32,
-    /// Of which delete.
+    /// The id of the delete.
     pub id: Ulid,
-    /// When it was accepted, Unix milliseconds.
+    /// When the delete was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
-    /// From when on no query showed a match.
+    /// The time from which queries no longer returned matching rows, in Unix milliseconds.
     pub rewritten_at_ms: i64,
-    /// When no stored byte was left.
+    /// When no stored copy of the rows was left, in Unix milliseconds.
     pub done_at_ms: i64,
-    /// Blocks that held a match.
+    /// The number of blocks that contained matching rows.
     pub blocks: u64,
-    /// Profiles removed.
+    /// The number of profiles removed.
     pub profiles: u64,
-    /// Samples removed.
+    /// The number of samples removed.
     pub samples: u64,
-    /// Bytes that these blocks shrank by.
+    /// The number of bytes by which these blocks shrank.
     pub bytes: u64,
-    /// What the store still keeps by itself.
+    /// A note on deleted data that the object store itself still retains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
 }
 
-/// How far a delete has come.
+/// The progress of a delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DeleteState {
-    /// Waits for the ingesters.
+    /// Waiting for the ingesters to flush.
     Accepted,
-    /// Blocks are rewritten.
+    /// Blocks are being rewritten.
     Rewriting,
-    /// No query shows a match; files and logs from before are not all gone.
+    /// Queries no longer return matching rows, but some old files or logs still exist.
     Purging,
-    /// No stored byte is left.
+    /// No stored copy of the rows is left.
     Done,
 }
 
-/// What is told of a delete.
+/// The status of a delete, as returned to clients.
 #[derive(Clone, Debug, Serialize)]
 pub struct DeleteStatus {
-    /// Its name.
+    /// The id of the delete.
     pub id: Ulid,
-    /// How far it has come.
+    /// Its progress.
     pub state: DeleteState,
-    /// As asked for.
+    /// The selector from the request.
     pub selector: String,
-    /// As asked for.
+    /// The profile type from the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
-    /// First millisecond, if the range has a beginning.
+    /// The inclusive start in Unix milliseconds, if the range has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start: Option<i64>,
-    /// Last millisecond, if the range has an end.
+    /// The inclusive end in Unix milliseconds, if the range has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<i64>,
-    /// When it was accepted, Unix milliseconds.
+    /// When the delete was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
-    /// Rows pushed from then on are not touched.
+    /// When the fence was set. Rows pushed after that are not affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fenced_at_ms: Option<i64>,
-    /// No query has shown a match since.
+    /// The time from which queries no longer return matching rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rewritten_at_ms: Option<i64>,
-    /// Once it is done.
+    /// The receipt, once the delete is done.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub receipt: Option<Receipt>,
 }
@@ -153,15 +153,15 @@ impl Stored for Receipt {
 
 impl Request {
     pub(super) fn new(id: Ulid, at_ms: i64, request: &DeleteRequest) -> Self {
-        let range = request.doomed.range;
+        let range = request.predicate.range;
         let (selector, profile_type) = (request.selector.clone(), request.profile_type.clone());
         Self { format: FORMAT, id, at_ms, selector, profile_type, start_ms: range.start().0, end_ms: range.end().0 }
     }
 
-    /// Which rows.
-    pub(super) fn doomed(&self) -> Result<Doomed, StatusError> {
+    /// The predicate for the rows to delete.
+    pub(super) fn predicate(&self) -> Result<DeletePredicate, StatusError> {
         let (start, end) = (Some(TimestampMs(self.start_ms)), Some(TimestampMs(self.end_ms)));
-        Ok(DeleteRequest::parse(&self.selector, self.profile_type.as_deref(), start, end)?.doomed)
+        Ok(DeleteRequest::parse(&self.selector, self.profile_type.as_deref(), start, end)?.predicate)
     }
 }
 
@@ -170,19 +170,20 @@ impl Fence {
         Self { format: FORMAT, at_ms, version, logs }
     }
 
-    /// Does a block of these ranges hold rows from before? One that names no log may.
+    /// Whether a block with these log ranges may contain rows from before the fence. A block without ranges may.
     pub(super) fn holds(&self, ranges: &[LogRange]) -> bool {
-        // An old program may have merged across the fence: then all of it counts as before, because everything from before must go.
+        // An older version may have merged blocks across the fence. Such a block counts as entirely before it, because every older row must
+        // be deleted.
         let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
 
-    /// Does a block of these ranges hold only rows from before?
+    /// Whether a block with these log ranges contains only rows from before the fence.
     fn holds_all(&self, ranges: &[LogRange]) -> bool {
         ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
-    /// Live blocks that hold rows from before.
+    /// The live blocks that contain rows from before the fence.
     pub(super) fn blocks_below<'a>(&'a self, state: &'a CatalogState) -> impl Iterator<Item = &'a Arc<BlockMeta>> {
         state.blocks.values().filter(|meta| self.holds(&meta.log_ranges))
     }
@@ -193,7 +194,7 @@ impl Rewritten {
         Self { format: FORMAT, at_ms, version, waiting }
     }
 
-    /// Live blocks that may hold a match all the same, because a repair or a restore has made them or their sources live again.
+    /// The live blocks that may still contain matching rows, because a repair or restore has made them or their sources live again.
     pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
@@ -225,7 +226,7 @@ impl Receipt {
     }
 }
 
-/// Where one delete's objects lie.
+/// The folder that holds one delete's objects.
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
     bucket: Bucket,
@@ -238,7 +239,7 @@ impl Folder {
         Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::folder(tenant)), id }
     }
 
-    /// All deletes of a tenant that have a request, with the names of their objects.
+    /// Lists all of a tenant's deletes that have a request object, with the names of their objects.
     pub(super) async fn list(
         bucket: &Bucket,
         tenant: &TenantId,
@@ -271,7 +272,7 @@ impl Folder {
         self.get().await
     }
 
-    /// Puts an object unless it is there; what counts is what [`Self::get`] finds then.
+    /// Writes an object unless it already exists. The stored version, which [`Self::get`] returns, is authoritative.
     pub(super) async fn put_new<T: Stored>(&self, object: &T) -> Result<(), DeleteError> {
         let key = format!("{}{}", self.prefix, T::NAME);
         let put = self.bucket.put_if_absent(&key, encode(object)).await;
@@ -279,8 +280,8 @@ impl Folder {
         Ok(())
     }
 
-    /// Puts an object, and reads the one that was first.
-    pub(super) async fn put_first<T: Stored>(&self, object: &T) -> Result<T, DeleteError> {
+    /// Writes an object unless it already exists, and returns the stored version.
+    pub(super) async fn put_or_get<T: Stored>(&self, object: &T) -> Result<T, DeleteError> {
         self.put_new(object).await?;
         self.get().await?.ok_or_else(|| self.damaged(T::NAME, "it is gone"))
     }
@@ -310,8 +311,8 @@ impl Folder {
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
-    /// The rewrite was not committed.
-    pub(super) async fn take_back(&self, block: Ulid) -> Result<(), DeleteError> {
+    /// Deletes the records of a block's rewrite that was not committed.
+    pub(super) async fn delete_rewrite_records(&self, block: Ulid) -> Result<(), DeleteError> {
         for name in [EMPTIED, REMOVED] {
             let key = format!("{}{name}{block}.json", self.prefix);
             self.bucket.delete(&key).await.map_err(|source| DeleteError::Storage { key, source })?;
@@ -321,7 +322,7 @@ impl Folder {
 
     pub(super) async fn removed(&self) -> Result<Vec<Removed>, DeleteError> {
         let prefix = format!("{}{REMOVED}", self.prefix);
-        // By folder: a store may list by whole path segments only.
+        // List the whole folder and filter, because some object stores list only by whole path segments.
         let entries = self.bucket.list(&self.prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
         let mut all = Vec::new();
@@ -364,7 +365,7 @@ fn encode(object: &impl Serialize) -> Bytes {
     with_checksum(&serde_json::to_vec(object).expect("strings and numbers only")).into()
 }
 
-/// For any bytes, an error at worst.
+/// Verifies and decodes a stored object. It never panics, whatever the input.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     #[derive(Deserialize)]
     struct Format {

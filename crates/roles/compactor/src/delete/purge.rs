@@ -1,4 +1,4 @@
-//! After the rewrite: waits until files and logs that held what was deleted are gone, then writes the receipt.
+//! The last step of a delete: waits until the files and logs that held the deleted rows are gone, then writes the receipt.
 
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
@@ -10,7 +10,8 @@ use crate::Compactor;
 use crate::error::DeleteError;
 
 impl Compactor {
-    /// True once the receipt is there; `false` while files wait for their time to be deleted. No live block of `state` holds a match.
+    /// Returns `true` once the receipt is written, and `false` while old files are still waiting to be swept. The live blocks of `state`
+    /// must not contain matching rows.
     pub(super) async fn purge(
         &self,
         tenant: &TenantId,
@@ -20,14 +21,15 @@ impl Compactor {
         state: &CatalogState,
     ) -> Result<bool, DeleteError> {
         let rewritten_ms = u64::try_from(rewritten.at_ms).unwrap_or(0);
-        let not_live = self.not_live(tenant, state).await?;
-        // Blocks removed since held no match; uploads that came to nothing may hold one, if they began before.
+        let non_live = self.non_live_blocks(tenant, state).await?;
+        // Blocks that were removed after the rewrite contain no matching rows. An uncommitted upload may contain some if it began before
+        // the rewrite ended.
         let is_in_the_way = |block: &_| {
             let block: &flamelake_block::meta::Ulid = block;
             rewritten.waiting.contains(block)
                 || (!state.removed.contains_key(block) && block.timestamp_ms() <= rewritten_ms)
         };
-        if not_live.iter().any(is_in_the_way) {
+        if non_live.iter().any(is_in_the_way) {
             return Ok(false);
         }
         let members = self.deps.ingesters.all().members;
@@ -38,7 +40,7 @@ impl Compactor {
         let removed = folder.removed().await?;
         let kept = self.deps.bucket.keeps_deleted().map(str::to_owned);
         let receipt = Receipt { kept, ..Receipt::new(request, rewritten, self.now_ms(), &removed) };
-        let receipt = folder.put_first(&receipt).await?;
+        let receipt = folder.put_or_get(&receipt).await?;
         self.metrics.deletes_total.with_label_values(&["done"]).inc();
         info!(%tenant, delete = %folder.id, profiles = receipt.profiles, samples = receipt.samples, bytes = receipt.bytes, "delete done");
         Ok(true)

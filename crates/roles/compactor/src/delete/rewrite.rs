@@ -1,4 +1,4 @@
-//! Blocks below the fence become blocks without the rows that shall go, until none holds a match.
+//! Rewrites the blocks below the fence without the rows to delete, until no live block contains a match.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,54 +11,54 @@ use tracing::info;
 
 use super::objects::{Fence, Folder, Removed, Rewritten};
 use crate::Compactor;
-use crate::doomed::Doomed;
 use crate::error::{DeleteError, MergeError};
 use crate::merge::{MergeJob, Merged, merge};
+use crate::predicate::DeletePredicate;
 
-/// Passes that met other commits, after which the next round goes on.
+/// Maximum number of passes. If concurrent commits keep changing the blocks, the next round continues the work.
 const PASSES_MAX: usize = 100;
 
 impl Compactor {
-    /// Rewrites until a pass over a confirmed state finds nothing.
+    /// Rewrites blocks until a pass over a freshly loaded catalog state finds no match, and records that.
     pub(super) async fn rewrite_blocks(
         &self,
         tenant: &TenantId,
         folder: &Folder,
         fence: &Fence,
-        doomed: &Doomed,
+        predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
         let state = self
-            .rewrite_until_clean(tenant, folder, doomed, |state| fence.blocks_below(state).cloned().collect())
+            .rewrite_until_clean(tenant, folder, predicate, |state| fence.blocks_below(state).cloned().collect())
             .await?;
-        let waiting = self.not_live(tenant, &state).await?;
+        let waiting = self.non_live_blocks(tenant, &state).await?;
         info!(%tenant, delete = %folder.id, version = state.version, "no live block holds a match of the delete");
-        folder.put_first(&Rewritten::new(self.now_ms(), state.version, waiting)).await
+        folder.put_or_get(&Rewritten::new(self.now_ms(), state.version, waiting)).await
     }
 
-    /// Rewrites the blocks that `select` names, until none of them holds a match. Returns the state for which that is true.
+    /// Rewrites the blocks that `select` returns until none of them contains a match. Returns the catalog state for which that is true.
     pub(super) async fn rewrite_until_clean(
         &self,
         tenant: &TenantId,
         folder: &Folder,
-        doomed: &Doomed,
+        predicate: &DeletePredicate,
         select: impl Fn(&CatalogState) -> Vec<Arc<BlockMeta>>,
     ) -> Result<Arc<CatalogState>, DeleteError> {
-        // Blocks never change, so what was looked at once holds no match for ever.
+        // Blocks are immutable, so a block without a match never needs to be checked again.
         let mut clean = BTreeSet::new();
         for _ in 0..PASSES_MAX {
             let state = self.deps.catalog.load(tenant).await?;
             let mut found = false;
             for meta in select(&state) {
-                if clean.contains(&meta.ulid) || !may_hold(&meta, doomed) {
+                if clean.contains(&meta.ulid) || !may_hold(&meta, predicate) {
                     continue;
                 }
-                match self.holds_match(tenant, meta.ulid, doomed).await {
+                match self.holds_match(tenant, meta.ulid, predicate).await {
                     Ok(false) => drop(clean.insert(meta.ulid)),
                     Ok(true) => {
                         found = true;
-                        self.rewrite_block(tenant, folder, &state, &meta, doomed).await?;
+                        self.rewrite_block(tenant, folder, &state, &meta, predicate).await?;
                     }
-                    // Removed and swept since the state was read.
+                    // The block may have been removed and swept since the state was loaded.
                     Err(error) if error.missing_block().is_some() => {
                         if self.deps.catalog.load(tenant).await?.blocks.contains_key(&meta.ulid) {
                             return Err(error.into());
@@ -75,7 +75,12 @@ impl Compactor {
         Err(DeleteError::Contention)
     }
 
-    async fn holds_match(&self, tenant: &TenantId, block: Ulid, doomed: &Doomed) -> Result<bool, MergeError> {
+    async fn holds_match(
+        &self,
+        tenant: &TenantId,
+        block: Ulid,
+        predicate: &DeletePredicate,
+    ) -> Result<bool, MergeError> {
         let failed = |source| MergeError::Read { block, source };
         let mut reader = BlockReader::open(self.deps.bucket.clone(), tenant, block).await.map_err(failed)?;
         let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
@@ -86,11 +91,11 @@ impl Compactor {
                 let entries = reader.series(part).await.map_err(failed)?;
                 let series: Vec<u32> = (0..)
                     .zip(entries.iter())
-                    .filter(|(_, one)| doomed.takes_series(&one.labels))
+                    .filter(|(_, one)| predicate.matches_series(&one.labels))
                     .map(|(at, _)| at)
                     .collect();
                 let mut found = false;
-                let (from, to) = (doomed.range.start_ns(), doomed.range.end_ns());
+                let (from, to) = (predicate.range.start_ns(), predicate.range.end_ns());
                 reader.profiles(part, &series, from, to, &mut |_, _| found = true).await.map_err(failed)?;
                 if found {
                     return Ok(true);
@@ -107,7 +112,7 @@ impl Compactor {
         folder: &Folder,
         state: &CatalogState,
         source: &Arc<BlockMeta>,
-        doomed: &Doomed,
+        predicate: &DeletePredicate,
     ) -> Result<(), DeleteError> {
         let ulid = self.deps.catalog.next_block_id_after(state, &[source.ulid]);
         let job = MergeJob {
@@ -115,7 +120,7 @@ impl Compactor {
             level: source.level,
             sources: &[source.ulid],
             rows_bytes_max: self.config.rows_bytes_max(),
-            doomed: Some(doomed),
+            predicate: Some(predicate),
         };
         let Merged { block, uploads, counts } = merge(&self.deps.bucket, tenant, job).await?;
         let rest = Some(block).filter(|block| !block.meta.partitions.is_empty());
@@ -136,22 +141,22 @@ impl Compactor {
                 }
                 info!(%tenant, delete = %folder.id, block = %source.ulid, profiles, samples, bytes, "block rewritten");
             }
-            // Somebody else has rewritten it, and put the same numbers.
+            // Another process has rewritten the block and recorded the same counts.
             CommitOutcome::AlreadyDone(_) => {}
             CommitOutcome::Invalid { state, .. } | CommitOutcome::Rebuild { state, .. } => {
                 self.metrics.lost_races_total.inc();
-                // Taken by a merge that was under way before the request: its result is rewritten instead. If it was rewritten by another
-                // process the record is right.
+                // If a merge that started before the delete has consumed the block, its result is rewritten instead, so drop this record.
+                // If another process has rewritten the block, the record is correct.
                 if state.blocks.values().any(|meta| meta.sources.len() > 1 && meta.sources.contains(&source.ulid)) {
-                    folder.take_back(source.ulid).await?;
+                    folder.delete_rewrite_records(source.ulid).await?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Blocks with files that no query reads.
-    pub(super) async fn not_live(
+    /// The blocks that have files in the bucket but are not live.
+    pub(super) async fn non_live_blocks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
@@ -162,11 +167,11 @@ impl Compactor {
     }
 }
 
-/// What the catalog's entry can tell.
-fn may_hold(meta: &BlockMeta, doomed: &Doomed) -> bool {
+/// Whether the block may contain matching rows, judged by its catalog entry alone.
+fn may_hold(meta: &BlockMeta, predicate: &DeletePredicate) -> bool {
     meta.partitions.iter().any(|part| {
-        doomed.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
-            && doomed.profile_type.as_ref().is_none_or(|wanted| part.profile_types.contains(wanted))
-            && doomed.selector.admits(label_name::SERVICE_NAME, &part.service_name)
+        predicate.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
+            && predicate.profile_type.as_ref().is_none_or(|wanted| part.profile_types.contains(wanted))
+            && predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name)
     })
 }

@@ -1,4 +1,4 @@
-//! The whole way of a delete, from acceptance to receipt, over a bucket in memory.
+//! Tests of parsing delete requests, the predicate, the fence and the stored objects.
 
 use flamelake_block::meta::{LogRange, with_checksum};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
@@ -10,7 +10,7 @@ use super::*;
 
 #[test]
 fn requests_are_checked() {
-    let ok = |body: &str| parse(&body.to_owned().into()).map(|request| request.doomed.range);
+    let ok = |body: &str| parse(&body.to_owned().into()).map(|request| request.predicate.range);
     assert_eq!(ok(r#"{"selector": "{}"}"#).unwrap().start(), TimestampMs(i64::MIN));
     assert_eq!(ok(r#"{"selector": "{a=\"b\"}", "start": 5, "end": 7}"#).unwrap().end(), TimestampMs(7));
     for bad in [
@@ -31,7 +31,7 @@ fn a_row_goes_by_labels_and_type() {
     let labels = |kind: &str| Labels::from_pairs([("service_name", "a"), ("__profile_type__", kind)]);
     let (cpu, memory) = ("process_cpu:cpu:nanoseconds:cpu:nanoseconds", "memory:inuse_space:bytes:space:bytes");
     let takes = |selector: &str, kind: Option<&str>| {
-        DeleteRequest::parse(selector, kind, None, None).unwrap().doomed.takes_series(&labels(cpu))
+        DeleteRequest::parse(selector, kind, None, None).unwrap().predicate.matches_series(&labels(cpu))
     };
     assert!(takes("{}", None));
     assert!(takes(r#"{service_name="a"}"#, Some(cpu)));
@@ -56,12 +56,12 @@ fn fuzz_objects_of_deletes() {
     assert!(decode::<Fence>(&stored).is_ok() && decode::<Rewritten>(&stored).is_ok());
     let body = br#"{"selector": "{a=\"b\"}", "start": 5, "end": 7}"#.to_vec();
     fuzz::run("objects_of_deletes", &[stored, body], |bytes| {
-        // As it is, and behind a right checksum.
+        // Decode the raw bytes, and then the same bytes with a valid checksum.
         let _ = decode::<Fence>(bytes);
         let bytes = &with_checksum(bytes)[..];
         let _ = (decode::<Fence>(bytes), decode::<Rewritten>(bytes), decode::<Receipt>(bytes));
         if let Ok(request) = decode::<Request>(bytes) {
-            let _ = request.doomed();
+            let _ = request.predicate();
         }
         let _ = parse(&bytes.to_vec().into());
     });

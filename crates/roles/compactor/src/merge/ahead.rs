@@ -1,4 +1,4 @@
-//! What a merge reads of many services, fetched together: in a bucket that is far away a small request takes as long as a large one.
+//! Prefetches the data of many services together. On a high-latency bucket, a small request takes as long as a large one.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use super::Input;
 use crate::error::MergeError;
 
-/// All that every partition has. Spans and traces, which few have, are fetched with their rows.
+/// The data that every partition has. Span and trace ids are rare, so they are fetched later with their rows.
 const NEEDS: Needs = Needs {
     profiles: true,
     symbols: Some(SymbolDetail::Locations),
@@ -18,15 +18,15 @@ const NEEDS: Needs = Needs {
     samples: Some(SampleNeeds::Each(SampleColumns { spans: false, traces: false })),
 };
 
-/// Services in order, with their inputs.
+/// Consecutive services that are prefetched together, with their inputs.
 #[derive(Debug, Default)]
 pub(super) struct Run {
     pub(super) services: Vec<(String, Vec<Input>)>,
-    /// About what is read for them.
+    /// An estimate of the bytes to read for them.
     bytes: u64,
 }
 
-/// Cuts services into runs, each of which reads at most so many bytes, or has one service.
+/// Groups the services into runs. Each run either reads at most `bytes_max` or has a single service.
 pub(super) fn runs(
     readers: &[BlockReader],
     services: BTreeMap<String, Vec<Input>>,
@@ -52,8 +52,8 @@ pub(super) fn runs(
     Ok(runs)
 }
 
-/// Fetches the tables of a run from all sources at once: they are at hand as long as the answer lives. A service with more bytes than that is
-/// read in large pieces anyway.
+/// Fetches a run's tables from all sources concurrently. They stay in memory for as long as the result lives. A service larger than
+/// `bytes_max` is not prefetched, because it is read in large pieces anyway.
 pub(super) async fn fetch(readers: &[BlockReader], run: &Run, bytes_max: u64) -> Result<Vec<ReadAhead>, MergeError> {
     if run.bytes > bytes_max {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! Rows of some series from all inputs, each profile once.
+//! Merges the rows of some series from all inputs, and drops duplicate and deleted profiles.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -11,33 +11,33 @@ use super::slices::Slice;
 use super::{Counts, Input, MergedSeries};
 use crate::error::MergeError;
 
-/// Reads from these inputs.
+/// Reads and merges the rows of one service's inputs.
 #[derive(Debug)]
 pub(super) struct RowsMerger<'a> {
     readers: &'a [BlockReader],
     inputs: &'a [Input],
-    /// A series with more is read in slices.
+    /// A series larger than this is read in slices.
     bytes_max: u64,
 }
 
-/// A series as it grows.
+/// Accumulates the rows of one merged series.
 #[derive(Debug)]
-struct Growing<'a> {
+struct SeriesBuilder<'a> {
     rows: SeriesRows,
     /// The source that is being read.
     source: usize,
-    /// Ids of profiles from the sources before it.
+    /// The ids of the profiles from earlier sources.
     seen: HashSet<ProfileId>,
-    /// See [`Slice::repeated`].
+    /// Duplicates that may be in another slice of the series; see [`Slice::repeated`].
     repeated: &'a HashSet<(usize, ProfileId)>,
-    /// Rows in this range go.
-    doomed: Option<TimeRange>,
+    /// Rows in this time range are deleted.
+    delete_range: Option<TimeRange>,
     is_too_large: bool,
 }
 
-/// What becomes of a profile.
+/// What the merge does with a profile.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum RowOutcome {
     Kept,
     Duplicate,
     Deleted,
@@ -48,10 +48,11 @@ impl<'a> RowsMerger<'a> {
         Self { readers, inputs, bytes_max }
     }
 
-    /// All rows of a slice, series in the order given; profiles of a series come in no order, as the writer sorts them.
+    /// Reads all rows of a slice, with the series in the given order. The profiles of a series are unordered, because the writer sorts
+    /// them.
     pub(super) async fn rows(&self, slice: &Slice, counts: &mut Counts) -> Result<Vec<SeriesRows>, MergeError> {
-        let mut growing: Vec<Growing<'_>> =
-            slice.series.iter().map(|one| Growing::new(one, &slice.repeated, self.bytes_max)).collect();
+        let mut builders: Vec<SeriesBuilder<'_>> =
+            slice.series.iter().map(|one| SeriesBuilder::new(one, &slice.repeated, self.bytes_max)).collect();
         for (at, input) in self.inputs.iter().enumerate() {
             let wanted: BTreeMap<u32, usize> = slice
                 .series
@@ -59,13 +60,13 @@ impl<'a> RowsMerger<'a> {
                 .enumerate()
                 .flat_map(|(to, one)| one.from.iter().filter(|(input, _)| *input == at).map(move |from| (from.1, to)))
                 .collect();
-            self.read(input, &wanted, (slice.from, slice.to), &mut growing, counts).await?;
+            self.read(input, &wanted, (slice.from, slice.to), &mut builders, counts).await?;
         }
-        if growing.iter().any(|one| one.is_too_large) {
+        if builders.iter().any(|one| one.is_too_large) {
             let block = self.readers.first().map(|reader| reader.meta().ulid).unwrap_or_default();
             return Err(WriteError::TooLarge { block, what: "more than 2^32 samples in a series" }.into());
         }
-        Ok(growing.into_iter().map(|one| one.rows).collect())
+        Ok(builders.into_iter().map(|one| one.rows).collect())
     }
 
     async fn read(
@@ -73,18 +74,18 @@ impl<'a> RowsMerger<'a> {
         input: &Input,
         wanted: &BTreeMap<u32, usize>,
         (from, to): (TimestampNs, TimestampNs),
-        growing: &mut [Growing<'_>],
+        builders: &mut [SeriesBuilder<'_>],
         counts: &mut Counts,
     ) -> Result<(), MergeError> {
         for to in wanted.values() {
-            growing[*to].start_source(input.source);
+            builders[*to].start_source(input.source);
         }
         let reader = &self.readers[input.source];
         let ids: Vec<u32> = wanted.keys().copied().collect();
         let columns = SampleColumns { spans: true, traces: true };
         let mut take = |batch: SampleBatch<'_>| {
             if let Some(to) = wanted.get(&batch.series) {
-                growing[*to].append(&batch, input.stacks.as_deref(), counts);
+                builders[*to].append(&batch, input.stacks.as_deref(), counts);
             }
         };
         let read = reader.samples(input.part, &ids, from, to, columns, &mut take).await;
@@ -92,19 +93,20 @@ impl<'a> RowsMerger<'a> {
     }
 }
 
-impl<'a> Growing<'a> {
+impl<'a> SeriesBuilder<'a> {
     fn new(series: &MergedSeries, repeated: &'a HashSet<(usize, ProfileId)>, bytes_max: u64) -> Self {
         let (mut stacks, mut values) = (Vec::new(), Vec::new());
-        // All of them at once, where the series is whole: growing by doubling moves them again and again.
+        // If the series is read whole, reserve all its samples now, to avoid repeated reallocation.
         if series.bytes <= bytes_max {
             stacks.reserve(series.samples as usize);
             values.reserve(series.samples as usize);
         }
         let rows = SeriesRows { labels: series.labels.clone(), stacks, values, ..SeriesRows::default() };
-        Self { rows, source: 0, seen: HashSet::new(), repeated, doomed: series.doomed, is_too_large: false }
+        Self { rows, source: 0, seen: HashSet::new(), repeated, delete_range: series.delete_range, is_too_large: false }
     }
 
-    /// Rows from here on may repeat what earlier sources held; what one source holds twice, it was told twice.
+    /// Switches to the next source, whose rows may duplicate those of earlier sources. Duplicates within one source are kept, because they
+    /// were pushed twice.
     fn start_source(&mut self, source: usize) {
         if self.source != source {
             self.source = source;
@@ -115,32 +117,32 @@ impl<'a> Growing<'a> {
     fn append(&mut self, batch: &SampleBatch<'_>, stacks: Option<&[u32]>, counts: &mut Counts) {
         counts.profiles += batch.profiles.len() as u64;
         counts.samples += batch.stacks.len() as u64;
-        // Whole runs are copied at once; mostly the batch is one.
-        let Self { rows, source, seen, repeated, doomed, is_too_large } = self;
-        let fate = |row: &ProfileRow| {
-            if doomed.is_some_and(|range| range.contains(TimestampNs(row.time_ns))) {
-                Fate::Deleted
+        // Copy runs of profiles with the same outcome at once. Usually the whole batch is one run.
+        let Self { rows, source, seen, repeated, delete_range, is_too_large } = self;
+        let outcome = |row: &ProfileRow| {
+            if delete_range.is_some_and(|range| range.contains(TimestampNs(row.time_ns))) {
+                RowOutcome::Deleted
             } else if seen.contains(&row.id) || repeated.contains(&(*source, row.id)) {
-                Fate::Duplicate
+                RowOutcome::Duplicate
             } else {
-                Fate::Kept
+                RowOutcome::Kept
             }
         };
-        for run in batch.profiles.chunk_by(|a, b| fate(a) == fate(b)) {
-            match fate(&run[0]) {
-                Fate::Duplicate => counts.duplicates += run.len() as u64,
-                Fate::Deleted => {
+        for run in batch.profiles.chunk_by(|a, b| outcome(a) == outcome(b)) {
+            match outcome(&run[0]) {
+                RowOutcome::Duplicate => counts.duplicates += run.len() as u64,
+                RowOutcome::Deleted => {
                     counts.deleted_profiles += run.len() as u64;
                     counts.deleted_samples +=
                         run.iter().map(|row| u64::from(row.samples_end - row.samples_start)).sum::<u64>();
                 }
-                Fate::Kept => copy(rows, batch, run, stacks).unwrap_or_else(|| *is_too_large = true),
+                RowOutcome::Kept => copy(rows, batch, run, stacks).unwrap_or_else(|| *is_too_large = true),
             }
         }
     }
 }
 
-/// Adds consecutive profiles of a batch; `None` if samples can no longer be numbered.
+/// Appends consecutive profiles of a batch. Returns `None` if the sample offsets would overflow 32 bits.
 fn copy(rows: &mut SeriesRows, batch: &SampleBatch<'_>, run: &[ProfileRow], stacks: Option<&[u32]>) -> Option<()> {
     let (first, last) = (run.first()?, run.last()?);
     let range = first.samples_start as usize..last.samples_end as usize;
@@ -161,7 +163,7 @@ fn copy(rows: &mut SeriesRows, batch: &SampleBatch<'_>, run: &[ProfileRow], stac
     Some(())
 }
 
-/// A column that is empty while no sample has a value.
+/// Extends an optional column. It stays empty until a sample has a value, and is padded with `none` from then on.
 fn extend<T: Copy>(column: &mut Vec<T>, more: Option<&[T]>, start: usize, end: usize, none: T) {
     if let Some(more) = more.filter(|more| !more.is_empty()) {
         column.resize(start, none);

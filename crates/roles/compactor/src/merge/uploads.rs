@@ -1,4 +1,4 @@
-//! Files of the result that are stored while they are being encoded: what is held of a large block does not grow with it.
+//! Uploads the result's files while they are being encoded, so that memory use does not grow with the size of the block.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use tracing::warn;
 
 use crate::error::MergeError;
 
-/// Begun uploads by file name. Small files have none: they are put whole at the end.
+/// The multipart uploads in progress, by file name. Small files do not need one; they are written whole at the end.
 #[derive(Debug)]
 pub(crate) struct Uploads {
     bucket: Bucket,
-    /// Of the block, ending in `/`.
+    /// The block's folder, ending in `/`.
     folder: String,
     begun: BTreeMap<String, Upload>,
 }
@@ -23,7 +23,7 @@ impl Uploads {
         Self { bucket, folder, begun: BTreeMap::new() }
     }
 
-    /// Stores full parts, of one file in order.
+    /// Uploads full parts. The parts of each file must be in order.
     pub(super) async fn add(&mut self, parts: Vec<(String, Bytes)>) -> Result<(), MergeError> {
         for (file, part) in parts {
             let key = format!("{}{file}", self.folder);
@@ -39,7 +39,7 @@ impl Uploads {
         Ok(())
     }
 
-    /// Stores the rest of every file; the block is whole when this returns without an error.
+    /// Uploads the remainder of every file. The block is complete once this succeeds.
     pub(crate) async fn finish(mut self, block: &FinishedBlock) -> Result<(), MergeError> {
         let stored = self.store_rest(block).await;
         if stored.is_err() {
@@ -66,7 +66,7 @@ impl Uploads {
         Ok(())
     }
 
-    /// Takes back what is stored of files that are not whole.
+    /// Aborts the unfinished uploads.
     pub(crate) async fn abort(self) {
         for (file, upload) in self.begun {
             if let Err(error) = upload.abort().await {

@@ -1,4 +1,4 @@
-//! What the plan does with blocks of all ages and sizes.
+//! Tests the planner with blocks of various ages and sizes.
 
 use proptest::prelude::*;
 
@@ -25,7 +25,7 @@ fn block(id: u128, level: u32, min_time_ns: i64, max_time_ns: i64, bytes: u64) -
     }
 }
 
-/// Blocks as (id, level, newest row in hours, bytes); jobs as (level, ids).
+/// Each block is (id, level, time of its newest row in hours, bytes). Each expected job is (level, ids).
 fn check(blocks: &[(u128, u32, i64, u64)], now_hours: i64, expected: &[(u32, &[u128])]) {
     let metas: Vec<BlockMeta> = blocks
         .iter()
@@ -83,7 +83,7 @@ proptest! {
                 return Ok(());
             }
             for job in jobs {
-                // Shared blocks would be missing here the second time.
+                // The `unwrap` fails if two jobs share a block.
                 let merged: Vec<BlockMeta> = job.blocks.iter().map(|block| live.remove(block).unwrap()).collect();
                 let window = LIMITS.windows_ns[job.level as usize - 1];
                 let bytes: u64 = merged.iter().map(|block| block.bytes).sum();

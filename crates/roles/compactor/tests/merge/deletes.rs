@@ -1,4 +1,4 @@
-//! Deletes: the answers are those of a tenant that never had the rows, whatever fails in between, and no byte of them is left.
+//! Tests that after a delete, queries answer as if the rows had never existed and no stored copy remains, whatever fails along the way.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn request() -> DeleteRequest {
     DeleteRequest::parse(&selector, Some(KIND), Some(range.start()), Some(range.end())).unwrap()
 }
 
-/// Blocks, what is asked of a tenant that never had the rows, and how many profiles and samples are to go.
+/// Returns random blocks, the answers of a tenant that never had the matching rows, and the numbers of profiles and samples to delete.
 async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>, (u64, u64)) {
     let blocks: Vec<Vec<Rows>> = (0..count).map(|_| random_block(rng)).collect();
     let (rest, mut gone) = (World::new(1 << 30), (0, 0));
@@ -42,7 +42,7 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
     (blocks, rest.answers().await, gone)
 }
 
-/// Works and sweeps until the receipt is there.
+/// Advances the delete and sweeps until the receipt exists.
 async fn finish(world: &World, id: Ulid) -> DeleteStatus {
     for _ in 0..10 {
         let left = world.compactor.work_on_deletes(&world.tenant).await.unwrap();
@@ -74,7 +74,7 @@ async fn what_is_deleted_was_never_there() {
         let receipt = status.receipt.unwrap();
         assert_eq!((receipt.profiles, receipt.samples), (profiles, samples));
         assert!(receipt.kept.unwrap().contains("seven days"));
-        // Files of blocks that held a match are gone.
+        // The files of all blocks that contained a match are gone.
         let live = world.state().await;
         let mut rewritten = 0;
         for block in old {
@@ -83,7 +83,7 @@ async fn what_is_deleted_was_never_there() {
             rewritten += u64::from(files.is_empty());
         }
         assert_eq!(receipt.blocks, rewritten);
-        // And it is merged as before.
+        // Merging works as before.
         world.compactor.compact_tenant(&world.tenant).await.unwrap();
         check(&world.answers().await, &expected, "after a merge");
     }
@@ -145,14 +145,14 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     for block in old {
         world.add(block, 0).await;
     }
-    // Without a fence nothing is merged.
+    // Nothing is merged while a delete has no fence.
     world.ingester.is_dead.store(true, Ordering::Relaxed);
     let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
     assert_eq!(status.state, DeleteState::Accepted);
     assert_eq!(world.compactor.compact_tenant(&world.tenant).await.unwrap(), 0);
     assert!(world.compactor.work_on_deletes(&world.tenant).await.is_err());
     world.ingester.is_dead.store(false, Ordering::Relaxed);
-    // A fence, and before any rewrite pushes and a merge.
+    // Set the fence but fail the rewrite. Then add blocks and merge before the rewrite runs.
     world.faults.plan(Operation::Put, "blocks/", 0, 1, Fault::Fail);
     let _ = world.compactor.work_on_deletes(&world.tenant).await;
     world.faults.clear();
@@ -161,7 +161,7 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     }
     world.compactor.compact_tenant(&world.tenant).await.unwrap();
     finish(&world, status.id).await;
-    // The same blocks once more: of the first three only what is left, of the others all.
+    // Rebuild the expected state: the first three blocks without the deleted rows, and the other two in full.
     let both = World::new(1 << 30);
     let mut rng = seeded_rng("what_is_pushed_after_the_fence_stays");
     for block in (0..3).map(|_| random_block(&mut rng)).collect::<Vec<_>>() {
@@ -195,7 +195,7 @@ async fn a_failure_at_any_write_of_a_delete_loses_and_doubles_nothing() {
                 let _ = world.compactor.work_on_deletes(&world.tenant).await;
                 world.faults.clear();
                 let accepted = world.compactor.list_deletes(&world.tenant, 10).await.unwrap();
-                // Not told, perhaps accepted all the same.
+                // Even if the call failed, the delete may have been accepted.
                 assert!(created.is_err() || accepted.len() == 1, "{when}");
                 let id = match accepted.first() {
                     Some(status) => status.id,
@@ -220,7 +220,7 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     for block in blocks {
         world.add(block, 0).await;
     }
-    // A merge that was planned before the request and comes in after the fence.
+    // This merge was planned before the delete, and commits after its fence.
     let before = world.state().await;
     let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
     let job = flamelake_compactor::Job { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
@@ -229,7 +229,7 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     check(&world.answers().await, &expected, "after merge and delete");
 }
 
-/// The sources of a merge still have their files, and hold the deleted rows too.
+/// The files of a merge's sources still exist, and they also contain the deleted rows.
 #[tokio::test]
 async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_one() {
     let mut rng = seeded_rng("a_delete_survives_the_loss_of_the_catalog");

@@ -1,4 +1,5 @@
-//! Promises P1, P2, P8 over merging: whatever is merged in whatever order, and wherever it stops, every question has the same answer.
+//! Tests promises P1, P2 and P8 for merging. Every query has the same answer, whichever blocks are merged in whichever order, and wherever
+//! a merge stops.
 #![allow(missing_docs)]
 
 mod deletes;
@@ -14,7 +15,7 @@ use rand::seq::SliceRandom;
 
 use crate::world::{World, block_of_many, random_block};
 
-/// The answers would fill the screen: only what differs is shown.
+/// Compares answers and shows only the differences, because the full answers would fill the screen.
 #[track_caller]
 fn check(now: &[String], before: &[String], when: &str) {
     let missing = |from: &[String], all: &[String]| from.iter().filter(|line| !all.contains(line)).cloned().collect();
@@ -53,7 +54,7 @@ async fn any_merges_give_the_same_answers() {
     }
 }
 
-/// In a bucket that is far away, a merge would take half a minute for every thousand requests.
+/// On a high-latency bucket, every thousand sequential requests would add half a minute to a merge.
 #[tokio::test]
 async fn a_merge_asks_the_bucket_as_often_whatever_the_number_of_services() {
     let mut rng = seeded_rng("a_merge_asks_the_bucket_as_often_whatever_the_number_of_services");
@@ -83,7 +84,7 @@ async fn what_two_ingesters_stored_is_kept_once() {
     let once = world.answers().await;
     world.add(three.clone(), 0).await;
     let with_late = world.answers().await;
-    // With little memory every series is cut in time.
+    // With little memory, every series is split by time.
     for memory_bytes_max in [64, 1 << 30] {
         let again = World::new(memory_bytes_max);
         again.add([one.clone(), two.clone()].concat(), 0).await;
@@ -92,7 +93,7 @@ async fn what_two_ingesters_stored_is_kept_once() {
         assert_ne!(again.answers().await, once);
         again.merge_all().await;
         check(&again.answers().await, &once, "without duplicates");
-        // A late one is added as it is.
+        // A late block is merged in unchanged.
         again.add(three.clone(), 0).await;
         again.merge_all().await;
         check(&again.answers().await, &with_late, "with a late block");
@@ -112,7 +113,7 @@ async fn a_failure_at_any_write_loses_and_doubles_nothing() {
                 let before = world.answers().await;
                 let times = if operation == Operation::Create { 5 } else { 1 };
                 world.faults.plan(operation, "", skip, times, fault.clone());
-                // It may fail, or find out that it was done.
+                // This may fail, or discover that the commit succeeded after all.
                 let _ = world.compactor.compact_tenant(&world.tenant).await;
                 world.faults.clear();
                 check(&world.answers().await, &before, &format!("{operation:?} {skip} {fault:?}"));
@@ -134,7 +135,7 @@ async fn a_merge_dropped_at_any_write_loses_and_doubles_nothing() {
         }
         let before = world.answers().await;
         world.faults.plan(operation, "", skip, 1, Fault::Hang);
-        // Time stands still but for what hangs.
+        // The paused clock advances only when the merge hangs.
         let dropped = tokio::time::timeout(Duration::from_secs(1), world.compactor.compact_tenant(&world.tenant)).await;
         assert!(dropped.is_err(), "{operation:?} {skip} hangs");
         check(&world.answers().await, &before, &format!("{operation:?} {skip}"));

@@ -1,4 +1,4 @@
-//! Blocks of random rows in a bucket that can fail, their catalog, a compactor, and all kinds of questions.
+//! The test fixture: blocks of random rows in a bucket with fault injection, their catalog, a compactor, and queries of all kinds.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -43,28 +43,28 @@ pub(crate) struct World {
     pub(crate) faults: Faults,
     pub(crate) compactor: Arc<Compactor>,
     pub(crate) ingester: Arc<FakeIngester>,
-    /// The compactor's, which remembers how long it has seen a block.
+    /// The compactor's own catalog store, which remembers how long it has seen each block.
     catalog: Arc<CatalogStore>,
-    /// Of the bucket's requests.
+    /// Holds the metrics of the bucket's requests.
     registry: Registry,
-    clock: Shifted,
+    clock: OffsetClock,
     logged: AtomicU64,
 }
 
-/// The time of the system, and so many nanoseconds more.
+/// The system clock plus an adjustable offset in nanoseconds.
 #[derive(Clone, Debug)]
-struct Shifted {
+struct OffsetClock {
     by: Arc<AtomicI64>,
     system: SharedClock,
 }
 
-impl Shifted {
+impl OffsetClock {
     fn by(&self) -> i64 {
         self.by.load(Ordering::Relaxed)
     }
 }
 
-impl Clock for Shifted {
+impl Clock for OffsetClock {
     fn unix_nanos(&self) -> i64 {
         self.system.unix_nanos() + self.by()
     }
@@ -78,7 +78,7 @@ impl Clock for Shifted {
     }
 }
 
-/// Has nothing to flush and no log; or does not answer.
+/// An ingester with no rows and no log, which can be made unavailable.
 #[derive(Debug, Default)]
 pub(crate) struct FakeIngester {
     pub(crate) is_dead: AtomicBool,
@@ -109,11 +109,11 @@ impl IngesterApi for FakeIngester {
     }
 }
 
-/// Rows of one partition as a test makes them: everything by content.
+/// The rows of one partition, with stacks as text instead of ids.
 #[derive(Clone, Debug)]
 pub(crate) struct Rows {
     service: &'static str,
-    /// (stack, value, span) of each profile.
+    /// The profiles. Each of their samples is (stack, value, span).
     profiles: Vec<Profile>,
 }
 
@@ -125,7 +125,7 @@ struct Profile {
     samples: Vec<(String, i64, u64)>,
 }
 
-/// The rows that stay when those of a type, a pod and a range go; and how many profiles and samples go.
+/// Removes the rows that match a type, a pod and a range. Returns the remaining rows, and the numbers of profiles and samples removed.
 pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) -> (Vec<Rows>, u64, u64) {
     let (mut rest, mut profiles, mut samples) = (Vec::new(), 0, 0);
     for rows in block {
@@ -148,7 +148,7 @@ pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) 
 impl World {
     pub(crate) fn new(memory_bytes_max: u64) -> Self {
         let (faults, clock, ingester): (_, _, Arc<FakeIngester>) =
-            (Faults::default(), Shifted { by: Arc::default(), system: SystemClock::shared() }, Arc::default());
+            (Faults::default(), OffsetClock { by: Arc::default(), system: SystemClock::shared() }, Arc::default());
         let (store, registry) = (FaultyStore::new(Arc::new(InMemory::new()), faults.clone()), Registry::new());
         let bucket =
             Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::new(SystemClock::shared(), &registry))
@@ -178,7 +178,7 @@ impl World {
         }
     }
 
-    /// Time passes, and files that nothing needs are deleted.
+    /// Advances the clock and deletes the files that are no longer needed.
     pub(crate) async fn sweep_after(&self, time: Duration) {
         self.clock.by.fetch_add(time.as_nanos() as i64, Ordering::Relaxed);
         self.catalog.sweep(&self.tenant).await.unwrap();
@@ -209,12 +209,12 @@ impl World {
         }
     }
 
-    /// The newest state, as a process that starts now reads it.
+    /// The newest catalog state, as a newly started process would read it.
     pub(crate) async fn state(&self) -> Arc<CatalogState> {
         catalog(&self.bucket, &self.clock).load(&self.tenant).await.unwrap()
     }
 
-    /// Stores a block of these rows, which claims the ten rows of a log after `from`.
+    /// Uploads a block of these rows without committing it. It claims the ten log rows after `from`.
     pub(crate) async fn upload(&self, rows: &[Rows], level: u32, from: u64) -> BlockMeta {
         let identity = BlockIdentity {
             ulid: self.catalog.next_block_id(&*self.state().await),
@@ -231,7 +231,7 @@ impl World {
         block.meta
     }
 
-    /// Commits a block of these rows, with the next ten rows of a log.
+    /// Commits a block of these rows, which covers the next ten log rows.
     pub(crate) async fn add(&self, rows: Vec<Rows>, level: u32) {
         let catalog = catalog(&self.bucket, &self.clock);
         catalog.load(&self.tenant).await.unwrap();
@@ -243,7 +243,7 @@ impl World {
         assert!(matches!(outcome, CommitOutcome::Committed(_)), "{outcome:?}");
     }
 
-    /// Reads that the bucket has answered.
+    /// The number of GET requests that the bucket has served.
     pub(crate) fn gets(&self) -> u64 {
         let families = self.registry.gather();
         let requests = families.iter().find(|family| family.name() == "flamelake_object_storage_request_seconds");
@@ -263,7 +263,7 @@ impl World {
         assert_eq!(self.state().await.blocks.len(), 1);
     }
 
-    /// Answers to all questions, as lines of text.
+    /// The answers to all test queries, as lines of text.
     pub(crate) async fn answers(&self) -> Vec<String> {
         let state = self.state().await;
         let mut readers = Vec::new();
@@ -271,7 +271,7 @@ impl World {
             readers.push(BlockReader::open(self.bucket.clone(), &self.tenant, *block).await.unwrap());
         }
         let mut lines = Vec::new();
-        for (number, query) in questions().into_iter().enumerate() {
+        for (number, query) in queries().into_iter().enumerate() {
             let mut merger = Merger::new(&query);
             for reader in &readers {
                 merger.add(execute(reader, &query).await.unwrap()).unwrap();
@@ -282,11 +282,11 @@ impl World {
     }
 }
 
-fn catalog(bucket: &Bucket, clock: &Shifted) -> CatalogStore {
+fn catalog(bucket: &Bucket, clock: &OffsetClock) -> CatalogStore {
     CatalogStore::new(bucket.clone(), Arc::new(clock.clone()), CatalogConfig::default(), &Registry::new())
 }
 
-/// One block: some services, each once.
+/// The rows of a block with a random set of services.
 pub(crate) fn random_block(rng: &mut StdRng) -> Vec<Rows> {
     let services: Vec<&str> = ["api", "db", "web"].into_iter().filter(|_| rng.random_range(0..3) > 0).collect();
     let services = if services.is_empty() { vec!["api"] } else { services };
@@ -365,8 +365,9 @@ fn partition(rows: &Rows) -> PartitionRows {
     }
 }
 
-fn questions() -> Vec<PartialQuery> {
-    // Which series lie in a range is told by their first and last profile, so that labels are asked for all the time there is.
+fn queries() -> Vec<PartialQuery> {
+    // Label queries use the whole time range. They judge a series by its first and last profile, so in a narrower range a merge could
+    // change their answer.
     let everything = || Selection {
         profile_type: None,
         selector: Selector::parse("{}").unwrap(),
@@ -400,7 +401,7 @@ fn questions() -> Vec<PartialQuery> {
                 step_ms: 10_000,
                 exemplars: ExemplarKind::Individual,
             }));
-            // A minute and more: so few buckets that rollups may answer.
+            // The long step gives so few buckets that rollups may be used.
             for (step_ms, functions) in [(10_000, FunctionMatch::All), (600_000, named(&["f1", "f2"]))] {
                 all.push(PartialQuery::FunctionSeries(FunctionSeriesQuery {
                     selection: selection(),
@@ -435,7 +436,7 @@ fn text(result: PartialResult) -> Vec<String> {
     }
 }
 
-/// What of a pprof tells its samples.
+/// The fields of a pprof message that are needed to describe its samples.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Pprof {
     #[prost(message, repeated, tag = "2")]

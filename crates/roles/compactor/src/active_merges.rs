@@ -1,4 +1,4 @@
-//! The merges that a compactor works on at this moment.
+//! Tracks the merges that a compactor is running.
 
 use std::collections::BTreeMap;
 
@@ -9,36 +9,36 @@ use serde::Serialize;
 
 use crate::Job;
 
-/// A merge under way.
+/// A merge in progress.
 #[derive(Clone, Debug, Serialize)]
 pub struct MergeStatus {
-    /// Whose blocks.
+    /// The tenant that owns the blocks.
     pub tenant: String,
-    /// Of the result.
+    /// The level of the resulting block.
     pub level: u32,
-    /// What is merged.
+    /// The ids of the source blocks.
     pub blocks: Vec<String>,
-    /// Unix milliseconds.
+    /// When the merge started, in Unix milliseconds.
     pub since_ms: i64,
 }
 
-/// The merges under way: one a tenant.
+/// The merges in progress, at most one per tenant.
 #[derive(Debug, Default)]
-pub(crate) struct UnderWay(Mutex<BTreeMap<TenantId, MergeStatus>>);
+pub(crate) struct ActiveMerges(Mutex<BTreeMap<TenantId, MergeStatus>>);
 
-/// Until it is dropped, a merge is under way.
+/// Keeps a merge listed as active until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Working<'a> {
-    of: &'a UnderWay,
+pub(crate) struct MergeGuard<'a> {
+    merges: &'a ActiveMerges,
     tenant: TenantId,
 }
 
-impl UnderWay {
-    pub(crate) fn begin(&self, tenant: &TenantId, job: &Job, since_ms: i64) -> Working<'_> {
+impl ActiveMerges {
+    pub(crate) fn begin(&self, tenant: &TenantId, job: &Job, since_ms: i64) -> MergeGuard<'_> {
         let blocks = job.blocks.iter().map(Ulid::to_string).collect();
         let merge = MergeStatus { tenant: tenant.to_string(), level: job.level, blocks, since_ms };
         self.0.lock().insert(tenant.clone(), merge);
-        Working { of: self, tenant: tenant.clone() }
+        MergeGuard { merges: self, tenant: tenant.clone() }
     }
 
     pub(crate) fn all(&self) -> Vec<MergeStatus> {
@@ -46,8 +46,8 @@ impl UnderWay {
     }
 }
 
-impl Drop for Working<'_> {
+impl Drop for MergeGuard<'_> {
     fn drop(&mut self) {
-        self.of.0.lock().remove(&self.tenant);
+        self.merges.0.lock().remove(&self.tenant);
     }
 }

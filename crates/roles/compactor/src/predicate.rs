@@ -1,29 +1,29 @@
-//! Which rows a delete takes: merges leave them out as well.
+//! Validates delete requests and decides which rows they match. The merge code uses the predicate to drop those rows.
 
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 
-/// Longest selector, in bytes.
+/// Maximum length of a selector.
 const SELECTOR_BYTES_MAX: usize = 16 << 10;
 
-/// Which rows shall go, checked.
+/// A validated request to delete rows.
 #[derive(Clone, Debug)]
 pub struct DeleteRequest {
     pub(crate) selector: String,
     pub(crate) profile_type: Option<String>,
-    pub(crate) doomed: Doomed,
+    pub(crate) predicate: DeletePredicate,
 }
 
-/// Tells whether a row goes.
+/// Decides whether a row is to be deleted.
 #[derive(Clone, Debug)]
-pub(crate) struct Doomed {
+pub(crate) struct DeletePredicate {
     pub(crate) selector: Selector,
     pub(crate) profile_type: Option<String>,
     pub(crate) range: TimeRange,
 }
 
 impl DeleteRequest {
-    /// `{}` means everything; a range without an end is open there.
+    /// Validates a request. The selector `{}` matches everything, and a missing `start` or `end` leaves the range open on that side.
     pub fn parse(
         selector: &str,
         profile_type: Option<&str>,
@@ -43,14 +43,15 @@ impl DeleteRequest {
         let range = TimeRange::new(start, end)
             .map_err(|_| StatusError::invalid_argument(format!("start {start} lies after end {end}")))?;
         let profile_type = profile_type.map(str::to_owned);
-        let doomed = Doomed { selector: Selector::parse(selector)?, profile_type: profile_type.clone(), range };
-        Ok(Self { selector: selector.to_owned(), profile_type, doomed })
+        let predicate =
+            DeletePredicate { selector: Selector::parse(selector)?, profile_type: profile_type.clone(), range };
+        Ok(Self { selector: selector.to_owned(), profile_type, predicate })
     }
 }
 
-impl Doomed {
-    /// Rows of this series go, if they lie in the range.
-    pub(crate) fn takes_series(&self, labels: &Labels) -> bool {
+impl DeletePredicate {
+    /// Whether the series matches. Its rows are deleted if they are also within `range`.
+    pub(crate) fn matches_series(&self, labels: &Labels) -> bool {
         let is_type = |wanted: &str| labels.get(label_name::PROFILE_TYPE) == Some(wanted);
         self.profile_type.as_deref().is_none_or(is_type) && self.selector.matches(labels)
     }
