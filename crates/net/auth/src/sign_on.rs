@@ -163,7 +163,7 @@ impl SignOn {
             StatusError::new(ErrorCode::Unavailable, format!("single sign-on does not work: {error:#}"))
         })?;
         let sealed = self
-            .seal
+            .sealer
             .seal(SIGN_IN_PURPOSE, &sign_in, SIGN_IN_LIFETIME)
             .ok_or_else(|| StatusError::internal("seal a sign-in"))?;
         let mut response = redirect(&address)?;
