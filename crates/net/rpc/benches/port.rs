@@ -1,4 +1,4 @@
-//! What the port costs a request beside its handler: routing, layers, engine, codec; no socket.
+//! Measures the overhead of the port per request: routing, layers, protocol engine and codec. No socket is involved.
 
 use std::hint::black_box;
 

@@ -1,16 +1,17 @@
-//! Client capabilities ride as media-type parameters of `Accept`: `*/*;allow-utf8-labelnames=true` (docs/compatibility/wire.md#headers).
+//! Parses client capabilities, which are sent as media-type parameters of `Accept`, as in `*/*;allow-utf8-labelnames=true`
+//! (docs/compatibility/wire.md#headers).
 
 use http::{HeaderMap, header};
 
-/// What a client says it can take.
+/// The optional features that a client supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Capabilities {
-    /// Label names need not be plain identifiers.
+    /// The client accepts label names with any UTF-8 characters.
     pub(crate) utf8_label_names: bool,
 }
 
 impl Capabilities {
-    /// Reads all `Accept` headers; the error is the text of the 400 answer.
+    /// Parses all `Accept` headers. The error is the body of the 400 response.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Self, String> {
         let mut capabilities = Self::default();
         for value in headers.get_all(header::ACCEPT) {

@@ -1,4 +1,4 @@
-//! What one port serves: RPC methods, plain HTTP routes, health and reflection, under the layers that all of them share.
+//! Builds the router of a port from RPC methods, plain HTTP routes, health checks and reflection, and wraps it in the shared layers.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::metrics::ServerMetrics;
 use crate::service::serve;
 use crate::{AllowedHosts, Health, RpcRouter, ServerConfig, Tenancy, reflection};
 
-/// Collects what a port serves.
+/// A builder for the routes of a port.
 #[derive(Debug, Default)]
 pub struct App {
     rpc: RpcRouter,
@@ -33,7 +33,7 @@ pub struct App {
 }
 
 impl App {
-    /// Serves nothing but 404.
+    /// Creates an app without routes, which answers every request with 404.
     pub fn new() -> Self {
         Self::default()
     }
@@ -50,14 +50,14 @@ impl App {
         self
     }
 
-    /// Adds the methods, routes and descriptors of another one. Its guard and its names are not taken over.
+    /// Adds the methods, routes and descriptors of `other`. Its guard and its allowed hosts are ignored.
     pub fn merge(self, other: Self) -> Self {
         let mut merged = self.rpc(other.rpc).plain(other.plain);
         merged.descriptor_sets.extend(other.descriptor_sets);
         merged
     }
 
-    /// Adds a tonic service: gRPC only, for ports that Flamelake's own processes speak to.
+    /// Adds a tonic service. It speaks only gRPC, so it is meant for the port that other Flamelake processes call.
     pub fn grpc<S>(self, service: S) -> Self
     where
         S: tower::Service<Request, Error = Infallible> + NamedService + Clone + Send + Sync + 'static,
@@ -74,25 +74,25 @@ impl App {
         self.rpc(health.rpc()).plain(watch)
     }
 
-    /// Adds gRPC reflection over an encoded file descriptor set; may be called for several.
+    /// Adds gRPC reflection for an encoded file descriptor set. Call it once for each set.
     pub fn reflection(mut self, descriptor_set: &'static [u8]) -> Self {
         self.descriptor_sets.push(descriptor_set);
         self
     }
 
-    /// Lets in only those whom the guard knows, whatever the route; without one everybody comes in.
+    /// Checks every request with `guard`. Without a guard, every request is admitted.
     pub fn guard(mut self, guard: Option<Guard>) -> Self {
         self.guard = guard;
         self
     }
 
-    /// Answers only requests that call the port by one of these names; without any, by every name.
+    /// Serves only requests whose host name is in `hosts`. An empty list allows every name.
     pub fn allowed_hosts(mut self, hosts: AllowedHosts) -> Self {
         self.hosts = hosts;
         self
     }
 
-    /// The finished routes. The error names a descriptor set that cannot be read.
+    /// Builds the router. Fails if a descriptor set cannot be parsed.
     pub fn build(self, config: &ServerConfig, tenancy: Tenancy, metrics: &ServerMetrics) -> Result<Router, String> {
         let rpc = rpc_routes(self.rpc, config, tenancy, metrics);
         let mut routes = self.plain.merge(rpc);
@@ -100,8 +100,8 @@ impl App {
             routes = routes.merge(reflection::routes(&self.descriptor_sets)?);
         }
         let layers = Arc::new(Layers { metrics: metrics.clone(), hosts: self.hosts, guard: self.guard, tenancy });
-        let layers = middleware::from_fn_with_state(layers, Layers::pass);
-        // Puts routes and layers together now and not with each request.
+        let layers = middleware::from_fn_with_state(layers, Layers::handle);
+        // `with_state` makes axum apply the layers to the routes once, instead of for each request.
         Ok(routes.fallback(not_found).layer(layers).with_state(()))
     }
 }
@@ -116,7 +116,7 @@ fn rpc_routes(router: RpcRouter, config: &ServerConfig, tenancy: Tenancy, metric
     })
 }
 
-/// Plain text, which Connect clients read as `unimplemented`; gRPC clients are told in their own words.
+/// Answers an unknown path. Connect clients interpret a plain 404 as `unimplemented`, but gRPC clients need a gRPC status.
 async fn not_found(request: Request) -> Response {
     match ContentType::parse(request.headers()).map(|content_type| content_type.protocol) {
         Some(Protocol::Grpc | Protocol::GrpcWeb) => {

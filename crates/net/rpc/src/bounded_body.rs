@@ -1,4 +1,5 @@
-//! A request body that must not stall, drag on for ever, or fill the memory together with others: one client must not hold up the rest.
+//! Limits how long a request body may stall, how long it may take in total, and how much memory all bodies use, so that one client cannot
+//! block the others.
 
 use std::io;
 use std::pin::Pin;
@@ -11,10 +12,10 @@ use http::{HeaderMap, Version, header};
 use http_body::{Body, Frame, SizeHint};
 use tokio::time::Sleep;
 
-use crate::large_bodies::{LargeBodies, Turn};
+use crate::large_bodies::{LargeBodies, LargeBodyPermit};
 use crate::{RequestMemory, RequestPool};
 
-/// What all bodies of a port may take.
+/// The memory and time limits for all request bodies of a port.
 #[derive(Debug)]
 pub(crate) struct BodyBudget {
     pool: RequestPool,
@@ -29,114 +30,115 @@ impl BodyBudget {
         Arc::new(Self { pool, large, idle_max, total_max })
     }
 
-    /// For one request, to be kept until it is answered.
+    /// Creates the share of one request. Keep it until the request is answered.
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
-        let (turn, fault) = (OnceLock::new(), OnceLock::new());
-        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.share(), turn, fault })
+        let (permit, fault) = (OnceLock::new(), OnceLock::new());
+        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.share(), permit, fault })
     }
 }
 
-/// Why a body could not be read to its end, other than for want of memory.
+/// Why a body could not be read to its end. A lack of memory is recorded in [`RequestMemory`] instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BodyFault {
-    /// It stood still, or dragged on.
+    /// The body stalled, or took too long in total.
     Slow,
-    /// The client broke off, or what came is no body.
+    /// The client disconnected, or the body was malformed.
     Broken,
 }
 
-/// What one request holds of the budget, and how reading it went.
+/// The part of the budget that one request holds, and any fault in reading its body.
 #[derive(Debug)]
 pub(crate) struct BodyShare {
     budget: Arc<BodyBudget>,
     memory: RequestMemory,
-    /// Of a large one.
-    turn: OnceLock<Turn>,
+    /// The permit that a large body needs before it is read.
+    permit: OnceLock<LargeBodyPermit>,
     fault: OnceLock<BodyFault>,
 }
 
 impl BodyShare {
-    /// The first that went wrong.
+    /// The first fault that occurred, if any.
     pub(crate) fn fault(&self) -> Option<BodyFault> {
         self.fault.get().copied()
     }
 
-    /// Of the whole request, not of its body alone.
+    /// The memory account of the whole request, which includes its body.
     pub(crate) fn memory(&self) -> &RequestMemory {
         &self.memory
     }
 
-    fn note(&self, fault: BodyFault) {
-        // A later one follows from the first.
+    fn record_fault(&self, fault: BodyFault) {
+        // Keep only the first fault, because later ones are its consequences.
         let _ = self.fault.set(fault);
     }
 }
 
-/// Whether a body may be read.
-enum Start {
-    NotAsked,
-    Waiting(BoxFuture<'static, Option<Turn>>),
+/// Whether the body may be read yet. A large body first waits for a permit.
+enum ReadState {
+    NotStarted,
+    Waiting(BoxFuture<'static, Option<LargeBodyPermit>>),
     Granted,
 }
 
-impl std::fmt::Debug for Start {
+impl std::fmt::Debug for ReadState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::NotAsked => "NotAsked",
+            Self::NotStarted => "NotStarted",
             Self::Waiting(_) => "Waiting",
             Self::Granted => "Granted",
         })
     }
 }
 
-/// See the module. Timers are made only when a piece is not there yet.
+/// A request body that enforces the limits of a [`BodyBudget`]. Timers are created only when it has to wait for data.
 #[derive(Debug)]
 pub(crate) struct BoundedBody<B> {
     body: B,
     share: Arc<BodyShare>,
-    start: Start,
+    start: ReadState,
     is_timed: bool,
     idle: Option<Pin<Box<Sleep>>>,
     total: Option<Pin<Box<Sleep>>>,
-    /// Since there was no memory for it.
+    /// Set once the body has been refused for lack of memory.
     refused: Option<Discarding>,
 }
 
-/// Many clients look at an answer only when they have sent everything, so what is refused is still read, and dropped at once.
+/// The state of a refused body. Many clients read the response only after they have sent everything, so the rest of the body is read and
+/// dropped.
 #[derive(Debug)]
 struct Discarding {
     error: String,
     left: usize,
 }
 
-/// Of a refused body; behind it the connection is closed.
+/// How much of a refused body is read and dropped. Beyond that, the connection is closed.
 const DISCARDED_BYTES_MAX: usize = 64 << 20;
 
 impl<B> BoundedBody<B> {
-    /// Bodies of gRPC have no time limits: a stream may be silent for good reasons, and HTTP/2 pings find dead peers. Over HTTP/1.1,
-    /// where there are no pings, calling itself gRPC buys no time.
+    /// gRPC bodies on HTTP/2 have no time limits, because a stream can be idle for good reasons and pings detect dead peers. HTTP/1.1 has
+    /// no pings, so the limits apply there even with a gRPC content type.
     pub(crate) fn new(body: B, share: Arc<BodyShare>, version: Version, headers: &HeaderMap) -> Self {
         let content_type = headers.get(header::CONTENT_TYPE);
         let grpc = content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"));
-        let (start, is_timed) = (Start::NotAsked, !grpc || version < Version::HTTP_2);
+        let (start, is_timed) = (ReadState::NotStarted, !grpc || version < Version::HTTP_2);
         Self { body, share, start, is_timed, idle: None, total: None, refused: None }
     }
 
-    /// Ready when the body may be read, or is refused. `length` as its sender tells it.
-    fn begin(&mut self, context: &mut Context<'_>, length: Option<u64>) -> Poll<()> {
-        if matches!(self.start, Start::NotAsked) {
+    /// Becomes ready when the body may be read or has been refused. `length` is the length that the client declared.
+    fn poll_permit(&mut self, context: &mut Context<'_>, length: Option<u64>) -> Poll<()> {
+        if matches!(self.start, ReadState::NotStarted) {
             let large = &self.share.budget.large;
-            self.start = match LargeBodies::is_large(length) {
-                Some(bytes) => Start::Waiting(Box::pin(Arc::clone(large).turn(bytes))),
-                None => Start::Granted,
+            self.start = match LargeBodies::large_length(length) {
+                Some(bytes) => ReadState::Waiting(Box::pin(Arc::clone(large).acquire(bytes))),
+                None => ReadState::Granted,
             };
         }
-        if let Start::Waiting(waiting) = &mut self.start {
+        if let ReadState::Waiting(waiting) = &mut self.start {
             match ready!(waiting.as_mut().poll(context)) {
-                Some(turn) => drop(self.share.turn.set(turn)),
+                Some(permit) => drop(self.share.permit.set(permit)),
                 None => self.refuse(self.share.memory.refuse().message),
             }
-            self.start = Start::Granted;
+            self.start = ReadState::Granted;
         }
         Poll::Ready(())
     }
@@ -145,7 +147,7 @@ impl<B> BoundedBody<B> {
         self.refused = Some(Discarding { error, left: DISCARDED_BYTES_MAX });
     }
 
-    fn too_slow(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
+    fn poll_timeout(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
         if !self.is_timed {
             return Poll::Pending;
         }
@@ -172,7 +174,7 @@ where
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
         let length = self.body.size_hint().exact();
-        ready!(self.begin(context, length));
+        ready!(self.poll_permit(context, length));
         loop {
             return match Pin::new(&mut self.body).poll_frame(context) {
                 Poll::Ready(Some(Ok(frame))) => {
@@ -192,12 +194,12 @@ where
                     Poll::Ready(Some(Err(discarding.error.clone().into())))
                 }
                 Poll::Ready(Some(Err(error))) => {
-                    self.share.note(BodyFault::Broken);
+                    self.share.record_fault(BodyFault::Broken);
                     Poll::Ready(Some(Err(error.into())))
                 }
                 Poll::Ready(None) => Poll::Ready(self.refused.take().map(|refused| Err(refused.error.into()))),
-                Poll::Pending => self.too_slow(context).map(|error| {
-                    self.share.note(BodyFault::Slow);
+                Poll::Pending => self.poll_timeout(context).map(|error| {
+                    self.share.record_fault(BodyFault::Slow);
                     Some(Err(error.into()))
                 }),
             };
@@ -225,7 +227,7 @@ mod tests {
 
     type Pieces = BoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
-    /// So many pieces of one byte with a pause before each.
+    /// A body of `count` one-byte frames, with a pause of `pause_s` seconds before each.
     fn body(budget: &Arc<BodyBudget>, count: u64, pause_s: u64) -> BoundedBody<StreamBody<Pieces>> {
         body_of(budget, count, pause_s, Version::HTTP_2, "application/proto")
     }

@@ -1,8 +1,8 @@
-//! Requests that web pages of other sites make: a browser sends them with all that it knows of us, its user's network and stored password
-//! included. So every port refuses those that may change something.
+//! Protects against cross-site request forgery. A page of another site can make a browser send requests from inside the user's network and
+//! with the user's stored password. Every port therefore refuses cross-site requests that could change something.
 //!
-//! Browsers say where a request comes from, in headers that no page can forge. Agents, scripts and servers send none of these headers and
-//! are not concerned. A request without them is from no browser of this decade.
+//! Browsers state the origin of a request in headers that a page cannot forge, and every browser of this decade sends them. Agents, scripts
+//! and servers do not send these headers and are not affected.
 
 use axum::body::Body;
 use flamelake_model::{ErrorCode, StatusError};
@@ -11,79 +11,82 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, h
 use crate::guard;
 use crate::host::{self, AllowedHosts};
 
-/// Browsers set it on requests to `https` and to this machine.
+/// Browsers set this header on requests to `https` URLs and to the local machine.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-/// The web UI sets it. A page of another site may not, unless we said so, and no port does.
+/// The web UI sets this header. A page of another site could set it only if CORS allowed that, which no port does.
 const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
 
-/// For every answer that has no policy of its own: data is shown, and runs nothing.
+/// The content security policy for responses without one of their own. A browser may display them, but may not run or load anything.
 const POLICY: HeaderValue =
     HeaderValue::from_static("default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'");
 
-/// The answer to a request that must not pass.
-pub(crate) fn refusal(hosts: &AllowedHosts, request: &Request<Body>) -> Option<Response<Body>> {
+/// Returns the error response if the request names a host that is not allowed, or is a cross-site request that could change something.
+pub(crate) fn check_request(hosts: &AllowedHosts, request: &Request<Body>) -> Option<Response<Body>> {
     let (uri, headers) = (request.uri(), request.headers());
-    let refused = if !hosts.allow(host::of(uri, headers)) {
+    let refused = if !hosts.allows(host::requested(uri, headers)) {
         "this server is not called by that host name: add it to server.allowed-hosts if it is yours"
-    } else if may_change(request.method()) && is_foreign(uri, headers) {
+    } else if may_change(request.method()) && is_cross_site(uri, headers) {
         "a web page of another site made this request, and such requests may not change anything; behind a proxy, pass on the Host \
          header, or send X-Forwarded-Host"
     } else {
         return None;
     };
-    Some(guard::answer(StatusError::new(ErrorCode::PermissionDenied, refused), request.method(), headers))
+    Some(guard::error_response(StatusError::new(ErrorCode::PermissionDenied, refused), request.method(), headers))
 }
 
-/// What only reads has one of these methods; some of the others only read, too, and no page of another site could see the answer.
+/// Whether a request with this method could change something. Some POST requests only read, but refusing them costs nothing, because a page
+/// of another site could not see the response anyway.
 fn may_change(method: &Method) -> bool {
     !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
 }
 
-/// Does a browser send it for a page that is not ours?
-fn is_foreign(uri: &Uri, headers: &HeaderMap) -> bool {
+/// Whether a browser sent the request on behalf of a page of another origin.
+fn is_cross_site(uri: &Uri, headers: &HeaderMap) -> bool {
     if headers.contains_key(FETCH_SITE) {
-        // `none`: the user did it, by the address bar or a bookmark.
+        // `none` means that the user started the request, from the address bar or a bookmark.
         return headers.get_all(FETCH_SITE).iter().any(|site| site != "same-origin" && site != "none");
     }
-    // Older browsers, and all of them on plain HTTP. Some proxies put their own name into `Host`: there the mark of our page tells.
+    // Older browsers, and all browsers on plain HTTP, send only `Origin`. It cannot be compared if a proxy has replaced `Host`, so
+    // `X-Requested-With` is also accepted as proof that the request comes from the web UI.
     let Some(origin) = headers.get(header::ORIGIN).filter(|_| !headers.contains_key(REQUESTED_WITH)) else {
         return false;
     };
-    !origin.to_str().is_ok_and(|origin| is_own(origin, uri, headers))
+    !origin.to_str().is_ok_and(|origin| is_own_origin(origin, uri, headers))
 }
 
-/// Is it the origin under which the browser sees us, directly or through a proxy?
-fn is_own(origin: &str, uri: &Uri, headers: &HeaderMap) -> bool {
+/// Whether `origin` is this server as the browser sees it, directly or through a proxy.
+fn is_own_origin(origin: &str, uri: &Uri, headers: &HeaderMap) -> bool {
     let Some((scheme, authority)) = origin.split_once("://") else { return false };
-    let (origin_host, said_port) = host::split(authority);
-    let port = said_port.unwrap_or(if scheme == "https" { "443" } else { "80" });
+    let (origin_host, explicit_port) = host::split(authority);
+    let port = explicit_port.unwrap_or(if scheme == "https" { "443" } else { "80" });
     let forwarded_port = headers.get(FORWARDED_PORT).and_then(|port| port.to_str().ok());
-    names(uri, headers).any(|name| {
+    server_names(uri, headers).any(|name| {
         let (own_host, own_port) = host::split(name);
-        // Without a port it is that of the scheme, which a proxy may have changed.
+        // A name without a port means the default port of the scheme. A proxy may have changed the scheme, so accept any origin without a
+        // port.
         let is_own_port = match own_port.or(forwarded_port) {
             Some(own) => own == port,
-            None => said_port.is_none(),
+            None => explicit_port.is_none(),
         };
         is_own_port && own_host.eq_ignore_ascii_case(origin_host)
     })
 }
 
-/// What the request calls us, and what a proxy says that it was called. No page can set the latter.
-fn names<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> impl Iterator<Item = &'a str> {
+/// Returns the host of the request and the hosts that proxies report. A page cannot set the proxy headers.
+fn server_names<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> impl Iterator<Item = &'a str> {
     let lists = |name: &HeaderName| headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
     let by_proxy = lists(&FORWARDED_HOST).flat_map(|list| list.split(',').map(str::trim));
     let by_standard = lists(&header::FORWARDED).flat_map(|list| list.split([',', ';'])).filter_map(|pair| {
         let (name, value) = pair.split_once('=')?;
         name.trim().eq_ignore_ascii_case("host").then(|| value.trim().trim_matches('"'))
     });
-    host::of(uri, headers).into_iter().chain(by_proxy).chain(by_standard)
+    host::requested(uri, headers).into_iter().chain(by_proxy).chain(by_standard)
 }
 
-/// Every answer says that it is what its type says, and that it runs nothing, unless a page has a policy of its own.
-pub(crate) fn protect(headers: &mut HeaderMap) {
+/// Forbids content-type sniffing, and adds the restrictive content security policy unless the response has its own.
+pub(crate) fn add_security_headers(headers: &mut HeaderMap) {
     headers.entry(header::X_CONTENT_TYPE_OPTIONS).or_insert(HeaderValue::from_static("nosniff"));
     headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(POLICY);
 }

@@ -1,4 +1,4 @@
-//! Where a request comes from: the address of its connection, and whether that is the caller's own or a proxy's.
+//! The remote address of a request, and the check whether it comes directly from this machine.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -6,26 +6,26 @@ use http::{HeaderMap, Uri, header};
 
 use crate::host;
 
-/// The other end of a request's connection; the socket notes it in the request's extensions.
+/// The remote end of a request's connection. The server stores it in the request's extensions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Of a client, or of the last proxy before us.
+    /// The address of the client, or of the last proxy in front of this server.
     pub address: SocketAddr,
 }
 
-/// Why a request does not count as one from this machine.
+/// Why a request does not count as local.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NotLocal {
-    /// The connection comes from elsewhere.
+    /// The connection does not come from a loopback address.
     Address,
-    /// A proxy on this machine passed it on, perhaps for somebody else.
+    /// A proxy on this machine forwarded the request, possibly for a remote client.
     Proxy,
-    /// It names a host that is not the loopback interface: a proxy passed it on, or a web page rebound its own name to us.
+    /// The request names a host other than the loopback interface. Either a proxy forwarded it, or a web page used DNS rebinding.
     Host,
 }
 
 impl NotLocal {
-    /// For the answer.
+    /// The reason, worded for the error response.
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::Address => "this request comes from another address",
@@ -35,8 +35,8 @@ impl NotLocal {
     }
 }
 
-/// Proxies add one of these; a caller on this machine has no reason to.
-const OF_PROXIES: [&str; 10] = [
+/// Headers that proxies add. A local client has no reason to send them.
+const PROXY_HEADERS: [&str; 10] = [
     "forwarded",
     "via",
     "x-real-ip",
@@ -50,26 +50,26 @@ const OF_PROXIES: [&str; 10] = [
 ];
 
 impl Caller {
-    /// A socket for both families shows `127.0.0.1` as `::ffff:127.0.0.1`; here it is the former.
-    pub(crate) fn at(address: SocketAddr) -> Self {
+    /// Converts an IPv4-mapped address to IPv4. A dual-stack socket reports `127.0.0.1` as `::ffff:127.0.0.1`.
+    pub(crate) fn new(address: SocketAddr) -> Self {
         Self { address: SocketAddr::new(address.ip().to_canonical(), address.port()) }
     }
 
-    /// Does the request come from a program on this machine, for itself? A proxy is such a program too, so its marks count, and the host that
-    /// it was asked for.
+    /// Checks that the request comes directly from a program on this machine. A local proxy also connects from a loopback address, so the
+    /// proxy headers and the requested host are checked too.
     pub(crate) fn check_local(caller: Option<&Self>, uri: &Uri, headers: &HeaderMap) -> Result<(), NotLocal> {
         let is_loopback = |ip: IpAddr| ip.to_canonical().is_loopback();
         if !caller.is_some_and(|caller| is_loopback(caller.address.ip())) {
             return Err(NotLocal::Address);
         }
-        let of_proxy = |name: &header::HeaderName| {
+        let is_proxy_header = |name: &header::HeaderName| {
             let name = name.as_str();
-            name.starts_with("x-forwarded") || name.starts_with("x-envoy-") || OF_PROXIES.contains(&name)
+            name.starts_with("x-forwarded") || name.starts_with("x-envoy-") || PROXY_HEADERS.contains(&name)
         };
-        if headers.keys().any(of_proxy) {
+        if headers.keys().any(is_proxy_header) {
             return Err(NotLocal::Proxy);
         }
-        match host::of(uri, headers) {
+        match host::requested(uri, headers) {
             Some(host) if !host::is_loopback(host) => Err(NotLocal::Host),
             _ => Ok(()),
         }
@@ -99,7 +99,7 @@ mod tests {
             ("[::1]:7", "[::1]:7"),
             ("[2001:db8::1]:7", "[2001:db8::1]:7"),
         ] {
-            assert_eq!(Caller::at(socket.parse().unwrap()).address.to_string(), caller);
+            assert_eq!(Caller::new(socket.parse().unwrap()).address.to_string(), caller);
         }
     }
 

@@ -1,9 +1,9 @@
-//! How an [`ErrorCode`] looks on the wire: the one place where codes meet HTTP, gRPC and Connect (docs/compatibility/wire.md#errors).
+//! The single mapping between [`ErrorCode`] and the statuses of HTTP, gRPC and Connect (docs/compatibility/wire.md#errors).
 
 use flamelake_model::{ErrorCode, StatusError};
 use http::StatusCode;
 
-/// The HTTP status of a code, by Connect's current table.
+/// Returns the HTTP status for a code, according to the current table of the Connect protocol.
 pub fn http_status(code: ErrorCode) -> StatusCode {
     match code {
         ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition | ErrorCode::OutOfRange => StatusCode::BAD_REQUEST,
@@ -20,7 +20,7 @@ pub fn http_status(code: ErrorCode) -> StatusCode {
     }
 }
 
-/// The code of a plain HTTP status: routes that pick a status first name their code by it.
+/// Returns the code for an HTTP status, for plain routes that choose the status first.
 pub fn from_http_status(status: StatusCode) -> ErrorCode {
     match status.as_u16() {
         400 | 413 => ErrorCode::InvalidArgument,
@@ -36,12 +36,12 @@ pub fn from_http_status(status: StatusCode) -> ErrorCode {
     }
 }
 
-/// The gRPC code; numbers are the same by definition of [`ErrorCode`].
+/// Returns the gRPC code. [`ErrorCode`] is defined with the same numbers.
 pub fn grpc_code(code: ErrorCode) -> tonic::Code {
     tonic::Code::from_i32(i32::from(code as u8))
 }
 
-/// A code by its gRPC number; `None` for 0 (`ok`) and numbers that do not exist.
+/// Returns the code with this gRPC number, or `None` for 0 (`ok`) and for unknown numbers.
 pub fn from_grpc_number(number: u8) -> Option<ErrorCode> {
     Some(match number {
         1 => ErrorCode::Canceled,
@@ -64,12 +64,12 @@ pub fn from_grpc_number(number: u8) -> Option<ErrorCode> {
     })
 }
 
-/// An error as a tonic handler returns it.
+/// Converts an error to the status that a tonic handler returns.
 pub fn to_grpc_status(error: &StatusError) -> tonic::Status {
     tonic::Status::new(grpc_code(error.code), error.message.clone())
 }
 
-/// An error as a tonic client saw it; `ok` that is no error becomes `unknown`.
+/// Converts a status that a tonic client received. The code `ok` is not an error code, so it becomes `unknown`.
 pub fn from_grpc_status(status: &tonic::Status) -> StatusError {
     let number = u8::try_from(i32::from(status.code())).unwrap_or_default();
     StatusError::new(from_grpc_number(number).unwrap_or(ErrorCode::Unknown), status.message())

@@ -1,4 +1,4 @@
-//! Messages to and from bytes, as protobuf or as proto3 JSON (docs/compatibility/wire.md#json).
+//! Encodes and decodes messages as protobuf or as proto3 JSON (docs/compatibility/wire.md#json).
 
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
@@ -8,7 +8,7 @@ use serde_json::{Map, Number, Value};
 
 use crate::{RequestMemory, metered};
 
-/// How messages of a call are written.
+/// The encoding of a call's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Codec {
     Proto,
@@ -16,8 +16,8 @@ pub(crate) enum Codec {
 }
 
 impl Codec {
-    /// Reads a message; `bytes` fields of a protobuf message are slices of `body`. `invalid_argument` when it is none; other codes if the
-    /// request would hold too much memory.
+    /// Decodes a message. The `bytes` fields of a protobuf message are slices of `body`. Fails with `invalid_argument` for a malformed
+    /// message, and with other codes if the request would use too much memory.
     pub(crate) fn decode<M: prost::Message + Default + DeserializeOwned>(self, body: Bytes) -> Result<M, StatusError> {
         let memory = RequestMemory::current();
         match self {
@@ -31,7 +31,7 @@ impl Codec {
         }
     }
 
-    /// Writes a message.
+    /// Encodes a message.
     pub(crate) fn encode<M: prost::Message + Serialize>(self, message: &M) -> Result<Bytes, StatusError> {
         match self {
             Self::Proto => Ok(message.encode_to_vec().into()),
@@ -42,11 +42,11 @@ impl Codec {
     }
 }
 
-/// Of a tree of values, where each object is a map with room for eleven fields.
+/// The estimated memory per value of a parsed JSON tree, in which each object is a map with room for eleven fields.
 const TREE_VALUE_BYTES: usize = 512;
 
 fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Result<M, StatusError> {
-    // Some editors and shells put a mark before text in UTF-8.
+    // Some editors and shells put a byte order mark before UTF-8 text.
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     if body.is_empty() {
         return Err(StatusError::invalid_argument("zero-length payload is not a valid JSON object"));
@@ -61,28 +61,28 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Resu
     })
 }
 
-/// The generated readers refuse two spellings that proto3 JSON has: `null` for unset, and integers written as `1.0` or
-/// `1e3`. Nobody sends them on a hot path, so they cost a second pass instead of slowing the first.
+/// The generated deserialisers reject two forms that proto3 JSON allows: `null` for an unset field, and integers written as `1.0` or `1e3`.
+/// Clients do not send them on hot paths, so they are handled in a second pass that does not slow down the first.
 fn decode_lenient<M: DeserializeOwned>(body: &[u8]) -> Option<M> {
     let value: Value = serde_json::from_slice(body).ok()?;
-    serde_json::from_value(plain(value)).ok()
+    serde_json::from_value(normalise(value)).ok()
 }
 
-fn plain(value: Value) -> Value {
+fn normalise(value: Value) -> Value {
     match value {
         Value::Object(fields) => Value::Object(set_fields(fields)),
-        Value::Array(items) => Value::Array(items.into_iter().map(plain).collect()),
+        Value::Array(items) => Value::Array(items.into_iter().map(normalise).collect()),
         Value::Number(number) => Value::Number(integral(number)),
         other => other,
     }
 }
 
 fn set_fields(fields: Map<String, Value>) -> Map<String, Value> {
-    fields.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, plain(value))).collect()
+    fields.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, normalise(value))).collect()
 }
 
 fn integral(number: Number) -> Number {
-    /// Above this a double no longer tells neighbouring integers apart.
+    /// Above 2⁵³, a double cannot represent every integer.
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     match number.as_f64() {
         Some(value) if number.is_f64() && value.fract() == 0.0 && value.abs() <= EXACT_MAX => {

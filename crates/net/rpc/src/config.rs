@@ -1,33 +1,34 @@
-//! Bounds of a port.
+//! The limits and timeouts of a port.
 
 use std::time::Duration;
 
 use crate::{PathPrefix, RequestPool};
 
-/// What a port takes and for how long it waits.
+/// The limits and timeouts of a port.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
-    /// Connections served at once; further ones wait in the listen queue.
+    /// The maximum number of connections served at once. Further connections wait in the listen queue.
     pub connections_max: usize,
-    /// Requests served at once on one HTTP/2 connection.
+    /// The maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
-    /// How long a connection may take to send the head of its first or next request, idle time included.
+    /// How long a connection may take to send the headers of its first or next request, including idle time.
     pub header_read_timeout: Duration,
     /// How long a request may stall in the middle of its body.
     pub body_idle_timeout: Duration,
-    /// How long a request may take to send its body, however steadily.
+    /// How long a request may take to send its whole body, even if it never stalls.
     pub body_timeout: Duration,
-    /// Memory that all requests of the port may hold together, where `request_pool` is `None`; more is refused with `unavailable`.
+    /// The memory limit for all requests of the port together, used if `request_pool` is `None`. Above it, requests fail with
+    /// `unavailable`.
     pub bodies_bytes_max: usize,
-    /// Memory that requests of this port share with those of others.
+    /// A memory pool that this port shares with other ports.
     pub request_pool: Option<RequestPool>,
-    /// How often a silent HTTP/2 peer is pinged; it is dropped when it does not answer for as long again.
+    /// How often an idle HTTP/2 peer is pinged. The connection is closed if the peer does not respond within the same time.
     pub keep_alive_interval: Duration,
-    /// How long requests in flight may go on after shutdown began.
+    /// How long requests in flight may continue after shutdown has begun.
     pub drain_timeout: Duration,
-    /// Bytes of an RPC message, before and after decompression, where a method has no bound of its own.
+    /// The maximum size of an RPC message, both before and after decompression, for methods without a limit of their own.
     pub body_bytes_max: usize,
-    /// Every route is served below it too.
+    /// A prefix under which every route is also served.
     pub path_prefix: PathPrefix,
 }
 

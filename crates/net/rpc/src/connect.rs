@@ -1,7 +1,8 @@
-//! The protocol engine: `connectrpc` through its byte-level [`Dispatcher`]. Nothing outside of this file names that crate.
+//! The protocol engine: the crate `connectrpc`, used through its byte-level [`Dispatcher`]. No other file refers to that crate.
 //!
-//! The engine frames, decompresses, negotiates replies and keeps deadlines; messages stay prost and pbjson
-//! (`crate::codec`). What it does differently from the public API, [`crate::service`] settles before a request gets here.
+//! The engine handles framing, decompression, the negotiation of response encodings, and deadlines. Messages are still encoded with prost
+//! and pbjson (`crate::codec`). Where the engine's behaviour differs from the public API, [`crate::service`] adjusts the request
+//! beforehand.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -32,10 +33,10 @@ use crate::{HttpError, RequestContext, RequestMemory, Tenancy, Tenants, small_gz
 
 const DIAGNOSTICS_HEADER: HeaderName = HeaderName::from_static("x-pyroscope-collect-diagnostics");
 
-/// Room for gRPC framing above a message limit, so that the limit means the message in every protocol.
+/// An allowance for gRPC framing on top of a message limit, so that the limit applies to the message itself in every protocol.
 const FRAMING_BYTES_MAX: usize = 1024;
 
-/// How a call ended, told to the outside of the engine: gRPC answers 200 to everything. 0 is `ok`.
+/// Carries the error code of a call out of the engine, because gRPC responds with HTTP 200 even to failed calls. 0 means `ok`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome(Arc<AtomicU8>);
 
@@ -45,10 +46,10 @@ impl Outcome {
     }
 }
 
-/// All RPC methods of a port.
+/// Serves all RPC methods of a port.
 #[derive(Clone)]
 pub(crate) struct Engine {
-    /// Shared, because each layer above clones the engine for each request.
+    /// In an `Arc`, because every outer layer clones the engine for each request.
     service: Arc<ConnectRpcService<Methods>>,
 }
 
@@ -62,12 +63,16 @@ impl Engine {
     pub(crate) fn new(router: RpcRouter, tenancy: Tenancy, body_bytes_max: usize, metrics: ServerMetrics) -> Self {
         let compression = CompressionRegistry::new()
             .register(Gzip(GzipProvider::default()))
-            .register(Packing(ContentEncoding::Deflate))
-            .register(Packing(ContentEncoding::Zstd));
+            .register(OtherEncoding(ContentEncoding::Deflate))
+            .register(OtherEncoding(ContentEncoding::Zstd));
         let methods = Methods {
-            routes: router.routes.into_iter().map(|(path, route)| (bare(path), route)).collect(),
-            limits: router.body_bytes_max.into_iter().map(|(path, bytes)| (bare(path), message_limit(bytes))).collect(),
-            checks: router.header_checks.into_iter().map(|(path, check)| (bare(path), check)).collect(),
+            routes: router.routes.into_iter().map(|(path, route)| (strip_leading_slash(path), route)).collect(),
+            limits: router
+                .body_bytes_max
+                .into_iter()
+                .map(|(path, bytes)| (strip_leading_slash(path), message_limit(bytes)))
+                .collect(),
+            checks: router.header_checks.into_iter().map(|(path, check)| (strip_leading_slash(path), check)).collect(),
             tenancy,
             metrics,
         };
@@ -78,7 +83,7 @@ impl Engine {
         Self { service: Arc::new(service) }
     }
 
-    /// Serves a request whose path is one of the router's.
+    /// Serves a request to one of the router's paths.
     pub(crate) async fn call(&self, request: Request<Body>) -> Response<Body> {
         match ConnectRpcService::clone(&self.service).call(request).await {
             Ok(response) => response.map(into_axum),
@@ -87,26 +92,26 @@ impl Engine {
     }
 }
 
-/// An error before the engine is asked, in the shape that the request's protocol wants.
+/// Builds an error response in the request's protocol, for errors that occur outside the engine.
 pub(crate) fn error_response(error: &StatusError, request_headers: &HeaderMap) -> Response<Body> {
     connect_error(error).into_http_response(request_headers).map(into_axum)
 }
 
-/// The same with a status of its own, where the protocol shows one.
+/// Like [`error_response`], but with an explicit HTTP status, in protocols that use one for errors.
 pub(crate) fn refusal(refused: &HttpError, request_headers: &HeaderMap) -> Response<Body> {
     connect_error(&refused.error).with_http_status(refused.status).into_http_response(request_headers).map(into_axum)
 }
 
 fn into_axum(body: ConnectRpcBody) -> Body {
     match body {
-        // Unwrapped, because only the inner body knows its length; else every reply would go out in chunks.
+        // Unwrap the body, because only the inner one knows its length. Otherwise every response would use chunked encoding.
         ConnectRpcBody::Full(body) => Body::new(body),
         body => Body::new(body),
     }
 }
 
-/// The engine names paths without their leading slash.
-fn bare(path: &'static str) -> &'static str {
+/// The engine identifies a method by its path without the leading slash.
+fn strip_leading_slash(path: &'static str) -> &'static str {
     path.strip_prefix('/').unwrap_or(path)
 }
 
@@ -160,24 +165,27 @@ impl Dispatcher for Methods {
         let Some(route) = self.routes.get(path) else { return unimplemented_unary(path) };
         let outcome = context.extensions().get::<Outcome>().cloned();
         let Some(handler) = route.handler.clone() else {
-            return failed(StatusError::unimplemented(format!("{path} is not built or switched off here")), outcome);
+            return failed_call(
+                StatusError::unimplemented(format!("{path} is not built or switched off here")),
+                outcome,
+            );
         };
         let checked = self.checks.get(path).map_or(Ok(()), |check| check(context.headers()));
         let context = match checked.and_then(|()| self.context(route, context)) {
             Ok(context) => context,
-            Err(error) => return failed(error, outcome),
+            Err(error) => return failed_call(error, outcome),
         };
         let (codec, body, path, panics) =
             (codec(format), request.bytes().clone(), path.to_owned(), self.metrics.panics());
         Box::pin(async move {
-            // The handler is called inside of the guard: decoding and everything before its first await may panic too.
+            // Call the handler inside `catch_unwind`, because decoding and any code before its first await can panic too.
             match AssertUnwindSafe(async move { handler(context, body, codec).await }).catch_unwind().await {
-                Ok(Ok((body, headers))) => Ok(encoded(body, headers)),
-                Ok(Err(error)) => Err(finish(&error, outcome)),
+                Ok(Ok((body, headers))) => Ok(encoded_response(body, headers)),
+                Ok(Err(error)) => Err(record_outcome(&error, outcome)),
                 Err(panic) => {
                     panics.inc();
                     error!(path, panic = panic_text(&*panic), "handler panicked");
-                    Err(finish(&panicked(), outcome))
+                    Err(record_outcome(&panicked(), outcome))
                 }
             }
         })
@@ -221,17 +229,17 @@ fn codec(format: CodecFormat) -> Codec {
     }
 }
 
-fn encoded(body: Bytes, headers: HeaderMap) -> EncodedResponse {
+fn encoded_response(body: Bytes, headers: HeaderMap) -> EncodedResponse {
     let mut response = EncodedResponse::new(body.into());
     response.headers = headers;
     response
 }
 
-fn failed(error: StatusError, outcome: Option<Outcome>) -> UnaryResult {
-    Box::pin(std::future::ready(Err(finish(&error, outcome))))
+fn failed_call(error: StatusError, outcome: Option<Outcome>) -> UnaryResult {
+    Box::pin(std::future::ready(Err(record_outcome(&error, outcome))))
 }
 
-fn finish(error: &StatusError, outcome: Option<Outcome>) -> ConnectError {
+fn record_outcome(error: &StatusError, outcome: Option<Outcome>) -> ConnectError {
     if let Some(outcome) = outcome {
         outcome.0.store(error.code as u8, Ordering::Relaxed);
     }
@@ -241,25 +249,25 @@ fn finish(error: &StatusError, outcome: Option<Outcome>) -> ConnectError {
 fn connect_error(error: &StatusError) -> ConnectError {
     let code =
         connectrpc::ErrorCode::from_grpc_code(u32::from(error.code as u8)).unwrap_or(connectrpc::ErrorCode::Unknown);
-    let mut told =
+    let mut converted =
         ConnectError::new(code, error.message.clone()).with_http_status(crate::code::http_status(error.code));
-    told.message = told.message.filter(|message| !message.is_empty());
-    told
+    converted.message = converted.message.filter(|message| !message.is_empty());
+    converted
 }
 
-/// What a client reads when a handler of ours panicked; the log has the rest.
+/// The error that a client receives when a handler has panicked. The details are only in the server logs.
 pub(crate) fn panicked() -> StatusError {
     StatusError::new(ErrorCode::Internal, "a bug in the server stopped this request; its log has the details")
 }
 
-/// The text of a panic, if it has one.
+/// Returns the message of a panic, or a placeholder if it has no message.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no text")
 }
 
-/// Gzip that reads files of several members; the engine's own reader stops after the first, losing data silently. Replies are packed by the
-/// engine's, which keeps its state between them.
+/// A gzip provider that reads all members of a stream. The engine's own reader stops after the first member and silently loses the rest.
+/// Responses are still compressed by the engine's provider, which reuses its state.
 struct Gzip(GzipProvider);
 
 impl CompressionProvider for Gzip {
@@ -272,7 +280,7 @@ impl CompressionProvider for Gzip {
     }
 
     fn decompressor<'a>(&self, _: &'a [u8]) -> Result<Box<dyn std::io::Read + 'a>, ConnectError> {
-        Err(unpacked_whole())
+        Err(streaming_unsupported())
     }
 
     fn decompress_with_limit(&self, data: &[u8], max_size: usize) -> Result<Bytes, ConnectError> {
@@ -280,10 +288,10 @@ impl CompressionProvider for Gzip {
     }
 }
 
-/// The encodings that only requests use, unless a client asks for nothing else.
-struct Packing(ContentEncoding);
+/// The provider for deflate or zstd. These are meant for requests. A response uses them only if the client accepts nothing else.
+struct OtherEncoding(ContentEncoding);
 
-impl CompressionProvider for Packing {
+impl CompressionProvider for OtherEncoding {
     fn name(&self) -> &'static str {
         self.0.name()
     }
@@ -293,7 +301,7 @@ impl CompressionProvider for Packing {
     }
 
     fn decompressor<'a>(&self, _: &'a [u8]) -> Result<Box<dyn std::io::Read + 'a>, ConnectError> {
-        Err(unpacked_whole())
+        Err(streaming_unsupported())
     }
 
     fn decompress_with_limit(&self, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
@@ -301,12 +309,13 @@ impl CompressionProvider for Packing {
     }
 }
 
-/// The engine asks for readers only where a provider does not unpack within a limit itself.
-fn unpacked_whole() -> ConnectError {
+/// The error for a request for a streaming reader. The engine uses one only for providers without their own `decompress_with_limit`.
+fn streaming_unsupported() -> ConnectError {
     ConnectError::internal("messages are unpacked whole, within their limit")
 }
 
-/// The request is charged for what came out, afterwards: no more messages are unpacked at a time than there are threads.
+/// Decompresses a message and then charges the request for its size. Charging afterwards is safe, because each thread decompresses at most
+/// one message at a time.
 fn unpack(encoding: ContentEncoding, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
     let plain = encoding.unpack(data, bytes_max).map_err(|error| match error {
         EncodingError::TooLarge(_) => ConnectError::resource_exhausted(error.to_string()),

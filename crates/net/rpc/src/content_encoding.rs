@@ -1,5 +1,5 @@
-//! Request bodies that their sender packed: which encodings are taken, and how they are unpacked within a bound. RPC methods and plain routes
-//! share it, so that a client may pack in the same ways wherever it sends.
+//! Decompresses request bodies within a size limit. RPC methods and plain routes share this code, so that every route supports the same
+//! encodings.
 
 use std::io::{self, Read, Write as _};
 
@@ -11,41 +11,42 @@ use http::{HeaderMap, StatusCode, header};
 
 use crate::HttpError;
 
-/// What a refusal names, and what the header `Accept-Encoding` of one says.
+/// The supported encodings, as listed in the message and in the `Accept-Encoding` header of a 415 response.
 pub const ACCEPTED: &str = "gzip, deflate, zstd";
 
-/// The largest window that a content coding may use (RFC 9659): 2²³ bytes. More would let a few bytes claim much memory.
+/// The largest zstd window that a content coding may use (RFC 9659): 2²³ bytes. With a larger one, a few bytes of input could allocate a
+/// lot of memory.
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
-/// The buffer grows by at least this much.
+/// The minimum amount by which the output buffer grows.
 const STEP_BYTES: usize = 16 << 10;
 
-/// How a body is packed.
+/// The compression of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ContentEncoding {
-    /// RFC 1952, one member or several.
+    /// RFC 1952, with one or several members.
     Gzip,
-    /// RFC 1950 (zlib), and the bare RFC 1951 that some clients send under this name.
+    /// RFC 1950 (zlib), or raw RFC 1951, which some clients send under this name.
     Deflate,
-    /// RFC 8878, one frame or several.
+    /// RFC 8878, with one or several frames.
     Zstd,
 }
 
-/// Why a body cannot be unpacked.
+/// Why a body cannot be decompressed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingError {
-    /// 415: nobody here reads that.
+    /// The encoding is not supported (415).
     #[error("unknown compression {0:?} in Content-Encoding: supported encodings are {ACCEPTED}, or none")]
     Unknown(String),
-    /// 413: it is larger than it may be.
+    /// The decompressed body exceeds the limit (413).
     #[error("the body is larger than {0} bytes once it is unpacked")]
     TooLarge(usize),
-    /// 400: the header and the bytes disagree.
+    /// The body is not valid in the declared encoding (400).
     #[error("the body is not what its Content-Encoding says: {0} is damaged, cut short or something else")]
     Damaged(&'static str),
 }
 
 impl EncodingError {
-    /// How plain HTTP tells it.
+    /// The HTTP status for this error.
     pub fn status(&self) -> StatusCode {
         match self {
             Self::Unknown(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -66,13 +67,13 @@ impl From<EncodingError> for HttpError {
     }
 }
 
-/// The body as it was before its sender packed it; one that is not packed costs nothing. At most `bytes_max` bytes come out.
+/// Decompresses a body to at most `bytes_max` bytes, as its headers specify. An uncompressed body is returned without a copy.
 ///
 /// # Errors
 /// See [`EncodingError`].
 pub fn unpack(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, EncodingError> {
     match ContentEncoding::of(headers)? {
-        // Who has nothing to send may name an encoding all the same.
+        // A client may declare an encoding even for an empty body.
         Some(encoding) if !body.is_empty() => encoding.unpack(&body, bytes_max),
         _ if body.len() > bytes_max => Err(EncodingError::TooLarge(bytes_max)),
         _ => Ok(body),
@@ -80,10 +81,10 @@ pub fn unpack(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Byte
 }
 
 impl ContentEncoding {
-    /// What the headers say; `None` = as it is.
+    /// Parses `Content-Encoding`. Returns `None` if the body is not compressed.
     ///
     /// # Errors
-    /// An encoding that is not taken, or several on top of each other.
+    /// If an encoding is not supported, or if several are applied on top of each other.
     pub fn of(headers: &HeaderMap) -> Result<Option<Self>, EncodingError> {
         let mut found = None;
         for value in headers.get_all(header::CONTENT_ENCODING) {
@@ -104,7 +105,7 @@ impl ContentEncoding {
         Ok(found)
     }
 
-    /// As headers have it.
+    /// The name of the encoding in headers.
     pub fn name(self) -> &'static str {
         match self {
             Self::Gzip => "gzip",
@@ -113,10 +114,10 @@ impl ContentEncoding {
         }
     }
 
-    /// Unpacks all of it: a stream that breaks off is an error, never a shorter body.
+    /// Decompresses the whole input. A truncated stream is an error, never a shorter body.
     ///
     /// # Errors
-    /// [`EncodingError::TooLarge`] past the bound, [`EncodingError::Damaged`].
+    /// [`EncodingError::TooLarge`] if the output exceeds `bytes_max`, and [`EncodingError::Damaged`] if the input is invalid.
     pub fn unpack(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
         let damaged = EncodingError::Damaged(self.name());
         match self {
@@ -131,7 +132,7 @@ impl ContentEncoding {
         .ok_or(EncodingError::TooLarge(bytes_max))
     }
 
-    /// Packs a reply: fast rather than small.
+    /// Compresses a response, favouring speed over size.
     pub(crate) fn pack(self, plain: &[u8]) -> io::Result<Bytes> {
         let packed = Vec::with_capacity(plain.len() / 2 + 64);
         Ok(match self {
@@ -151,14 +152,15 @@ impl ContentEncoding {
     }
 }
 
-/// `None`: more than may be.
+/// Reads to the end. Returns `None` if the output exceeds `bytes_max`.
 fn read(packed: impl Read, packed_bytes: usize, bytes_max: usize) -> io::Result<Option<Bytes>> {
     let mut plain = Vec::with_capacity(packed_bytes.saturating_mul(2).min(bytes_max));
     packed.take((bytes_max as u64).saturating_add(1)).read_to_end(&mut plain)?;
     Ok((plain.len() <= bytes_max).then(|| plain.into()))
 }
 
-/// The readers of `flate2` end quietly where zlib breaks off, so this asks the stream itself whether it is over.
+/// The readers of `flate2` treat a truncated zlib stream as complete, so this drives the decompressor directly and checks for the end of
+/// the stream.
 fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
     let damaged = EncodingError::Damaged("deflate");
     let mut stream = Decompress::new(has_zlib_header(packed));
@@ -180,7 +182,7 @@ fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
     }
 }
 
-/// Method 8, and a check number that makes the first two bytes a multiple of 31.
+/// A zlib header has compression method 8, and check bits that make its two bytes a multiple of 31.
 fn has_zlib_header(packed: &[u8]) -> bool {
     matches!(packed, [method, flags, ..] if method & 0x0f == 8 && u16::from_be_bytes([*method, *flags]) % 31 == 0)
 }

@@ -1,8 +1,8 @@
-//! The content types an RPC path takes, and what they say about a call (docs/compatibility/wire.md#request-types).
+//! The content types that RPC paths accept, and the protocol that each one selects (docs/compatibility/wire.md#request-types).
 
 use http::{HeaderMap, header};
 
-/// What a 415 answer advertises: everything that [`ContentType::parse`] takes, sorted.
+/// The `Accept-Post` header of a 415 response: every type that [`ContentType::parse`] accepts, sorted.
 pub(crate) const ACCEPT_POST: &str = "application/grpc, application/grpc+json, application/grpc+json; charset=utf-8, \
     application/grpc+proto, application/grpc-web, application/grpc-web+json, application/grpc-web+json; charset=utf-8, \
     application/grpc-web+proto, application/json, application/json; charset=utf-8, application/proto";
@@ -15,17 +15,17 @@ pub(crate) enum Protocol {
     GrpcWeb,
 }
 
-/// A content type in its canonical spelling, with which the reply is labelled.
+/// A supported content type. The response is labelled with its canonical spelling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ContentType {
     pub(crate) protocol: Protocol,
     pub(crate) canonical: &'static str,
-    /// What the engine knows it by.
+    /// The content type that is passed to the protocol engine.
     pub(crate) engine: &'static str,
 }
 
 impl ContentType {
-    /// `None`: answer 415. Parameters are not taken, but for `charset=utf-8` of JSON.
+    /// Returns `None` if the request must get 415. The only accepted parameter is `charset=utf-8` on JSON types.
     pub(crate) fn parse(headers: &HeaderMap) -> Option<Self> {
         let text = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
         let (base, parameter) = text.split_once(';').map_or((text, None), |(base, rest)| (base, Some(rest.trim())));
@@ -52,7 +52,7 @@ impl ContentType {
         Some(Self { protocol, canonical, engine: canonical })
     }
 
-    /// Binary messages as OTLP over HTTP names them; everything else as [`ContentType::parse`].
+    /// Like [`ContentType::parse`], but also accepts the names that OTLP over HTTP uses for protobuf.
     pub(crate) fn parse_otlp(headers: &HeaderMap) -> Option<Self> {
         let text = headers.get(header::CONTENT_TYPE)?.to_str().ok()?.trim();
         let names = ["application/x-protobuf", "application/protobuf"];

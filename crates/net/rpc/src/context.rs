@@ -5,27 +5,27 @@ use tokio::time::Instant;
 
 use crate::Tenants;
 
-/// A request without its message.
+/// The metadata of a request.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
-    /// Whose data.
+    /// The tenants whose data the request is about.
     pub tenants: Tenants,
     /// All request headers.
     pub headers: HeaderMap,
-    /// When the client stops waiting; the handler's future is dropped then. `None`: it waits for ever.
+    /// When the client stops waiting, at which point the handler's future is dropped. `None` if there is no deadline.
     pub deadline: Option<Instant>,
-    /// The client takes label names of any UTF-8 (capability `allow-utf8-labelnames`).
+    /// Whether the client accepts any UTF-8 in label names (capability `allow-utf8-labelnames`).
     pub utf8_label_names: bool,
-    /// The client asks that what the query did be kept (`X-Pyroscope-Collect-Diagnostics: true`).
+    /// Whether the client wants the diagnostics of its query to be kept (`X-Pyroscope-Collect-Diagnostics: true`).
     pub collect_diagnostics: bool,
 }
 
-/// A reply with headers of its own.
+/// A response message with additional headers.
 #[derive(Clone, Debug, Default)]
 pub struct Reply<M> {
-    /// The message.
+    /// The response message.
     pub message: M,
-    /// Sent before the message, in every protocol.
+    /// Headers that are sent before the message, in every protocol.
     pub headers: HeaderMap,
 }
 

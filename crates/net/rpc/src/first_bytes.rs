@@ -1,5 +1,7 @@
-//! A connection that must say something soon. Which HTTP it speaks is told by its first bytes; until they have come no timeout of either protocol
-//! runs, and whoever sends none would hold a connection for ever.
+//! A timeout for the first bytes of a connection.
+//!
+//! The first bytes decide between HTTP/1.1 and HTTP/2, and the timeouts of both protocols start only after that. Without this one, a client
+//! that sends nothing could hold a connection for ever.
 
 use std::io;
 use std::pin::Pin;
@@ -9,25 +11,25 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-/// As long as the preface of HTTP/2: whoever has sent so much has said which protocol it speaks.
-const TELLING_BYTES: usize = 24;
+/// The length of the HTTP/2 preface. After this many bytes, the protocol is known.
+const PREFACE_BYTES: usize = 24;
 
-/// See the module.
+/// A stream whose reads fail if its first bytes do not arrive in time.
 #[derive(Debug)]
-pub(crate) struct FirstBytes<S> {
+pub(crate) struct FirstBytesTimeout<S> {
     stream: S,
     read: usize,
-    /// Until the first bytes have come.
+    /// `None` once the first bytes have arrived.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> FirstBytes<S> {
-    pub(crate) fn within(stream: S, time: Duration) -> Self {
+impl<S> FirstBytesTimeout<S> {
+    pub(crate) fn new(stream: S, time: Duration) -> Self {
         Self { stream, read: 0, deadline: Some(Box::pin(tokio::time::sleep(time))) }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for FirstBytesTimeout<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -39,7 +41,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
         match read {
             Poll::Ready(result) => {
                 self.read += buffer.filled().len() - before;
-                if self.read >= TELLING_BYTES {
+                if self.read >= PREFACE_BYTES {
                     self.deadline = None;
                 }
                 Poll::Ready(result)
@@ -52,7 +54,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for FirstBytes<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for FirstBytesTimeout<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
@@ -84,10 +86,10 @@ mod tests {
 
     use super::*;
 
-    /// What is read of a client that sends these pieces, a second apart, and then nothing for a minute.
+    /// Reads from a client that sends `pieces` one second apart and then stays silent for a minute.
     async fn read_of(pieces: &'static [&'static [u8]]) -> io::Result<usize> {
         let (mut client, server) = tokio::io::duplex(1024);
-        let mut server = FirstBytes::within(server, Duration::from_secs(5));
+        let mut server = FirstBytesTimeout::new(server, Duration::from_secs(5));
         let client = async {
             for piece in pieces {
                 client.write_all(piece).await.unwrap();
@@ -107,7 +109,7 @@ mod tests {
         for too_little in too_little {
             assert_eq!(read_of(too_little).await.unwrap_err().kind(), io::ErrorKind::TimedOut, "{too_little:?}");
         }
-        // From here on the protocol's own timeouts count.
+        // After these bytes, only the protocol's own timeouts apply.
         assert_eq!(read_of(&[b"GET /ready HTTP/1.1\r\n", b"Host: x\r\n"]).await.unwrap(), 30);
     }
 }

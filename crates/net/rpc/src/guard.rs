@@ -37,7 +37,7 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
     let Admission { access, tenants, caller_name, visible_tenants } = match admission {
         Ok(admission) => admission,
         Err(error) => {
-            let mut response = answer(error, request.method(), request.headers());
+            let mut response = error_response(error, request.method(), request.headers());
             if guard.has_sign_on() {
                 offer_sign_on(&mut response);
             }
@@ -45,7 +45,7 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
         }
     };
     request.extensions_mut().insert(visible_tenants);
-    let change = audit::Change::of(access, &request, caller_name.as_deref(), tenants.as_ref());
+    let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // A token for several tenants has no default tenant. If the handler needs one, its 401 is replaced below by one that explains this.
     let lacks_tenant = tenancy == Tenancy::Multi && caller_name.is_some() && tenants.is_none();
     let original = lacks_tenant.then(|| (request.method().clone(), request.headers().clone()));
@@ -58,7 +58,7 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
         && is_unauthenticated(&response)
     {
         let text = "no org id: this token is for several tenants, so name one in the header X-Scope-OrgID";
-        response = answer(StatusError::new(ErrorCode::Unauthenticated, text), &method, &headers);
+        response = error_response(StatusError::new(ErrorCode::Unauthenticated, text), &method, &headers);
         // The token is valid, so the client must not prompt for another one.
         response.headers_mut().remove(header::WWW_AUTHENTICATE);
     }
@@ -80,8 +80,8 @@ fn is_unauthenticated(response: &Response<Body>) -> bool {
         || response.extensions().get::<ErrorCode>() == Some(&ErrorCode::Unauthenticated)
 }
 
-/// In the shape of the request's protocol: Connect and plain routes word errors alike.
-pub(crate) fn answer(error: StatusError, method: &Method, headers: &HeaderMap) -> Response<Body> {
+/// Builds an error response in the request's protocol. Connect and plain routes use the same format.
+pub(crate) fn error_response(error: StatusError, method: &Method, headers: &HeaderMap) -> Response<Body> {
     let code = error.code;
     let mut response = match ContentType::parse(headers).map(|content_type| content_type.protocol) {
         Some(Protocol::Grpc | Protocol::GrpcWeb) => connect::error_response(&error, headers),
@@ -94,8 +94,9 @@ pub(crate) fn answer(error: StatusError, method: &Method, headers: &HeaderMap) -
     response
 }
 
-/// By `Basic` a browser asks its user in a window of its own, remembers the answer, and sends it with later requests by itself: that is for
-/// people who open a page such as `/ring`. Scripts, such as our page, ask for the token themselves and say who they are.
+/// Chooses the `WWW-Authenticate` challenge. For `Basic`, a browser prompts its user, remembers the password and sends it with later
+/// requests, which suits people who open a page such as `/ring`. Scripts such as the web UI prompt for the token themselves, and identify
+/// themselves with `X-Requested-With`.
 fn challenge(method: &Method, headers: &HeaderMap) -> HeaderValue {
     match method == Method::GET && !headers.contains_key("x-requested-with") {
         true => HeaderValue::from_static("Basic realm=\"flamelake\""),

@@ -15,32 +15,32 @@ use tonic_health::pb::health_server::{Health as HealthRpc, HealthServer};
 
 use crate::{Idempotent, RpcRouter};
 
-/// Anybody may ask, and asks with the name of a service.
+/// The limit is small because any client may call these methods, and a request holds only a service name.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
 
-/// What is ready to serve, by service name; the empty name is the whole process. Clones share their state.
+/// The serving status of each service. The empty name stands for the whole process. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct Health {
     serving: Arc<watch::Sender<BTreeMap<String, bool>>>,
-    /// Whoever watches would else keep its connection open at the end of the process.
+    /// Ends the `Watch` streams, which would otherwise keep their connections open during shutdown.
     ended: CancellationToken,
 }
 
 impl Health {
-    /// A process that is not ready yet.
+    /// Creates the status of a process that is not ready yet.
     pub fn new() -> Self {
         let serving = Arc::new(watch::Sender::new(BTreeMap::from([(String::new(), false)])));
         Self { serving, ended: CancellationToken::new() }
     }
 
-    /// Says whether a service, or with the empty name the process, is ready.
+    /// Sets whether a service is ready. The empty name sets it for the whole process.
     pub fn set(&self, service: &str, serving: bool) {
         self.serving.send_modify(|states| {
             states.insert(service.to_owned(), serving);
         });
     }
 
-    /// Ends all watches: the process stops.
+    /// Ends all `Watch` streams. Call it when the process stops.
     pub fn end(&self) {
         self.ended.cancel();
     }
@@ -54,7 +54,7 @@ impl Health {
             .ok_or_else(|| StatusError::new(ErrorCode::NotFound, format!("no health is known of service {service:?}")))
     }
 
-    /// `Check`, for the RPC router.
+    /// Returns a router with the method `Check`.
     pub(crate) fn rpc(&self) -> RpcRouter {
         let health = self.clone();
         let router = RpcRouter::new().unary_without_tenant(CHECK, Idempotent::Yes, move |_, request: CheckRequest| {
@@ -64,7 +64,7 @@ impl Health {
         router.body_limit(CHECK, MESSAGE_BYTES_MAX)
     }
 
-    /// All of it as a tonic service: `Watch` on the public port, both methods on a plain gRPC port.
+    /// Returns the tonic service. The public port uses only its `Watch`, and a plain gRPC port uses both methods.
     pub fn grpc_service(&self) -> HealthServer<impl HealthRpc> {
         HealthServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -102,8 +102,8 @@ impl HealthRpc for Health {
         let statuses = futures::stream::unfold((self.serving.subscribe(), None), move |(mut states, last)| {
             let service = service.clone();
             async move {
-                let changed = |states: &BTreeMap<String, bool>| Some(watched(states, &service)) != last;
-                let status = watched(&*states.wait_for(changed).await.ok()?, &service);
+                let changed = |states: &BTreeMap<String, bool>| Some(watch_status(states, &service)) != last;
+                let status = watch_status(&*states.wait_for(changed).await.ok()?, &service);
                 Some((Ok(pb::HealthCheckResponse { status: status as i32 }), (states, Some(status))))
             }
         });
@@ -111,7 +111,7 @@ impl HealthRpc for Health {
     }
 }
 
-fn watched(states: &BTreeMap<String, bool>, service: &str) -> ServingStatus {
+fn watch_status(states: &BTreeMap<String, bool>, service: &str) -> ServingStatus {
     states.get(service).map_or(ServingStatus::ServiceUnknown, |serving| serving_status(*serving))
 }
 
@@ -119,7 +119,7 @@ fn serving_status(serving: bool) -> ServingStatus {
     if serving { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
-/// `grpc.health.v1.HealthCheckRequest` once more, because tonic's speaks no JSON.
+/// A copy of `grpc.health.v1.HealthCheckRequest`, because tonic's type does not support JSON.
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
 struct CheckRequest {
     #[prost(string, tag = "1")]

@@ -1,4 +1,4 @@
-//! The host that a request names, and names of hosts as people write them.
+//! Parses the host that a request names, and matches it against the allowed host names.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -6,13 +6,14 @@ use std::sync::Arc;
 use http::uri::Authority;
 use http::{HeaderMap, Uri, header};
 
-/// `host[:port]` as sent: HTTP/2 has it in the address, HTTP/1 in a header. Empty if that is no text.
-pub(crate) fn of<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
+/// Returns `host[:port]` as the client sent it: in the URI for HTTP/2, in a header for HTTP/1. The result is empty if the header is not
+/// ASCII.
+pub(crate) fn requested<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     let header = || headers.get(header::HOST).map(|value| value.to_str().unwrap_or_default());
     uri.authority().map(Authority::as_str).or_else(header)
 }
 
-/// Host and port of `host[:port]`; an IPv6 address keeps its brackets.
+/// Splits `host[:port]`. An IPv6 address keeps its brackets.
 pub(crate) fn split(text: &str) -> (&str, Option<&str>) {
     let text = text.rsplit_once('@').map_or(text, |(_, host)| host);
     match text.rsplit_once(':') {
@@ -21,34 +22,35 @@ pub(crate) fn split(text: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// The address, where the host is one and no name.
-fn ip(host: &str) -> Option<IpAddr> {
+/// Parses the host as an IP address. Returns `None` for a name.
+fn parse_ip(host: &str) -> Option<IpAddr> {
     match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(inside) => inside.parse::<Ipv6Addr>().ok().map(IpAddr::V6),
         None => host.parse().ok(),
     }
 }
 
-/// `localhost` and names below it, which no name server answers for.
+/// Whether the host is `localhost` or a subdomain of it. These names are never resolved through DNS.
 fn is_localhost(host: &str) -> bool {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     host == "localhost" || host.ends_with(".localhost")
 }
 
-/// Is `host[:port]` this machine, as only this machine sees it?
+/// Whether `host[:port]` names this machine in a way that works only from this machine.
 pub(crate) fn is_loopback(text: &str) -> bool {
     let (host, _) = split(text);
-    // `0.0.0.0` and `::` are this machine where somebody connects to them.
-    is_localhost(host) || ip(host).is_some_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
+    // A connection to `0.0.0.0` or `::` also goes to the local machine.
+    is_localhost(host) || parse_ip(host).is_some_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
 }
 
-/// Names under which a port may be called (`server.allowed-hosts`). Addresses and `localhost` always may: nobody can make a name server
-/// answer for them.
+/// The host names under which a port may be called (`server.allowed-hosts`). IP addresses and `localhost` are always allowed, because DNS
+/// rebinding does not work with them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AllowedHosts(Arc<[String]>);
 
 impl AllowedHosts {
-    /// Names, or `*.example.org` for all below one; none = any host. The error says what is wrong.
+    /// Parses host names, where `*.example.org` matches every subdomain. An empty list allows any host. The error is a message for the
+    /// user.
     pub fn parse<T: AsRef<str>>(names: &[T]) -> Result<Self, String> {
         let name = |text: &T| {
             let text = text.as_ref().trim();
@@ -64,11 +66,11 @@ impl AllowedHosts {
         names.iter().map(name).collect::<Result<_, _>>().map(Self)
     }
 
-    /// May a request name `host[:port]`? One without a host comes from no browser.
-    pub(crate) fn allow(&self, text: Option<&str>) -> bool {
+    /// Whether a request may name `host[:port]`. A request without a host is allowed, because browsers always send one.
+    pub(crate) fn allows(&self, text: Option<&str>) -> bool {
         let Some(text) = text.filter(|_| !self.0.is_empty()) else { return true };
         let host = split(text).0;
-        if is_localhost(host) || ip(host).is_some() {
+        if is_localhost(host) || parse_ip(host).is_some() {
             return true;
         }
         let host = host.trim_end_matches('.').to_ascii_lowercase();
@@ -110,12 +112,12 @@ mod tests {
             "10.0.0.7",
             "localhost:1",
         ] {
-            assert!(hosts.allow(Some(host)), "{host}");
+            assert!(hosts.allows(Some(host)), "{host}");
         }
         for host in ["evil.example", "example.org", "corp", "x.profiles.example.org", "127.0.0.1.evil.example", ""] {
-            assert!(!hosts.allow(Some(host)), "{host}");
+            assert!(!hosts.allows(Some(host)), "{host}");
         }
-        assert!(hosts.allow(None) && AllowedHosts::default().allow(Some("evil.example")));
+        assert!(hosts.allows(None) && AllowedHosts::default().allows(Some("evil.example")));
         for wrong in ["http://a.org", "a.org:80", "", "*", "a b"] {
             assert!(AllowedHosts::parse(&[wrong]).unwrap_err().contains("is not a host name"), "{wrong}");
         }

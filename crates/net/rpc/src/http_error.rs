@@ -6,17 +6,17 @@ use http::{StatusCode, header};
 
 use crate::code;
 
-/// An error as a plain HTTP route answers it; `?` turns a [`StatusError`] into one.
+/// The error response of a plain HTTP route. `?` converts a [`StatusError`] to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpError {
     /// The HTTP status.
     pub status: StatusCode,
-    /// What the body says.
+    /// The code and the message for the response body.
     pub error: StatusError,
 }
 
 impl HttpError {
-    /// For routes that pick a status first; the code follows from it.
+    /// Creates an error with an explicit status, and derives the error code from that status.
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
         Self { status, error: StatusError::new(code::from_http_status(status), message) }
     }

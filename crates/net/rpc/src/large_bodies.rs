@@ -1,7 +1,8 @@
-//! Large bodies take turns. Many that come at once would else fill the memory with their first halves, and none would get in whole.
+//! Admission control for large request bodies. Without it, many simultaneous uploads could fill the memory with their first halves, and
+//! none could finish.
 //!
-//! A body waits unread until there is room for all of it beside other large ones. They share a half of what requests may hold, so that a length
-//! that is told and never sent holds up no small request.
+//! A large body is not read until there is room for all of it beside the other large ones. Together they may reserve half of the request
+//! memory, so that a client that declares a length and never sends it cannot block small requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,54 +10,54 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Smaller ones do not wait.
+/// Bodies below this size do not wait.
 const LARGE_BYTES: usize = 1 << 20;
-/// How long one waits.
-const TURN_WITHIN: Duration = Duration::from_secs(5);
+/// How long a large body waits for its permit.
+const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The large bodies of a port.
+/// The bytes that the large bodies of a port have reserved.
 #[derive(Debug)]
 pub(crate) struct LargeBodies {
     used: Mutex<usize>,
     max: usize,
-    left: Notify,
+    released: Notify,
 }
 
-/// Held until the request is answered.
+/// The reservation of one large body. It is held until the request is answered.
 #[derive(Debug)]
-pub(crate) struct Turn {
-    of: Arc<LargeBodies>,
+pub(crate) struct LargeBodyPermit {
+    bodies: Arc<LargeBodies>,
     bytes: usize,
 }
 
 impl LargeBodies {
-    /// Of requests that may hold so many bytes together.
+    /// `requests_bytes_max` is the memory limit for all requests together.
     pub(crate) fn new(requests_bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { used: Mutex::new(0), max: requests_bytes_max / 2, left: Notify::new() })
+        Arc::new(Self { used: Mutex::new(0), max: requests_bytes_max / 2, released: Notify::new() })
     }
 
-    /// Does a body of this length wait for a turn? One without a length is taken as it comes.
-    pub(crate) fn is_large(length: Option<u64>) -> Option<usize> {
+    /// Returns the length if a body of that length needs a permit. A body of unknown length is read without one.
+    pub(crate) fn large_length(length: Option<u64>) -> Option<usize> {
         length.and_then(|length| usize::try_from(length).ok()).filter(|length| *length >= LARGE_BYTES)
     }
 
-    /// One that is larger than all may be together goes alone. `None`: it waited for too long.
-    pub(crate) async fn turn(self: Arc<Self>, bytes: usize) -> Option<Turn> {
-        let mut end = std::pin::pin!(tokio::time::sleep(TURN_WITHIN));
+    /// Waits for room, and returns `None` on a timeout. A body that exceeds the whole budget is admitted when it is the only one.
+    pub(crate) async fn acquire(self: Arc<Self>, bytes: usize) -> Option<LargeBodyPermit> {
+        let mut end = std::pin::pin!(tokio::time::sleep(WAIT_MAX));
         loop {
-            let left = self.left.notified();
-            if self.enter(bytes) {
-                return Some(Turn { of: Arc::clone(&self), bytes });
+            let released = self.released.notified();
+            if self.try_reserve(bytes) {
+                return Some(LargeBodyPermit { bodies: Arc::clone(&self), bytes });
             }
             tokio::select! {
                 biased;
-                () = left => {}
+                () = released => {}
                 () = &mut end => return None,
             }
         }
     }
 
-    fn enter(&self, bytes: usize) -> bool {
+    fn try_reserve(&self, bytes: usize) -> bool {
         let mut used = self.used.lock();
         let fits = *used == 0 || used.saturating_add(bytes) <= self.max;
         if fits {
@@ -66,12 +67,12 @@ impl LargeBodies {
     }
 }
 
-impl Drop for Turn {
+impl Drop for LargeBodyPermit {
     fn drop(&mut self) {
-        let mut used = self.of.used.lock();
+        let mut used = self.bodies.used.lock();
         *used = used.saturating_sub(self.bytes);
         drop(used);
-        self.of.left.notify_waiters();
+        self.bodies.released.notify_waiters();
     }
 }
 
@@ -82,22 +83,22 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn bodies_follow_each_other() {
         let bodies = LargeBodies::new(200);
-        let turn = |bytes| Arc::clone(&bodies).turn(bytes);
-        let (first, second) = (turn(60).await, turn(40).await);
+        let permit = |bytes| Arc::clone(&bodies).acquire(bytes);
+        let (first, second) = (permit(60).await, permit(40).await);
         assert!(first.is_some() && second.is_some());
-        assert!(turn(1).await.is_none(), "nobody leaves");
-        let (third, ()) = tokio::join!(turn(60), async { drop(first) });
+        assert!(permit(1).await.is_none(), "nobody leaves");
+        let (third, ()) = tokio::join!(permit(60), async { drop(first) });
         assert!(third.is_some());
         drop((second, third));
-        let huge = turn(1000).await;
-        assert!(huge.is_some() && turn(1).await.is_none(), "alone");
+        let huge = permit(1000).await;
+        assert!(huge.is_some() && permit(1).await.is_none(), "alone");
         drop(huge);
         assert_eq!(*bodies.used.lock(), 0);
     }
 
     #[test]
     fn only_a_told_length_waits() {
-        let large = |length| LargeBodies::is_large(length);
+        let large = |length| LargeBodies::large_length(length);
         assert_eq!((large(None), large(Some(1000)), large(Some(1 << 20))), (None, None, Some(1 << 20)));
     }
 }

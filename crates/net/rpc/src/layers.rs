@@ -1,6 +1,6 @@
-//! What every request of a port passes before its handler, outermost first: measurement, checks of headers, the net for panics, and the guard.
+//! The middleware in front of every handler of a port. From outermost to innermost: metrics, header checks, panic recovery and the guard.
 //!
-//! They are one layer of axum, because axum clones and boxes everything below a layer for each request.
+//! All of them form a single axum layer, because axum clones and boxes everything below a layer for each request.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -29,12 +29,12 @@ pub(crate) struct Layers {
 }
 
 impl Layers {
-    pub(crate) async fn pass(State(layers): State<Arc<Self>>, request: Request, next: Next) -> Response {
+    pub(crate) async fn handle(State(layers): State<Arc<Self>>, request: Request, next: Next) -> Response {
         measure(&layers.metrics, request, |request| layers.check(request, next)).await
     }
 
     async fn check(&self, request: Request, next: Next) -> Response {
-        if let Some(response) = browser::refusal(&self.hosts, &request) {
+        if let Some(response) = browser::check_request(&self.hosts, &request) {
             return refuse(request, response).await;
         }
         // See docs/compatibility/wire.md#headers.

@@ -1,6 +1,7 @@
-//! The ports: Connect, gRPC, gRPC-Web and plain HTTP on one socket, tenants, deadlines, limits and error tables.
+//! The server's ports: Connect, gRPC, gRPC-Web and plain HTTP on one socket, with TLS, deadlines, limits and error mapping.
 //!
-//! Knows no message and no role: handlers and paths are handed in. What goes out as an error is decided in [`code`] alone.
+//! This crate knows no messages and no roles: its users supply the handlers and paths. Only [`code`] decides how an error appears on the
+//! wire.
 
 pub mod code;
 mod accept;

@@ -1,4 +1,4 @@
-//! The layer that measures every request of a port, and gives it a span.
+//! The layer that records metrics and a tracing span for every request of a port.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::bounded_body::{BodyFault, BodyShare};
 use crate::metrics::{DURATION_SECONDS, GaugeGuard, ServerMetrics};
 use crate::{HttpError, connect};
 
-/// Measures how `next` answers a request, and makes that a span.
+/// Runs `next` in a span and records its metrics. Also replaces the response if reading the body failed or memory was refused.
 pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     metrics: &ServerMetrics,
     request: Request<Body>,
@@ -32,13 +32,13 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let inflight = GaugeGuard::new(metrics.inflight.with_label_values(&[method, route]));
     let received = metrics.request_bytes.with_label_values(&[method, route]);
     let started = metrics.clock.monotonic();
-    let span = span_of(&request, method, route);
+    let span = request_span(&request, method, route);
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
 
-    let response = next(request.map(|body| Body::new(Counted::new(body, received)))).instrument(span.clone()).await;
+    let response = next(request.map(|body| Body::new(CountedBody::new(body, received)))).instrument(span.clone()).await;
     let response = match share.as_ref().map(|share| (share.memory().refusal(), share.fault())) {
-        Some((Some(error), _)) => refused_memory(&error, response),
-        Some((None, Some(fault))) => fault_of_client(fault, response),
+        Some((Some(error), _)) => replace_with_memory_error(&error, response),
+        Some((None, Some(fault))) => replace_with_client_error(fault, response),
         Some((None, None)) | None => response,
     };
 
@@ -57,11 +57,11 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
         metrics.exemplars.note(name, &labels, &DURATION_SECONDS, elapsed, trace, unix_seconds);
     }
     let sent = metrics.response_bytes.with_label_values(&[method, route]);
-    response.map(|body| Body::new(Counted::new(body, sent)))
+    response.map(|body| Body::new(CountedBody::new(body, sent)))
 }
 
-/// Continues the trace of the caller, if it has one.
-fn span_of(request: &Request<Body>, method: &'static str, route: &str) -> Span {
+/// Creates the request's span. It continues the caller's trace, if there is one.
+fn request_span(request: &Request<Body>, method: &'static str, route: &str) -> Span {
     let span = tracing::trace_span!(
         target: telemetry::SPAN,
         "request",
@@ -81,13 +81,13 @@ fn is_grpc(response: &Response<Body>) -> bool {
     content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"))
 }
 
-/// A handler may see no more than a body that ends early; what it was is said here.
-fn refused_memory(error: &StatusError, response: Response<Body>) -> Response<Body> {
+/// Replaces the response with the memory error. The handler may have seen only a body that ended early, and not the real cause.
+fn replace_with_memory_error(error: &StatusError, response: Response<Body>) -> Response<Body> {
     if !is_grpc(&response) {
         return HttpError::from(error.clone()).into_response();
     }
     let mut refused = connect::error_response(error, response.headers());
-    // As the request spelled it.
+    // Keep the content type as the request spelled it.
     if let Some(content_type) = response.headers().get(header::CONTENT_TYPE) {
         refused.headers_mut().insert(header::CONTENT_TYPE, content_type.clone());
     }
@@ -95,10 +95,10 @@ fn refused_memory(error: &StatusError, response: Response<Body>) -> Response<Bod
     refused
 }
 
-/// A body that could not be read is not our failure, whatever the handler made of it.
-fn fault_of_client(fault: BodyFault, mut response: Response<Body>) -> Response<Body> {
+/// A body that could not be read is the client's fault, so this replaces a 5xx from the handler with a client error.
+fn replace_with_client_error(fault: BodyFault, mut response: Response<Body>) -> Response<Body> {
     if is_grpc(&response) {
-        // What it says stands in its trailers; it is counted as a call that its client gave up.
+        // The gRPC status is in the trailers and stays unchanged. The metrics count the call as cancelled by the client.
         response.extensions_mut().insert(ErrorCode::Canceled);
         return response;
     }
@@ -118,7 +118,7 @@ fn fault_of_client(fault: BodyFault, mut response: Response<Body>) -> Response<B
     error.into_response()
 }
 
-/// gRPC answers 200 to everything; its failures are counted by the status that Connect would have used.
+/// Returns the status for metrics and logs. gRPC responds with 200 even to failures, so these get the status that Connect would have used.
 pub(crate) fn outcome(response: &Response<Body>) -> StatusCode {
     match response.extensions().get::<ErrorCode>() {
         Some(code) if response.status().is_success() => crate::code::http_status(*code),
@@ -126,7 +126,7 @@ pub(crate) fn outcome(response: &Response<Body>) -> StatusCode {
     }
 }
 
-/// Methods are any text that a client likes; labels must not be.
+/// Maps the method to a fixed set of label values, because a client can send any text as a method.
 fn method_label(method: &Method) -> &'static str {
     match *method {
         Method::GET => "GET",
@@ -140,26 +140,26 @@ fn method_label(method: &Method) -> &'static str {
     }
 }
 
-/// A body that tells its size to a histogram when it is over.
-struct Counted {
+/// A body that records its size in a histogram when it is dropped.
+struct CountedBody {
     body: Body,
     bytes: usize,
     histogram: Histogram,
 }
 
-impl Counted {
+impl CountedBody {
     fn new(body: Body, histogram: Histogram) -> Self {
         Self { body, bytes: 0, histogram }
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountedBody {
     fn drop(&mut self) {
         self.histogram.observe(self.bytes as f64);
     }
 }
 
-impl http_body::Body for Counted {
+impl http_body::Body for CountedBody {
     type Data = Bytes;
     type Error = axum::Error;
 

@@ -1,53 +1,54 @@
-//! Decoding that is charged while it goes on: two bytes of protobuf, or three of JSON, become a struct of dozens of bytes.
+//! Charges a request for memory while its message is decoded. Two bytes of protobuf, or three of JSON, can become a struct of dozens of
+//! bytes.
 //!
-//! Nothing is known of the messages. Protobuf decoders advance their buffer for each key, length and number, so a buffer that counts its
-//! advances knows how many things have been built; of JSON the signs that part its values are counted beforehand.
+//! This works for any message type. A protobuf decoder advances its buffer for each key, length and number, so the number of advances
+//! indicates how much it has built. For JSON, the characters that separate values are counted before parsing.
 
 use bytes::{Buf, Bytes};
 use flamelake_model::StatusError;
 
 use crate::RequestMemory;
 
-/// Bytes that a message grows by for each advance, on average of those that can be made in great number: the smallest element takes two,
-/// and lists grow by doubling.
+/// The estimated memory per advance of the buffer, averaged over the elements that a message can repeat many times. The smallest element
+/// takes two advances, and lists grow by doubling.
 pub(crate) const STEP_BYTES: usize = 64;
-/// Steps between two charges.
-const STEPS_CHARGED: usize = 1024;
-/// Steps of one message, however much memory there is: a second of work.
+/// The number of advances between two charges.
+const STEPS_PER_CHARGE: usize = 1024;
+/// The maximum number of advances per message, regardless of the available memory. This is about a second of work.
 const STEPS_MAX: usize = 8 << 20;
 
 fn too_many(what: &str) -> StatusError {
     StatusError::resource_exhausted(format!("the message has more than {STEPS_MAX} {what}: send fewer at once"))
 }
 
-/// See the module. Ends early when the request may hold no more.
-struct Metered<'a> {
+/// A buffer that charges the request as the decoder advances. It ends early if the request is refused more memory.
+struct MeteredBuffer<'a> {
     rest: Bytes,
     memory: &'a RequestMemory,
-    /// Until the next charge.
-    free: usize,
+    /// The advances that remain until the next charge.
+    steps_until_charge: usize,
     steps: usize,
-    /// Bytes of texts, which are copied.
+    /// The bytes consumed since the last charge. They are charged too, because the decoder copies strings.
     copied: usize,
     refused: Option<StatusError>,
 }
 
-impl Metered<'_> {
+impl MeteredBuffer<'_> {
     #[cold]
     fn charge(&mut self) {
-        self.steps += STEPS_CHARGED;
-        let bytes = STEPS_CHARGED * STEP_BYTES + std::mem::take(&mut self.copied);
+        self.steps += STEPS_PER_CHARGE;
+        let bytes = STEPS_PER_CHARGE * STEP_BYTES + std::mem::take(&mut self.copied);
         let taken = if self.steps > STEPS_MAX { Err(too_many("fields")) } else { self.memory.take(bytes) };
-        self.free = STEPS_CHARGED;
+        self.steps_until_charge = STEPS_PER_CHARGE;
         if let Err(error) = taken {
             self.refused = Some(error);
-            // A decoder that finds nothing more stops.
+            // Emptying the buffer makes the decoder stop.
             self.rest.clear();
         }
     }
 }
 
-impl Buf for Metered<'_> {
+impl Buf for MeteredBuffer<'_> {
     #[inline]
     fn remaining(&self) -> usize {
         self.rest.len()
@@ -62,25 +63,26 @@ impl Buf for Metered<'_> {
     fn advance(&mut self, bytes: usize) {
         self.rest.advance(bytes);
         self.copied += bytes;
-        self.free -= 1;
-        if self.free == 0 {
+        self.steps_until_charge -= 1;
+        if self.steps_until_charge == 0 {
             self.charge();
         }
     }
 
-    /// Fields of type `Bytes` are slices of the body.
+    /// Not charged, because fields of type `Bytes` are slices of the body.
     #[inline]
     fn copy_to_bytes(&mut self, bytes: usize) -> Bytes {
         self.rest.copy_to_bytes(bytes)
     }
 }
 
-/// Decodes a protobuf message and charges the request for what it becomes; `Bytes` in it are slices of `body`.
+/// Decodes a protobuf message and charges the request for its decoded size. `Bytes` fields are slices of `body`.
 ///
 /// # Errors
-/// `invalid_argument` if it is no such message, `resource_exhausted` or `unavailable` if it becomes too much.
+/// `invalid_argument` if the message is malformed. `resource_exhausted` or `unavailable` if it needs too much memory.
 pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) -> Result<M, StatusError> {
-    let mut body = Metered { rest: body, memory, free: STEPS_CHARGED, steps: 0, copied: 0, refused: None };
+    let mut body =
+        MeteredBuffer { rest: body, memory, steps_until_charge: STEPS_PER_CHARGE, steps: 0, copied: 0, refused: None };
     let decoded = M::decode(&mut body);
     match body.refused {
         Some(error) => Err(error),
@@ -88,21 +90,22 @@ pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) 
     }
 }
 
-/// Charges the request for a JSON document that is about to be read, and in which a value may take so many bytes.
+/// Charges the request for a JSON document before it is parsed, at `value_bytes` per value.
 ///
 /// # Errors
-/// `resource_exhausted` or `unavailable` if it would become too much.
+/// `resource_exhausted` or `unavailable` if it would need too much memory.
 pub fn charge_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> Result<(), StatusError> {
-    // Texts are copied, or decoded from base64. Signs inside of them count too: they are few in what is large.
+    // Strings are copied or decoded from base64, so charge the size of the body too. Separators inside strings are also counted below, but
+    // large strings contain few of them.
     memory.take(body.len())?;
     let mut steps = 0;
     for _ in memchr::memchr3_iter(b',', b'{', b'[', body) {
         steps += 1;
-        if steps % STEPS_CHARGED == 0 {
+        if steps % STEPS_PER_CHARGE == 0 {
             if steps > STEPS_MAX {
                 return Err(too_many("values"));
             }
-            memory.take(STEPS_CHARGED * value_bytes)?;
+            memory.take(STEPS_PER_CHARGE * value_bytes)?;
         }
     }
     Ok(())

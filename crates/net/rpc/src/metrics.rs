@@ -1,4 +1,4 @@
-//! What a port tells about its requests.
+//! The metrics of ports and their requests.
 
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::memory::MemoryPressure;
@@ -10,7 +10,7 @@ use crate::RequestPool;
 pub(crate) const DURATION_SECONDS: [f64; 14] =
     [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
 
-/// Metrics of all ports of a process. Clones share them.
+/// The metrics of all ports of a process. Clones share them.
 #[derive(Clone, Debug)]
 pub struct ServerMetrics {
     pub(crate) clock: SharedClock,
@@ -28,7 +28,7 @@ pub struct ServerMetrics {
 }
 
 impl ServerMetrics {
-    /// Registers them; the error names a metric that is registered already.
+    /// Registers the metrics. Fails if one of them is already registered.
     pub fn register(registry: &Registry, clock: SharedClock) -> Result<Self, prometheus::Error> {
         let bytes = prometheus::exponential_buckets(1024.0, 4.0, 10)?;
         let metrics = Self {
@@ -94,13 +94,13 @@ impl ServerMetrics {
         Ok(metrics)
     }
 
-    /// Notes the traces of requests there.
+    /// Records the trace IDs of requests in `exemplars`.
     pub fn with_exemplars(mut self, exemplars: Exemplars) -> Self {
         self.exemplars = exemplars;
         self
     }
 
-    /// Memory for the requests of one port, or of several that share it; none is granted while the process is under `pressure`.
+    /// Creates a memory pool for the requests of one or several ports. It grants nothing while the process is under `pressure`.
     pub fn request_pool(&self, bytes_max: usize, pressure: MemoryPressure) -> RequestPool {
         self.request_memory_max.set(i64::try_from(bytes_max).unwrap_or(i64::MAX));
         RequestPool::new(bytes_max, pressure, self.request_memory.clone(), self.memory_refusals.clone())
@@ -119,7 +119,7 @@ impl ServerMetrics {
     }
 }
 
-/// Counts one for as long as it lives.
+/// Increments a gauge, and decrements it again when dropped.
 #[derive(Debug)]
 pub(crate) struct GaugeGuard(IntGauge);
 

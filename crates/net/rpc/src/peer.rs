@@ -1,7 +1,7 @@
-//! Calls between Flamelake processes: channels to peers, the version handshake, deadlines.
+//! Calls between Flamelake processes: channels to peers, the version handshake and deadlines.
 //!
-//! A rolling upgrade mixes neighbouring versions: a caller says which protocol it speaks, and a server refuses what it does not
-//! understand before it looks at the message.
+//! During a rolling upgrade, adjacent versions call each other. The caller states its protocol version, and the server refuses a version
+//! that it does not support before it uses the message.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -19,9 +19,9 @@ use tonic::{Request, Status};
 use crate::code::{from_grpc_status, to_grpc_status};
 use crate::tls::{PeerTls, PeerTlsConfig};
 
-/// What this program speaks.
+/// The protocol version that this program sends.
 const PROTOCOL: u32 = 1;
-/// The oldest protocol that it understands.
+/// The oldest protocol version that this program accepts.
 const PROTOCOL_OLDEST: u32 = 1;
 const PROTOCOL_HEADER: &str = "flamelake-protocol";
 
@@ -52,58 +52,59 @@ flamelake_config::section! {
     }
 }
 
-/// Channels to other processes by address, opened when they are first used. Cheap to clone.
+/// Channels to other processes by address. Each is opened on first use. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Peers {
     config: Arc<PeerConfig>,
     tls: Option<Arc<PeerTls>>,
-    channels: Arc<Mutex<HashMap<String, Arc<Turns>>>>,
+    channels: Arc<Mutex<HashMap<String, Arc<ChannelPool>>>>,
 }
 
 #[derive(Debug)]
-struct Turns {
+struct ChannelPool {
     channels: Vec<Channel>,
     next: AtomicUsize,
 }
 
 impl Peers {
-    /// Knows nobody yet; calls go in plain text.
+    /// Creates an empty set of channels. Calls use plain text unless [`with_tls`](Self::with_tls) is called.
     pub fn new(config: PeerConfig) -> Self {
         Self { config: Arc::new(config), tls: None, channels: Arc::default() }
     }
 
-    /// Calls go over TLS; `None` = in plain text.
+    /// Makes calls use TLS, or plain text for `None`.
     pub fn with_tls(mut self, tls: Option<Arc<PeerTls>>) -> Self {
         self.tls = tls;
         self
     }
 
-    /// How calls are bounded.
+    /// The timeouts and limits of calls.
     pub fn config(&self) -> &PeerConfig {
         &self.config
     }
 
-    /// A channel to `host:port`; it connects by itself, again after a failure. `invalid_argument` if that is no address.
+    /// Returns a channel to `host:port`, which connects lazily and reconnects after a failure. Fails with `invalid_argument` for a
+    /// malformed address.
     pub fn channel(&self, address: &str) -> Result<Channel, StatusError> {
         let mut channels = self.channels.lock();
-        let turns = match channels.get(address) {
+        let pool = match channels.get(address) {
             Some(known) => Arc::clone(known),
             None => {
-                let turns = Arc::new(self.open(address)?);
-                channels.insert(address.to_owned(), Arc::clone(&turns));
-                turns
+                let pool = Arc::new(self.open(address)?);
+                channels.insert(address.to_owned(), Arc::clone(&pool));
+                pool
             }
         };
-        let turn = turns.next.fetch_add(1, Ordering::Relaxed);
-        Ok(turns.channels[turn % turns.channels.len()].clone())
+        let index = pool.next.fetch_add(1, Ordering::Relaxed);
+        Ok(pool.channels[index % pool.channels.len()].clone())
     }
 
-    /// Closes the channels to everybody else: those who left.
+    /// Closes the channels to addresses that are no longer members.
     pub fn keep_only(&self, is_member: impl Fn(&str) -> bool) {
         self.channels.lock().retain(|address, _| is_member(address));
     }
 
-    fn open(&self, address: &str) -> Result<Turns, StatusError> {
+    fn open(&self, address: &str) -> Result<ChannelPool, StatusError> {
         let config = &self.config;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| StatusError::invalid_argument(format!("address of a peer {address:?}: {error}")))?
@@ -125,11 +126,11 @@ impl Peers {
             }
         };
         let channels = (0..config.connections_per_peer.clamp(1, 64)).map(channel).collect();
-        Ok(Turns { channels, next: AtomicUsize::new(0) })
+        Ok(ChannelPool { channels, next: AtomicUsize::new(0) })
     }
 }
 
-/// A request that says which protocol it is in, how long its caller waits, and which trace it belongs to.
+/// Wraps a message in a request with the protocol version, the timeout and the trace context. A zero timeout means no deadline.
 pub fn request<T>(message: T, timeout: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert(PROTOCOL_HEADER, MetadataValue::from(PROTOCOL));
@@ -145,7 +146,7 @@ pub fn request<T>(message: T, timeout: Duration) -> Request<T> {
     request
 }
 
-/// Checks the caller's protocol and hands out the message and how long the caller waits.
+/// Checks the caller's protocol version, and returns the message and the caller's timeout.
 pub fn accept<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
     let header = request.metadata().get(PROTOCOL_HEADER).and_then(|value| value.to_str().ok());
     match header.and_then(|text| text.parse::<u32>().ok()) {
@@ -165,7 +166,7 @@ pub fn accept<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
     Ok((request.into_inner(), timeout))
 }
 
-/// `<digits><unit>` of the gRPC specification.
+/// Parses `grpc-timeout`, which the gRPC specification defines as `<digits><unit>`.
 fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number = digits.parse::<u64>().ok().filter(|_| digits.len() <= 8)?;
@@ -180,7 +181,7 @@ fn parse_timeout(text: &str) -> Option<Duration> {
     })
 }
 
-/// Ends the work when its caller no longer waits.
+/// Runs `work`, and cancels it when the caller's timeout has passed.
 pub async fn within<T>(
     timeout: Option<Duration>,
     work: impl Future<Output = Result<T, StatusError>>,
@@ -194,7 +195,7 @@ pub async fn within<T>(
     done.map_err(|error| to_grpc_status(&error))
 }
 
-/// Did the call surely not leave this process, because there is no connection?
+/// Whether the call certainly never left this process, because no connection could be established.
 pub fn is_not_sent(status: &Status) -> bool {
     use std::io::ErrorKind as Kind;
     let mut cause = std::error::Error::source(status);
@@ -209,7 +210,7 @@ pub fn is_not_sent(status: &Status) -> bool {
     false
 }
 
-/// What a failed call tells its caller, with the peer's name. A peer that cannot be reached is `unavailable`.
+/// Converts the status of a failed call to an error that names the peer. An unreachable peer gives `unavailable`.
 pub fn call_error(peer: &str, status: &Status) -> StatusError {
     let mut error = from_grpc_status(status);
     let is_transport = std::error::Error::source(status).is_some();

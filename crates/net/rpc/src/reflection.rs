@@ -1,9 +1,9 @@
-//! gRPC reflection, so that `grpcurl` and its like need no proto files.
+//! gRPC reflection, so that tools such as `grpcurl` need no proto files.
 
 use axum::Router;
 use tonic_reflection::server::Builder;
 
-/// Routes of `grpc.reflection.v1` and `v1alpha` over encoded file descriptor sets; the health service is always listed.
+/// Returns the routes of `grpc.reflection.v1` and `v1alpha` for encoded file descriptor sets. The health service is always listed.
 pub(crate) fn routes(descriptor_sets: &[&'static [u8]]) -> Result<Router, String> {
     let v1 = builder(descriptor_sets).build_v1().map_err(|error| error.to_string())?;
     let v1alpha = builder(descriptor_sets).build_v1alpha().map_err(|error| error.to_string())?;

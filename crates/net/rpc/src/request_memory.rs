@@ -1,7 +1,7 @@
-//! The memory that requests hold together: bodies as they came, what they unpack to, and what is built of them.
+//! Accounts for the memory that requests hold: their bodies as received, the decompressed data, and whatever is built from it.
 //!
-//! A few bytes on the wire can become gigabytes, so whoever makes something large of a request asks here first. What was granted is given
-//! back when the request is answered.
+//! A few bytes on the wire can expand to gigabytes, so code must reserve memory here before it builds something large from a request. The
+//! reservation is released when the request is answered.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -16,7 +16,7 @@ tokio::task_local! {
     static CURRENT: RequestMemory;
 }
 
-/// What all requests of a port, or of several, may hold together. Clones share it.
+/// The memory budget for all requests of one or several ports. Clones share it.
 #[derive(Clone, Debug)]
 pub struct RequestPool(Arc<Pool>);
 
@@ -34,7 +34,7 @@ impl RequestPool {
         Self(Arc::new(Pool { used: AtomicUsize::new(0), max, pressure, held, refused }))
     }
 
-    /// For one request.
+    /// Opens the account of one request.
     pub fn share(&self) -> RequestMemory {
         let share = Share {
             pool: self.clone(),
@@ -45,7 +45,7 @@ impl RequestPool {
         RequestMemory(Some(Arc::new(share)))
     }
 
-    /// All requests together.
+    /// The limit for all requests together.
     pub(crate) fn max(&self) -> usize {
         self.0.max
     }
@@ -56,14 +56,14 @@ impl RequestPool {
     }
 }
 
-/// Why a request gets no memory.
+/// Why a request is refused memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Refusal {
-    /// It will never fit.
+    /// The request alone exceeds the limit, so a retry cannot help.
     TooLarge { max: usize },
-    /// Others hold it now.
+    /// Other requests currently hold the memory.
     NoRoom { max: usize },
-    /// The process is near its limit, whoever holds it.
+    /// The whole process is close to its memory limit.
     Pressure { max: u64 },
 }
 
@@ -106,54 +106,55 @@ impl Drop for Share {
     }
 }
 
-/// What one request holds. Clones are of the same request; the memory is given back with the last of them.
+/// The memory that one request holds. Clones share the account, and the memory is released when the last one is dropped.
 #[derive(Clone, Debug)]
 pub struct RequestMemory(Option<Arc<Share>>);
 
 impl RequestMemory {
-    /// Without a bound, for work that no request asked for.
+    /// An account without a limit, for work that does not belong to a request.
     pub fn unbounded() -> Self {
         Self(None)
     }
 
-    /// That of the request which this task answers. Work on other threads and in other tasks has to be given it.
+    /// Returns the account of the request that this task serves, or an unbounded one. Other threads and tasks do not inherit it, so pass it
+    /// to them.
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_else(|_| Self::unbounded())
     }
 
-    /// Makes this the [`current`](Self::current) one of a future.
+    /// Makes this account the [`current`](Self::current) one while `future` runs.
     pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
-    /// Makes this the [`current`](Self::current) one of a call, for work on another thread.
+    /// Makes this account the [`current`](Self::current) one while `work` runs, for use on another thread.
     pub fn within<T>(self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self, work)
     }
 
-    /// Grants bytes until the request is answered.
+    /// Reserves `bytes` until the request is answered.
     ///
     /// # Errors
-    /// `resource_exhausted` if the request will never fit, `unavailable` if others hold the memory now.
+    /// `resource_exhausted` if the request alone exceeds the limit. `unavailable` if the memory is currently in use.
     pub fn take(&self, bytes: usize) -> Result<(), StatusError> {
         let Some(share) = &self.0 else { return Ok(()) };
         share.take(bytes).map_err(|refusal| share.refuse(refusal))
     }
 
-    /// Keeps a charge of the memory of queries until the request is answered.
+    /// Keeps a charge against the query memory budget until the request is answered.
     pub fn hold(&self, charge: Charge) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(charge);
         }
     }
 
-    /// Others have held the memory for too long.
+    /// Records that the request waited too long for memory that other requests hold, and returns the error.
     pub(crate) fn refuse(&self) -> StatusError {
         let Some(share) = &self.0 else { return StatusError::unavailable("there is no memory for the request") };
         share.refuse(Refusal::NoRoom { max: share.pool.max() })
     }
 
-    /// Gives back what is no longer held before the request is answered, as a body that is stored part by part.
+    /// Releases `bytes` before the request is answered, for example after a part of a streamed body has been stored.
     pub fn give_back(&self, bytes: usize) {
         let Some(share) = &self.0 else { return };
         let left = |held: usize| Some(held.saturating_sub(bytes));
@@ -169,7 +170,7 @@ impl RequestMemory {
 
 impl Share {
     fn refuse(&self, refusal: Refusal) -> StatusError {
-        // Later ones follow from the first.
+        // Record and count only the first refusal, because later ones are its consequences.
         if self.refusal.set(refusal).is_ok() {
             self.pool.0.refused.with_label_values(&[refusal.bound()]).inc();
         }

@@ -1,28 +1,29 @@
-//! Paths as clients build them: an address that ends in a slash, and a route that begins with one; and as a proxy passes them on, with the path
-//! below which it shows this server.
+//! Normalises request paths. Clients produce double slashes when they join a base URL and a route, and a reverse proxy may pass on the
+//! prefix under which it serves this server.
 
 use std::sync::Arc;
 
 use http::{HeaderValue, Uri};
 
-/// The path below which a proxy shows the server (`server.path-prefix`), such as `/profiles`; the default is none. Proxies that take it away
-/// need no such thing: the routes are served without it too.
+/// The path under which a proxy serves this server (`server.path-prefix`), such as `/profiles`. Empty by default. It is not needed if the
+/// proxy strips the prefix, because the routes are always served without it too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PathPrefix(Arc<str>);
 
-/// Where an address lies, seen from a prefix.
+/// The result of matching a URI against the prefix.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Below {
-    /// Below it; this is the address without it.
-    Page(Uri),
-    /// It is the prefix without its last slash. What is relative to that would lead beside it, so the client must go here.
-    Folder(HeaderValue),
-    /// Not below it.
-    Elsewhere,
+pub(crate) enum PrefixMatch {
+    /// The URI starts with the prefix. Holds the URI without it.
+    Stripped(Uri),
+    /// The URI is the prefix without a trailing slash. Relative links would resolve outside the prefix, so the client is redirected to this
+    /// location.
+    Redirect(HeaderValue),
+    /// The URI does not start with the prefix.
+    NoMatch,
 }
 
 impl PathPrefix {
-    /// Reads `/profiles`, `profiles` or `/profiles/`. The error says what is wrong.
+    /// Parses `/profiles`, `profiles` or `/profiles/`. The error is a message for the user.
     pub fn parse(text: &str) -> Result<Self, String> {
         let path = text.trim_matches('/');
         if path.is_empty() {
@@ -40,28 +41,29 @@ impl PathPrefix {
         Ok(Self(format!("/{path}").into()))
     }
 
-    pub(crate) fn strip(&self, uri: &Uri) -> Below {
+    pub(crate) fn strip(&self, uri: &Uri) -> PrefixMatch {
         let Some(rest) = uri.path().strip_prefix(&*self.0).filter(|_| !self.0.is_empty()) else {
-            return Below::Elsewhere;
+            return PrefixMatch::NoMatch;
         };
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         if rest.is_empty() {
-            // Relative, so that it is right behind a proxy with a prefix of its own.
+            // The location is relative, so that it also works behind a proxy that adds another prefix.
             let name = self.0.rsplit('/').next().unwrap_or_default();
-            return HeaderValue::try_from(format!("{name}/{query}")).map_or(Below::Elsewhere, Below::Folder);
+            return HeaderValue::try_from(format!("{name}/{query}"))
+                .map_or(PrefixMatch::NoMatch, PrefixMatch::Redirect);
         }
         if !rest.starts_with('/') {
-            return Below::Elsewhere;
+            return PrefixMatch::NoMatch;
         }
         let mut parts = uri.clone().into_parts();
         parts.path_and_query = format!("{rest}{query}").parse().ok();
-        Uri::from_parts(parts).map_or(Below::Elsewhere, Below::Page)
+        Uri::from_parts(parts).map_or(PrefixMatch::NoMatch, PrefixMatch::Stripped)
     }
 }
 
-/// The same address with one slash wherever there are several: `//ingest` is `/ingest`. `None`: it has no such place. It happens before any
-/// route or right is looked up, so both are those of the path that is served.
-pub(crate) fn with_single_slashes(uri: &Uri) -> Option<Uri> {
+/// Collapses repeated slashes in the path, so that `//ingest` becomes `/ingest`. Returns `None` if there is nothing to collapse. This runs
+/// before routing and authorisation, so that both see the same path.
+pub(crate) fn collapse_slashes(uri: &Uri) -> Option<Uri> {
     if !uri.path().contains("//") {
         return None;
     }
@@ -87,9 +89,9 @@ mod tests {
     #[test]
     fn a_prefix_is_taken_away_where_it_is() {
         let strip = |prefix: &str, uri: &str| match PathPrefix::parse(prefix).unwrap().strip(&uri.parse().unwrap()) {
-            Below::Page(uri) => uri.to_string(),
-            Below::Folder(location) => format!("moved to {}", location.to_str().unwrap()),
-            Below::Elsewhere => "as it is".to_owned(),
+            PrefixMatch::Stripped(uri) => uri.to_string(),
+            PrefixMatch::Redirect(location) => format!("moved to {}", location.to_str().unwrap()),
+            PrefixMatch::NoMatch => "as it is".to_owned(),
         };
         for prefix in ["/a/b", "a/b", "/a/b/"] {
             assert_eq!(strip(prefix, "/a/b/ingest?name=x"), "/ingest?name=x");
@@ -122,7 +124,7 @@ mod tests {
             ("/a%2F%2Fb", None),
             ("/", None),
         ] {
-            let single = with_single_slashes(&uri.parse().unwrap());
+            let single = collapse_slashes(&uri.parse().unwrap());
             assert_eq!(single.map(|uri| uri.to_string()).as_deref(), expected, "{uri}");
         }
     }

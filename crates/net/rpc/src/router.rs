@@ -1,4 +1,4 @@
-//! Which handler answers which path. Roles fill a router each; the port merges them.
+//! Maps the paths of RPC methods to handlers. Each role fills its own router, and the port merges them.
 
 use std::collections::{HashMap, HashSet};
 use std::future::Future;
@@ -15,12 +15,12 @@ use serde::de::DeserializeOwned;
 use crate::codec::Codec;
 use crate::{Reply, RequestContext};
 
-/// Whether a method has no side effects: only such may be called by Connect GET.
+/// Whether a method is free of side effects. Only such methods may be called with Connect GET.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idempotent {
-    /// It only reads.
+    /// The method only reads.
     Yes,
-    /// It changes something.
+    /// The method changes something.
     No,
 }
 
@@ -28,13 +28,13 @@ pub(crate) type Handler = Arc<
     dyn Fn(RequestContext, Bytes, Codec) -> BoxFuture<'static, Result<(Bytes, HeaderMap), StatusError>> + Send + Sync,
 >;
 
-/// Looks at the headers of a call before its message is read.
+/// Checks the headers of a call before its message is decoded.
 pub(crate) type HeaderCheck = fn(&HeaderMap) -> Result<(), StatusError>;
 
-/// One path.
+/// The handler and the properties of one method.
 #[derive(Clone)]
 pub(crate) struct Route {
-    /// `None`: the public API has it, but this server does not serve it.
+    /// `None` if the method is part of the public API, but this server does not serve it.
     pub(crate) handler: Option<Handler>,
     pub(crate) idempotent: bool,
     pub(crate) wants_tenant: bool,
@@ -60,12 +60,12 @@ pub struct RpcRouter {
 }
 
 impl RpcRouter {
-    /// No methods.
+    /// Creates an empty router.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a method. A second handler for one path is a bug of ours and panics.
+    /// Adds a method. Panics if the path already has a handler, which is a bug.
     pub fn unary<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
@@ -76,7 +76,7 @@ impl RpcRouter {
         self.unary_with_headers(path, idempotent, move |context, request| handler(context, request).map_ok(Reply::from))
     }
 
-    /// Adds a method whose replies carry headers of their own.
+    /// Adds a method whose responses carry additional headers.
     pub fn unary_with_headers<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
@@ -90,7 +90,7 @@ impl RpcRouter {
         )
     }
 
-    /// Adds a method that belongs to no tenant (health, versions): the header is not looked at.
+    /// Adds a method that needs no tenant, such as health checks and versions. The tenant header is ignored.
     pub fn unary_without_tenant<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
@@ -102,7 +102,7 @@ impl RpcRouter {
         self.add(path, Route { handler: Some(handler), idempotent: idempotent == Idempotent::Yes, wants_tenant: false })
     }
 
-    /// Names paths of the public API with their `no side effects` flag: those without a handler answer `unimplemented`.
+    /// Declares the paths of the public API, each with its `no side effects` flag. Those without a handler respond with `unimplemented`.
     pub fn known_methods(mut self, methods: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
         for (path, idempotent) in methods {
             self.routes.entry(path).or_insert(Route { handler: None, idempotent, wants_tenant: false });
@@ -110,25 +110,25 @@ impl RpcRouter {
         self
     }
 
-    /// Bounds the message of a path, before and after decompression, instead of the port's default.
+    /// Overrides the port's message size limit for one path. The limit applies before and after decompression.
     pub fn body_limit(mut self, path: &'static str, bytes_max: usize) -> Self {
         self.body_bytes_max.insert(path, bytes_max);
         self
     }
 
-    /// Binary messages to this path may be called `application/x-protobuf` or `application/protobuf`, as OTLP over HTTP calls them.
+    /// Also accepts `application/x-protobuf` and `application/protobuf` on this path, the content types of OTLP over HTTP.
     pub fn otlp(mut self, path: &'static str) -> Self {
         self.otlp_paths.insert(path);
         self
     }
 
-    /// Refuses calls of a path by their headers (gRPC: metadata) before the message is decoded.
+    /// Adds a check that can refuse calls to a path by their headers (in gRPC, their metadata) before the message is decoded.
     pub fn check_headers(mut self, path: &'static str, check: fn(&HeaderMap) -> Result<(), StatusError>) -> Self {
         self.header_checks.insert(path, check);
         self
     }
 
-    /// Both routers' methods; a handler wins over a merely known path.
+    /// Combines the methods of both routers. A handler takes precedence over a path that is only declared.
     pub fn merge(mut self, other: Self) -> Self {
         self.body_bytes_max.extend(other.body_bytes_max);
         self.otlp_paths.extend(other.otlp_paths);

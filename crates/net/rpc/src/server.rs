@@ -1,4 +1,4 @@
-//! The socket: accepts connections, speaks HTTP/1.1 and HTTP/2 on them, with or without TLS, and drains them on shutdown.
+//! The listening socket. It accepts connections, serves HTTP/1.1 and HTTP/2 with or without TLS, and drains the connections on shutdown.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -24,29 +24,29 @@ use tower::ServiceExt as _;
 use tracing::{debug, warn};
 
 use crate::bounded_body::{BodyBudget, BoundedBody};
-use crate::first_bytes::FirstBytes;
-use crate::request_path::{Below, PathPrefix, with_single_slashes};
+use crate::first_bytes::FirstBytesTimeout;
+use crate::request_path::{PathPrefix, PrefixMatch, collapse_slashes};
 use crate::tls::ListenTls;
 use crate::{Caller, ServerConfig, ServerMetrics, browser};
 
-/// After a failed accept (usually: out of file descriptors) nothing is accepted for this long.
+/// The pause after a failed accept, which usually means that the process is out of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// Flow-control windows of HTTP/2: large enough that a push of some megabytes does not wait for round trips.
+/// The flow-control windows of HTTP/2. They are large enough that a push of a few megabytes does not wait for round trips.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 
-/// What gRPC says at the end of an answer. HTTP/1.1 sends only the trailers that the head names.
+/// The trailers of a gRPC response. Over HTTP/1.1, only the trailers that the `Trailer` header declares are sent.
 const GRPC_TRAILERS: HeaderValue = HeaderValue::from_static("grpc-status, grpc-message, grpc-status-details-bin");
 
-/// Of IPv6 and of IPv4.
+/// The wildcard addresses of IPv6 and IPv4.
 const ALL_INTERFACES: [IpAddr; 2] = [IpAddr::V6(Ipv6Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
 
-/// A port that listens.
+/// A listening port.
 #[derive(Debug)]
 pub struct Server {
     listener: TcpListener,
-    /// The same port for the other family, where one socket does not serve both.
+    /// A second socket on the same port, for machines where one socket cannot serve both IPv6 and IPv4.
     other_family: Option<TcpListener>,
     address: SocketAddr,
     config: ServerConfig,
@@ -55,15 +55,15 @@ pub struct Server {
     tls: Option<Arc<ListenTls>>,
 }
 
-/// Why a port does not listen.
+/// Why a port cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// The address is taken, not ours or not allowed.
+    /// The address is in use, does not belong to this machine, or is not permitted.
     #[error("listen on {address}")]
     Bind {
-        /// As given.
+        /// The address as it was given.
         address: String,
-        /// Why.
+        /// The error of the operating system.
         #[source]
         source: io::Error,
     },
@@ -76,14 +76,14 @@ impl Coded for ServerError {
 }
 
 impl Server {
-    /// Listens on `host:port`; port 0 takes a free one.
+    /// Listens on `host:port`. Port 0 selects a free port.
     pub async fn bind(address: &str, config: ServerConfig, metrics: ServerMetrics) -> Result<Self, ServerError> {
         let error = |source| ServerError::Bind { address: address.to_owned(), source };
         let listener = TcpListener::bind(address).await.map_err(error)?;
         Self::from_listener(listener, config, metrics).map_err(error)
     }
 
-    /// Listens on this port of a host; an empty host means all interfaces, with IPv6 and IPv4.
+    /// Listens on `port` of `host`. An empty host means all interfaces, with both IPv6 and IPv4.
     pub async fn bind_host(
         host: &str,
         port: u16,
@@ -98,10 +98,10 @@ impl Server {
         }
     }
 
-    /// Listens on one port of two addresses, or of the second alone where the machine does not have the first.
+    /// Listens on the same port of two addresses, or only of the second if the machine does not have the first.
     ///
-    /// A socket for all interfaces of IPv6 usually serves IPv4 too, and then the second address is taken. It does not where the machine says so
-    /// (`net.ipv6.bindv6only`).
+    /// A socket on the IPv6 wildcard address usually serves IPv4 too. The second bind then fails, which is ignored. The second socket is
+    /// needed if `net.ipv6.bindv6only` is set.
     async fn bind_both(
         [first, second]: [IpAddr; 2],
         port: u16,
@@ -132,20 +132,20 @@ impl Server {
         Ok(Self { address, listener, other_family: None, config, bodies, metrics, tls: None })
     }
 
-    /// Speaks TLS, and nothing else; `None` = plain text.
+    /// Accepts only TLS connections, or only plain text for `None`.
     pub fn with_tls(mut self, tls: Option<Arc<ListenTls>>) -> Self {
         self.tls = tls;
         self
     }
 
-    /// Where it listens.
+    /// The address on which the server listens.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
     /// Serves until `shutdown`, then lets requests in flight finish for at most [`ServerConfig::drain_timeout`].
     pub fn run(self, app: Router, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
-        // Boxed, so that callers do not compile HTTP once more.
+        // Box the future, so that the HTTP stack is not compiled again in each calling crate.
         Box::pin(self.accept_until(app, shutdown))
     }
 
@@ -164,7 +164,7 @@ impl Server {
         }
     }
 
-    /// `None` once shutdown began.
+    /// Waits for a free connection slot and a client. Returns `None` once shutdown has begun.
     async fn next_connection(
         &self,
         permits: &Arc<Semaphore>,
@@ -207,18 +207,20 @@ impl Server {
         let failed = self.metrics.handshakes_failed();
         let bodies = Arc::clone(&self.bodies);
         let tls = self.tls.clone();
-        let patience = self.config.header_read_timeout;
-        let caller = stream.peer_addr().ok().map(Caller::at);
+        let first_bytes_timeout = self.config.header_read_timeout;
+        let caller = stream.peer_addr().ok().map(Caller::new);
         let site = Site { routes: app, prefix: self.config.path_prefix.clone() };
         async move {
-            // Without it a small reply may wait for the client's delayed acknowledgement.
+            // With Nagle's algorithm, a small response could wait for the client's delayed acknowledgement.
             if let Err(error) = stream.set_nodelay(true) {
                 debug!(%error, "set TCP_NODELAY");
             }
             match tls {
-                None => talk(stream, caller, patience, builder, site, bodies, shutdown).await,
+                None => serve_http(stream, caller, first_bytes_timeout, builder, site, bodies, shutdown).await,
                 Some(tls) => match shutdown.run_until_cancelled(tls.accept(stream)).await {
-                    Some(Ok(stream)) => talk(stream, caller, patience, builder, site, bodies, shutdown).await,
+                    Some(Ok(stream)) => {
+                        serve_http(stream, caller, first_bytes_timeout, builder, site, bodies, shutdown).await
+                    }
                     Some(Err(error)) => {
                         debug!(%error, "no TLS connection");
                         failed.inc();
@@ -245,18 +247,18 @@ impl Server {
     }
 }
 
-/// What a port shows, and below which path too.
+/// The routes of a port, and the prefix under which they are also served.
 #[derive(Clone)]
 struct Site {
     routes: Router,
     prefix: PathPrefix,
 }
 
-/// All requests of a connection.
-async fn talk<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+/// Serves all requests of one connection.
+async fn serve_http<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     stream: S,
     caller: Option<Caller>,
-    first_bytes_within: Duration,
+    first_bytes_timeout: Duration,
     builder: auto::Builder<TokioExecutor>,
     site: Site,
     bodies: Arc<BodyBudget>,
@@ -265,7 +267,8 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     let service = TowerToHyperService::new(tower::service_fn(move |request: Request<Incoming>| {
         serve(site.clone(), caller, Arc::clone(&bodies), request)
     }));
-    let connection = builder.serve_connection(TokioIo::new(FirstBytes::within(stream, first_bytes_within)), service);
+    let connection =
+        builder.serve_connection(TokioIo::new(FirstBytesTimeout::new(stream, first_bytes_timeout)), service);
     let mut connection = std::pin::pin!(connection);
     let served = tokio::select! {
         served = connection.as_mut() => served,
@@ -279,7 +282,7 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     }
 }
 
-/// One request; its body counts against the bound until it is answered.
+/// Serves one request. Its body counts against the memory limit until the request is answered.
 async fn serve(
     site: Site,
     caller: Option<Caller>,
@@ -290,16 +293,16 @@ async fn serve(
     let memory = share.memory().clone();
     let (mut head, body) = request.into_parts();
     let body = BoundedBody::new(body, Arc::clone(&share), head.version, &head.headers);
-    // For whoever measures the answer.
+    // The `measure` layer reads it to find out whether the body failed.
     head.extensions.insert(share);
-    if let Some(uri) = with_single_slashes(&head.uri) {
+    if let Some(uri) = collapse_slashes(&head.uri) {
         head.uri = uri;
     }
-    // Before any route or right is looked up, as above.
+    // Like the slashes, the prefix must be removed before routing and authorisation.
     match site.prefix.strip(&head.uri) {
-        Below::Page(uri) => head.uri = uri,
-        Below::Folder(location) => return Ok(moved(location)),
-        Below::Elsewhere => {}
+        PrefixMatch::Stripped(uri) => head.uri = uri,
+        PrefixMatch::Redirect(location) => return Ok(permanent_redirect(location)),
+        PrefixMatch::NoMatch => {}
     }
     if let Some(caller) = caller {
         head.extensions.insert(caller);
@@ -309,20 +312,20 @@ async fn serve(
     if is_http1 && has_grpc_trailers(&response) {
         response.headers_mut().insert(header::TRAILER, GRPC_TRAILERS);
     }
-    browser::protect(response.headers_mut());
+    browser::add_security_headers(response.headers_mut());
     Ok(response)
 }
 
-/// To the prefix with its slash: addresses in the page are relative.
-fn moved(location: HeaderValue) -> Response<Body> {
+/// Redirects to the prefix with a trailing slash, because the web UI uses relative URLs.
+fn permanent_redirect(location: HeaderValue) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
     response.headers_mut().insert(header::LOCATION, location);
-    browser::protect(response.headers_mut());
+    browser::add_security_headers(response.headers_mut());
     response
 }
 
-/// gRPC-Web has them in its body.
+/// Whether the response ends with HTTP trailers. gRPC-Web sends its trailers in the body instead.
 fn has_grpc_trailers(response: &Response<Body>) -> bool {
     let content_type = response.headers().get(header::CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     content_type.starts_with(b"application/grpc") && !content_type.starts_with(b"application/grpc-web")
@@ -344,7 +347,7 @@ mod tests {
     #[tokio::test]
     async fn both_families_are_served_and_one_where_the_other_is_missing() {
         assert_eq!(ALL_INTERFACES.map(|ip| ip.to_string()), ["::", "0.0.0.0"]);
-        // An address for documentation, which no machine has.
+        // This address is reserved for documentation, so no machine has it.
         let server = bound(["2001:db8::1".parse().unwrap(), HERE[1]], 0).await.unwrap();
         assert_eq!((server.local_addr().ip(), server.other_family.is_none()), (HERE[1], true));
         let taken = bound([HERE[1], HERE[0]], server.local_addr().port()).await.unwrap_err();
@@ -354,7 +357,7 @@ mod tests {
             return;
         }
         let server = bound(HERE, 0).await.unwrap();
-        // Somebody else may have had the port of the other family.
+        // Another process may already use this port in the other address family.
         for ip in HERE.into_iter().take(1 + usize::from(server.other_family.is_some())) {
             let client = TcpStream::connect((ip, server.local_addr().port())).await.unwrap();
             assert_eq!(server.accept().await.unwrap().1, client.local_addr().unwrap());

@@ -1,5 +1,5 @@
-//! The door of an RPC path: settles method, content type, encodings and timeouts by the rules of the public API, then asks the
-//! engine (docs/compatibility/wire.md).
+//! The entry point of an RPC path. It checks the method, content type, encodings and timeout by the rules of the public API, and then calls
+//! the protocol engine (docs/compatibility/wire.md).
 
 use std::time::Duration;
 
@@ -18,15 +18,14 @@ const PROTOCOL_VERSION: HeaderName = HeaderName::from_static("connect-protocol-v
 const TIMEOUT: HeaderName = HeaderName::from_static("connect-timeout-ms");
 const TIMEOUT_CHARS_MAX: usize = 10;
 
-/// Of a request that is refused unread, this much is swallowed so that an HTTP/1 client sees the answer.
+/// How much of a refused request's body is read and discarded, so that an HTTP/1 client gets to see the response.
 const DRAIN_BYTES_MAX: usize = 1 << 20;
-/// An error's text is bounded where it is made.
+/// A generous limit for reading an error body back. Error messages are already limited where they are created.
 const ERROR_BYTES_MAX: usize = 1 << 20;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Answers a request to the path of an RPC method; `get` says whether Connect GET is allowed there.
-///
-/// `otlp`: binary messages may be called as OTLP over HTTP calls them.
+/// Serves a request to an RPC method. `get` says whether Connect GET is allowed, and `otlp` whether the protobuf content types of OTLP over
+/// HTTP are accepted.
 pub(crate) async fn serve(engine: Engine, get: bool, otlp: bool, request: Request<Body>) -> Response<Body> {
     match *request.method() {
         Method::POST => post(engine, otlp, request).await,
@@ -48,7 +47,7 @@ async fn post(engine: Engine, otlp: bool, mut request: Request<Body>) -> Respons
     request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type.engine));
     match content_type.protocol {
         Protocol::Connect if otlp && content_type.canonical != "application/proto" => {
-            plain_errors(connect_unary(engine, request, canonical).await).await
+            errors_as_plain_text(connect_unary(engine, request, canonical).await).await
         }
         Protocol::Connect => connect_unary(engine, request, canonical).await,
         Protocol::Grpc | Protocol::GrpcWeb => grpc(engine, request, canonical).await,
@@ -70,8 +69,8 @@ async fn connect_unary(engine: Engine, mut request: Request<Body>, canonical: He
     response
 }
 
-/// Over HTTP the errors of OTLP are plain text (docs/compatibility/ingest.md#otlp).
-async fn plain_errors(response: Response<Body>) -> Response<Body> {
+/// Converts a Connect error to plain text, which is how OTLP over HTTP reports errors (docs/compatibility/ingest.md#otlp).
+async fn errors_as_plain_text(response: Response<Body>) -> Response<Body> {
     if response.status() == StatusCode::OK {
         return response;
     }
@@ -98,7 +97,7 @@ async fn grpc(engine: Engine, mut request: Request<Body>, canonical: HeaderValue
     response
 }
 
-/// Of an answer that the engine gave without asking a handler.
+/// Returns the code of an error that the engine produced without calling a handler.
 fn grpc_status(headers: &HeaderMap) -> Option<ErrorCode> {
     crate::code::from_grpc_number(headers.get("grpc-status")?.to_str().ok()?.parse().ok()?)
 }
@@ -107,9 +106,9 @@ fn check_connect_headers(headers: &mut HeaderMap) -> Result<(), HttpError> {
     check_version(headers)?;
     check_timeout(headers)?;
     let gzip_request = check_encoding(headers)?;
-    // A client that does not say takes what it sends.
+    // Without `Accept-Encoding`, assume that the client accepts the encoding that it sent.
     let gzip_reply = if headers.contains_key(header::ACCEPT_ENCODING) { accepts_gzip(headers) } else { gzip_request };
-    // The engine negotiates by its own rules; one word leaves it no choice.
+    // The engine negotiates by other rules, so offer it only the chosen encoding.
     headers.insert(header::ACCEPT_ENCODING, HeaderValue::from_static(if gzip_reply { "gzip" } else { "identity" }));
     Ok(())
 }
@@ -137,7 +136,7 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
     }
 }
 
-/// Names the encoding as the engine knows it; tells whether it is gzip.
+/// Rewrites `Content-Encoding` to the name that the engine knows. Returns whether it is gzip.
 fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
     let encoding = ContentEncoding::of(headers)?;
     headers.remove(header::CONTENT_ENCODING);
@@ -147,7 +146,8 @@ fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
     Ok(encoding == Some(ContentEncoding::Gzip))
 }
 
-/// `q` weights are read, although the reference knows none, because HTTP libraries send them: `gzip;q=0` is a no.
+/// Whether the client accepts gzip. Grafana Pyroscope does not support `q` weights, but HTTP libraries send them, so `gzip;q=0` is treated
+/// as a refusal.
 pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let values = headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split([',', ' '])).any(|offer| {
@@ -157,7 +157,7 @@ pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Reads a bounded part of the body before the answer goes out.
+/// Drains a limited part of the request body, and then returns `response`.
 pub(crate) async fn refuse(request: Request<Body>, response: Response<Body>) -> Response<Body> {
     let body = Limited::new(request.into_body(), DRAIN_BYTES_MAX);
     let _ = tokio::time::timeout(DRAIN_TIME_MAX, body.collect()).await;

@@ -1,17 +1,17 @@
-//! Gzip without compression, for small replies such as the one to each push.
+//! Gzip framing without compression, for small responses such as the one to each push.
 //!
-//! They fit into one packet anyway, and the compression libraries prepare their tables for each message, even at level 0.
+//! They fit into one packet anyway, and the compression libraries initialise their tables for each message, even at level 0.
 
 use bytes::Bytes;
 use flate2::Crc;
 
 const BYTES_MAX: u16 = 512;
-/// RFC 1952: deflate, without a name, a time or an operating system.
+/// The gzip header (RFC 1952): method deflate, with no file name, time or operating system.
 const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
-/// RFC 1951, section 3.2.4.
+/// The header of a final, uncompressed deflate block (RFC 1951, section 3.2.4).
 const LAST_STORED_BLOCK: u8 = 1;
 
-/// `None` if the message is large enough to be compressed.
+/// Wraps the message in gzip framing. Returns `None` if it is large enough to be compressed.
 pub(crate) fn wrap(message: &[u8]) -> Option<Bytes> {
     let len = u16::try_from(message.len()).ok().filter(|len| *len <= BYTES_MAX)?;
     let mut crc = Crc::new();

@@ -1,7 +1,8 @@
-//! TLS of ports and of calls between processes: certificates from PEM files, read again when these change (`docs/security.md`).
+//! TLS for ports and for calls between processes. Certificates come from PEM files, which are reloaded when they change
+//! (`docs/security.md`).
 //!
-//! Connections live on with what they were opened with; new ones take the newest files that were good. TLS 1.2 and 1.3, by rustls with the
-//! one provider of cryptography that the program has anyway.
+//! Open connections keep the certificates with which they were established, and new ones use the latest valid files. rustls provides TLS
+//! 1.2 and 1.3, with the same cryptography provider as the rest of the program.
 
 mod config;
 mod files;

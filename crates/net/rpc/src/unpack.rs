@@ -1,4 +1,4 @@
-//! Unpacks the message of a request and charges the request for it, before the memory is asked for.
+//! Decompresses a gzip message, and charges the request for the memory before allocating it.
 
 use std::io::Read;
 
@@ -8,31 +8,32 @@ use flate2::bufread::MultiGzDecoder;
 
 use crate::RequestMemory;
 
-/// Where nothing says how much will come out.
+/// The initial buffer size if the input gives no size hint.
 const FIRST_BYTES: usize = 64 << 10;
-/// Deflate makes at most this much of a byte.
+/// The maximum compression ratio of deflate.
 const RATIO_MAX: usize = 1032;
 
-/// Unpacks gzip of one or several members, at most `max` bytes, and charges the request for them.
+/// Decompresses gzip with one or several members to at most `max` bytes, and charges the request for them.
 ///
 /// # Errors
-/// `resource_exhausted` or `unavailable` if it is too much, `invalid_argument` if it is damaged.
+/// `resource_exhausted` or `unavailable` if the output needs too much memory. `invalid_argument` if the input is damaged.
 pub fn gunzip(packed: &[u8], max: usize, memory: &RequestMemory) -> Result<Bytes, StatusError> {
     unpack(MultiGzDecoder::new(packed), gzip_size(packed), max, memory)
 }
 
-/// What gzip says of itself: the size of the last member, which is nearly always the only one. It may lie, so it is a hint.
+/// Returns the size in the gzip trailer. It covers only the last member, which is nearly always the only one, and it can be wrong, so it is
+/// only a hint.
 fn gzip_size(packed: &[u8]) -> Option<usize> {
-    // What is no gzip at all is told so where it is read.
+    // If the input is not gzip at all, the decoder reports that later.
     packed.starts_with(&[0x1f, 0x8b]).then_some(())?;
     let size = u32::from_le_bytes(*packed.split_last_chunk::<4>()?.1) as usize;
     Some(size.min(packed.len().saturating_mul(RATIO_MAX)))
 }
 
-/// Reads to the end, at most `max` bytes; `size` is what is expected.
+/// Reads at most `max` bytes to the end of the stream. `size` is the expected size.
 ///
 /// # Errors
-/// `resource_exhausted` or `unavailable` if it is too much, `invalid_argument` if it cannot be read.
+/// `resource_exhausted` or `unavailable` if the output needs too much memory. `invalid_argument` if reading fails.
 fn unpack(
     mut packed: impl Read,
     size: Option<usize>,
@@ -44,7 +45,7 @@ fn unpack(
         return Err(too_large());
     }
     let mut plain = Vec::new();
-    // One more than is expected, to see the end.
+    // Allow one byte more than expected, so that a short read shows the end of the stream.
     let mut room = size.unwrap_or(FIRST_BYTES) + 1;
     loop {
         memory.take(room)?;

@@ -1,4 +1,5 @@
-//! When the certificates of this process end: asked of the files in force at every scrape, so that a new file shows at once.
+//! Metrics for the validity of this process's certificates. They are read from the files in use at every scrape, so a reloaded file shows
+//! up at once.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,19 +12,19 @@ use prometheus::{IntGaugeVec, Opts, Registry};
 use crate::config::ServerSettings;
 use crate::tls::Tls;
 
-type Told = Vec<(CertificateUse, Validity)>;
+type Validities = Vec<(CertificateUse, Validity)>;
 
 struct Certificates {
-    /// Value of the metrics' label `file`, as in `flamelake_reloaded_file_good`.
+    /// Each port with its value of the label `file`, which is the same as in `flamelake_reloaded_file_good`.
     ports: Vec<(&'static str, Arc<ListenTls>)>,
     peers: Option<Arc<PeerTls>>,
-    /// Of files that are read at start only.
-    fixed: Vec<(&'static str, Told)>,
+    /// The validity of the files that are read only at startup.
+    fixed: Vec<(&'static str, Validities)>,
     start: IntGaugeVec,
     expiry: IntGaugeVec,
 }
 
-/// Registers the times of every certificate that this process shows or believes; none without TLS.
+/// Registers the validity of every certificate that this process presents or trusts. Without TLS, the metrics have no series.
 pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry) -> Result<(), prometheus::Error> {
     let start = Opts::new(
         "flamelake_certificate_start_timestamp_seconds",
@@ -37,18 +38,18 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
     let certificates = Certificates {
         ports: ports.into_iter().filter_map(|(name, port)| Some((name, Arc::clone(port.as_ref()?)))).collect(),
         peers: tls.peers.clone(),
-        fixed: fixed(settings),
+        fixed: read_startup_files(settings),
         start: IntGaugeVec::new(start, &["file", "use"])?,
         expiry: IntGaugeVec::new(expiry, &["file", "use"])?,
     };
     registry.register(Box::new(certificates))
 }
 
-/// The files for etcd and the bucket. Whoever uses one says what is wrong with it.
-fn fixed(settings: &ServerSettings) -> Vec<(&'static str, Told)> {
+/// Reads the certificates for etcd and the bucket. Errors are ignored here, because the client that uses a file reports them.
+fn read_startup_files(settings: &ServerSettings) -> Vec<(&'static str, Validities)> {
     let (etcd, bucket) = (&settings.ring.etcd, &settings.storage.s3.tls_ca_path);
-    let of = |path: &str, used_as: CertificateUse| -> Told {
-        let validity = Validity::of_file(Path::new(path), used_as).ok().flatten();
+    let of = |path: &str, used_as: CertificateUse| -> Validities {
+        let validity = Validity::from_file(Path::new(path), used_as).ok().flatten();
         validity.map(|validity| (used_as, validity)).into_iter().collect()
     };
     vec![
@@ -59,7 +60,7 @@ fn fixed(settings: &ServerSettings) -> Vec<(&'static str, Told)> {
 }
 
 impl Certificates {
-    fn told(&self) -> Vec<(&'static str, Told)> {
+    fn current(&self) -> Vec<(&'static str, Validities)> {
         let ports = self.ports.iter().map(|(name, port)| (*name, port.validity()));
         let peers = self.peers.iter().map(|peers| ("tls-peers", peers.validity()));
         ports.chain(peers).chain(self.fixed.iter().cloned()).collect()
@@ -72,8 +73,8 @@ impl Collector for Certificates {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        for (file, told) in self.told() {
-            for (used_as, validity) in told {
+        for (file, validities) in self.current() {
+            for (used_as, validity) in validities {
                 let used_as = match used_as {
                     CertificateUse::Own => "certificate",
                     CertificateUse::Authorities => "authorities",

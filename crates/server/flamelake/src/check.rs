@@ -1,6 +1,6 @@
-//! Refuses settings that cannot work, and warns of those that are probably a mistake. A start and `--config.check` run the same checks.
+//! Refuses settings that cannot work, and warns about those that are probably a mistake. Startup and `--config.check` run the same checks.
 //!
-//! It reads the files that the settings name. It sends no request and creates nothing.
+//! The checks read the files that the settings name, but send no requests and create nothing.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -25,7 +25,7 @@ use crate::target::Roles;
 use crate::tls::Tls;
 use crate::{arbiter, membership};
 
-/// Keys with which nothing gets done at 0: every request would fail, or a loop would never pause.
+/// Keys that cannot be 0, because every request would fail or a loop would never pause.
 const ABOVE_ZERO: [&str; 33] = [
     "server.request-bodies-bytes-max",
     "server.http-idle-timeout",
@@ -74,7 +74,7 @@ const SIZES_MIN: [(&str, ByteSize); 8] = [
     ("compactor.memory-bytes-max", ByteSize(16 << 10)),
 ];
 
-/// Returns the warnings, or the first reason why the settings cannot work. Needs a runtime, as the clients do.
+/// Returns the warnings, or the first reason why the settings cannot work. Requires a Tokio runtime, because it builds clients.
 pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
     Roles::parse(&settings.target, settings.has_peers())?;
     flamelake_telemetry::check(&settings.telemetry)?;
@@ -108,7 +108,7 @@ fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     if settings.has_peers() {
         EtcdNames::new(&settings.ring, Arc::clone(&clock))?;
     }
-    // The chart gives all roles one file, and only queriers the secrets that these need.
+    // The Helm chart gives all roles the same configuration file, but gives the secrets for these services only to queriers.
     if Roles::parse(&settings.target, settings.has_peers())?.has(Role::Querier) {
         Vcs::new(&settings.vcs, VcsDeps { clock, registry: Registry::new() })?;
         if settings.recording_rules.enabled {
@@ -162,7 +162,8 @@ fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
 }
 
 fn check_storage(settings: &ServerSettings, values: &Values) -> anyhow::Result<()> {
-    // Reading these as written would move an existing installation to an empty folder without a sign.
+    // YAML has turned these names into numbers. Using the original spelling now would silently move an existing installation to an empty
+    // folder.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
         if let Some((written, number)) = values.spellings(key) {
             bail!(
@@ -176,7 +177,8 @@ fn check_storage(settings: &ServerSettings, values: &Values) -> anyhow::Result<(
     arbiter::check(settings)
 }
 
-/// A shell does not expand `~` after `=`, and the server would create a folder of that name. A folder that exists may hold data, and is used.
+/// A shell does not expand `~` after `=`, so the server would create a folder with that name. If that folder already exists, it may hold
+/// data and is accepted.
 fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
     let folder = std::path::Path::new(&settings.storage.filesystem.dir);
     let is_unexpanded = settings.storage.backend == "filesystem" && folder.starts_with("~") && !folder.exists();
@@ -184,9 +186,9 @@ fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The internal port answers for every tenant: where the public one asks for tokens, it must ask for certificates.
+/// The internal port serves every tenant. If the public port requires tokens, the internal port must therefore require client certificates.
 fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
-    let is_mutual = ListenFiles::of_grpc(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
+    let is_mutual = ListenFiles::for_internal_port(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
     let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
     ensure!(
         !is_open || settings.peers.allow_insecure,

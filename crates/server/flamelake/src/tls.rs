@@ -1,4 +1,4 @@
-//! The certificates of this process: of its ports, and as a client of other processes.
+//! The certificates of this process, for its ports and for its calls to other processes.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use flamelake_rpc::tls::{ListenFiles, ListenTls, PeerTls, TlsError};
 
 use crate::config::ServerSettings;
 
-/// `None` = plain text.
+/// The TLS state of each port and of outgoing calls. `None` means plain text.
 #[derive(Debug)]
 pub(crate) struct Tls {
     pub(crate) http: Option<Arc<ListenTls>>,
@@ -16,13 +16,13 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// Reads all files that are named; a bad one is an error.
+    /// Reads all configured files. Fails if one of them is invalid.
     pub(crate) fn open(settings: &ServerSettings) -> Result<Self, TlsError> {
         let port = |files: Option<ListenFiles>| files.map(ListenTls::open).transpose().map(|tls| tls.map(Arc::new));
         Ok(Self {
-            http: port(ListenFiles::of_http(&settings.http_tls)?)?,
-            grpc: port(ListenFiles::of_grpc(&settings.grpc_tls)?)?,
-            admin: port(ListenFiles::of_admin(&settings.admin_tls)?)?,
+            http: port(ListenFiles::for_public_port(&settings.http_tls)?)?,
+            grpc: port(ListenFiles::for_internal_port(&settings.grpc_tls)?)?,
+            admin: port(ListenFiles::for_admin_port(&settings.admin_tls)?)?,
             peers: PeerTls::open(&settings.peers.tls)?.map(Arc::new),
         })
     }

@@ -1,11 +1,11 @@
-//! What browsers send, and what becomes of it.
+//! Tests of cross-site detection with the headers that browsers send.
 
 use super::*;
 
 fn foreign(uri: &'static str, headers: &[(&'static str, &'static str)]) -> bool {
     let pair =
         |(name, value): &(&'static str, &'static str)| (HeaderName::from_static(name), HeaderValue::from_static(value));
-    is_foreign(&Uri::from_static(uri), &headers.iter().map(pair).collect())
+    is_cross_site(&Uri::from_static(uri), &headers.iter().map(pair).collect())
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn the_browser_says_whose_page_it_is() {
     for (site, expected) in
         [("cross-site", true), ("same-site", true), ("same-origin", false), ("none", false), ("", true), ("x", true)]
     {
-        // A proxy that names itself changes nothing.
+        // The result is the same if a proxy has replaced `Host` with its own address.
         for host in ["profiles.example", "127.0.0.1:4040"] {
             let headers = [("sec-fetch-site", site), ("origin", "https://profiles.example"), ("host", host)];
             assert_eq!(foreign("/x", &headers), expected, "{site:?} {host}");
@@ -36,7 +36,7 @@ fn an_origin_is_compared_with_every_name_of_ours() {
         ("http://[::1]:4040", "host", "[::1]:4040"),
         ("http://profiles.example", "host", "Profiles.example"),
         ("http://profiles.example", "host", "profiles.example:80"),
-        // A proxy ends TLS.
+        // A proxy terminates TLS.
         ("https://profiles.example", "host", "profiles.example"),
         ("https://profiles.example", "host", "profiles.example:443"),
         ("https://profiles.example", "x-forwarded-host", "profiles.example, inner"),
@@ -57,9 +57,9 @@ fn an_origin_is_compared_with_every_name_of_ours() {
     ] {
         assert!(foreign("/x", &[("origin", origin), ("host", host)]), "{origin} {host}");
     }
-    // HTTP/2 has the host in the address.
+    // HTTP/2 carries the host in the URI.
     assert!(!foreign("http://profiles.example/x", &[("origin", "http://profiles.example")]));
-    // The proxy says the port apart.
+    // The proxy sends the port in a separate header.
     let port = [("origin", "http://a.example:8080"), ("x-forwarded-host", "a.example"), ("x-forwarded-port", "8080")];
     assert!(!foreign("/x", &port));
 }
@@ -75,10 +75,10 @@ fn our_page_works_behind_a_proxy_that_names_itself() {
 #[test]
 fn a_page_keeps_its_own_policy() {
     let mut headers = HeaderMap::new();
-    protect(&mut headers);
+    add_security_headers(&mut headers);
     assert_eq!(headers[header::CONTENT_SECURITY_POLICY], POLICY);
     assert_eq!(headers[header::X_CONTENT_TYPE_OPTIONS], "nosniff");
     headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("default-src 'self'"));
-    protect(&mut headers);
+    add_security_headers(&mut headers);
     assert_eq!(headers[header::CONTENT_SECURITY_POLICY], "default-src 'self'");
 }

@@ -1,5 +1,5 @@
-//! The record of who changed what: a line in the log for every request that deletes, writes settings or operates the server. Pushes are not
-//! among them: there are too many, and metrics count them.
+//! The audit log: one log message for each request that deletes data, writes settings or operates the server. Pushes are left out, because
+//! there are too many and metrics count them.
 
 use std::net::SocketAddr;
 
@@ -12,10 +12,10 @@ use tracing::info;
 use crate::Caller;
 use crate::measure::outcome;
 
-/// A path can be as long as a head may be.
+/// Logged paths are truncated, because a path can be as long as the whole request head.
 const PATH_CHARS_MAX: usize = 200;
 
-/// A request that wants to change something.
+/// A request that attempts to change something.
 #[derive(Debug)]
 pub(super) struct Change {
     token: String,
@@ -26,14 +26,14 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// `None` for what only reads or pushes, and for paths that lead nowhere.
-    pub(super) fn of(
-        wants: Access,
+    /// Returns `None` for reads, for pushes, and for paths without a route.
+    pub(super) fn from_request(
+        required: Access,
         request: &Request<Body>,
         token: Option<&str>,
         tenants: Option<&HeaderValue>,
     ) -> Option<Self> {
-        let changes = matches!(wants, Access::Needs(Right::WriteSettings | Right::Delete | Right::Admin))
+        let changes = matches!(required, Access::Needs(Right::WriteSettings | Right::Delete | Right::Admin))
             && !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
             && !is_reading(request.uri().path())
             && request.extensions().get::<MatchedPath>().is_some();
@@ -46,7 +46,7 @@ impl Change {
         })
     }
 
-    /// With what became of it.
+    /// Logs the request with the status of its response.
     pub(super) fn log(self, response: &Response<Body>) {
         let Self { token, caller, tenants, method, path } = self;
         let caller = caller.map(|caller| caller.to_string()).unwrap_or_default();
@@ -55,7 +55,7 @@ impl Change {
     }
 }
 
-/// RPC methods are called by POST, also those that only look.
+/// Recognises read-only RPC methods by their name, because they are called with POST too.
 fn is_reading(path: &str) -> bool {
     path.rsplit_once('/').is_some_and(|(service, method)| service.contains('.') && method.starts_with("Get"))
 }

@@ -18,19 +18,20 @@ fn access(path: &str) -> Access {
 
 #[test]
 fn a_script_is_not_answered_by_the_window_of_the_browser() {
-    let asked = |method: Method, headers: &HeaderMap| {
-        answer(StatusError::new(ErrorCode::Unauthenticated, "x"), &method, headers).headers()[header::WWW_AUTHENTICATE]
+    let challenge_for = |method: Method, headers: &HeaderMap| {
+        error_response(StatusError::new(ErrorCode::Unauthenticated, "x"), &method, headers).headers()
+            [header::WWW_AUTHENTICATE]
             .clone()
     };
-    let told = |headers: &HeaderMap| asked(Method::GET, headers);
+    let challenge_for_get = |headers: &HeaderMap| challenge_for(Method::GET, headers);
     let script = [(header::HeaderName::from_static("x-requested-with"), HeaderValue::from_static("XMLHttpRequest"))];
-    assert_eq!(told(&HeaderMap::new()), "Basic realm=\"flamelake\"");
-    assert_eq!(told(&script.into_iter().collect()), "Bearer realm=\"flamelake\"");
-    // What a browser remembers, it would send with the next such request by itself.
-    assert_eq!(asked(Method::POST, &HeaderMap::new()), "Bearer realm=\"flamelake\"");
+    assert_eq!(challenge_for_get(&HeaderMap::new()), "Basic realm=\"flamelake\"");
+    assert_eq!(challenge_for_get(&script.into_iter().collect()), "Bearer realm=\"flamelake\"");
+    // After a `Basic` challenge, the browser would remember the password and attach it to later POST requests by itself.
+    assert_eq!(challenge_for(Method::POST, &HeaderMap::new()), "Bearer realm=\"flamelake\"");
 }
 
-/// What becomes of a request from this address on a port without tokens: the status, and whether tenants are shown.
+/// Sends a request from `address` to a port without tokens. Returns the status, and whether all tenants are visible.
 async fn without_tokens(
     guard: &Guard,
     address: &str,

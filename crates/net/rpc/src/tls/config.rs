@@ -1,5 +1,5 @@
-//! The keys of TLS: `server.{http,grpc,admin}-tls-*` for ports, `rpc.tls-*` for calls to other processes; and `server.path-prefix`, for the proxy
-//! that stands before the public port.
+//! The TLS configuration keys: `server.{http,grpc,admin}-tls-*` for ports and `rpc.tls-*` for calls to other processes. Also
+//! `server.path-prefix`, for a proxy in front of the public port.
 
 use std::path::PathBuf;
 
@@ -70,18 +70,18 @@ flamelake_config::section! {
     }
 }
 
-/// Certificates of clients.
+/// Whether a port requests client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Not asked for.
+    /// No certificate is requested.
     None,
-    /// Checked if there is one.
+    /// A certificate is optional, but verified if the client sends one.
     Request,
-    /// Required.
+    /// A valid certificate is required.
     Require,
 }
 
-/// What a port with TLS needs; both files and, for mutual TLS, an authority.
+/// The files of a port with TLS: the certificate, its key and, for mutual TLS, the CA certificates of clients.
 #[derive(Clone, Debug)]
 pub struct ListenFiles {
     pub(super) prefix: &'static str,
@@ -92,31 +92,31 @@ pub struct ListenFiles {
 }
 
 impl ListenFiles {
-    /// Does the port answer only callers with a certificate of its authorities?
+    /// Whether the port accepts only clients with a certificate from one of its CAs.
     pub fn is_mutual(&self) -> bool {
         self.client_auth == ClientAuth::Require
     }
 
-    /// Of the public port.
-    pub fn of_http(config: &HttpTlsConfig) -> Result<Option<Self>, TlsError> {
+    /// Returns the files of the public port, or `None` if it uses plain text.
+    pub fn for_public_port(config: &HttpTlsConfig) -> Result<Option<Self>, TlsError> {
         let HttpTlsConfig { cert_path, key_path, client_ca, client_auth, path_prefix: _ } = config;
-        Self::of("server.http-tls", [cert_path, key_path, client_ca], client_auth)
+        Self::from_keys("server.http-tls", [cert_path, key_path, client_ca], client_auth)
     }
 
-    /// Of the internal port.
-    pub fn of_grpc(config: &GrpcTlsConfig) -> Result<Option<Self>, TlsError> {
+    /// Returns the files of the internal port, or `None` if it uses plain text.
+    pub fn for_internal_port(config: &GrpcTlsConfig) -> Result<Option<Self>, TlsError> {
         let GrpcTlsConfig { cert_path, key_path, client_ca, client_auth } = config;
-        Self::of("server.grpc-tls", [cert_path, key_path, client_ca], client_auth)
+        Self::from_keys("server.grpc-tls", [cert_path, key_path, client_ca], client_auth)
     }
 
-    /// Of the admin port.
-    pub fn of_admin(config: &AdminTlsConfig) -> Result<Option<Self>, TlsError> {
+    /// Returns the files of the admin port, or `None` if it uses plain text.
+    pub fn for_admin_port(config: &AdminTlsConfig) -> Result<Option<Self>, TlsError> {
         let AdminTlsConfig { cert_path, key_path, client_ca, client_auth } = config;
-        Self::of("server.admin-tls", [cert_path, key_path, client_ca], client_auth)
+        Self::from_keys("server.admin-tls", [cert_path, key_path, client_ca], client_auth)
     }
 
-    /// `None` = plain text. The error names the key that is wrong.
-    fn of(
+    /// Checks that the keys are consistent. Returns `None` for plain text. The error names the invalid key.
+    fn from_keys(
         prefix: &'static str,
         [cert, key, client_ca]: [&String; 3],
         client_auth: &Word,
@@ -135,7 +135,7 @@ impl ListenFiles {
             return wrong(&format!("client-auth (request or require) and {prefix}-client-ca belong together"));
         }
         if cert.is_empty() {
-            // Never plain text where somebody asked for certificates.
+            // Never fall back to plain text if the operator configured client certificates.
             return if client_ca.is_empty() { Ok(None) } else { wrong("client-ca wants a cert-path too") };
         }
         let client_ca = (!client_ca.is_empty()).then(|| client_ca.into());
@@ -151,13 +151,14 @@ mod tests {
     fn half_a_configuration_is_refused_by_its_keys() {
         let of = |texts: [&str; 4]| {
             let texts = texts.map(str::to_owned);
-            let found = ListenFiles::of("server.http-tls", [&texts[0], &texts[1], &texts[2]], &(&*texts[3]).into());
+            let found =
+                ListenFiles::from_keys("server.http-tls", [&texts[0], &texts[1], &texts[2]], &(&*texts[3]).into());
             found.map(|files| files.map(|files| files.client_auth)).map_err(|error| error.to_string())
         };
         assert_eq!(of(["", "", "", "none"]), Ok(None));
         assert_eq!(of(["c", "k", "", "none"]), Ok(Some(ClientAuth::None)));
         assert_eq!(of(["c", "k", "ca", "Require"]), Ok(Some(ClientAuth::Require)));
-        for (texts, told) in [
+        for (texts, message) in [
             (["c", "", "", "none"], "server.http-tls-key-path belong together"),
             (["", "k", "", "none"], "server.http-tls-cert-path and"),
             (["c", "k", "", "require"], "server.http-tls-client-ca belong together"),
@@ -165,7 +166,7 @@ mod tests {
             (["", "", "ca", "require"], "server.http-tls-client-ca wants a cert-path"),
             (["c", "k", "ca", "always"], "use none, request or require"),
         ] {
-            assert!(of(texts).unwrap_err().contains(told), "{texts:?}: {:?}", of(texts));
+            assert!(of(texts).unwrap_err().contains(message), "{texts:?}: {:?}", of(texts));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! PEM files: read within bounds, and compared with what was read before.
+//! Reads PEM files within a size limit, and detects when they change.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -11,41 +11,41 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// Larger files are refused: a bundle of all public authorities has a quarter of it.
+/// Larger files are refused. A bundle of all public CA certificates is about a quarter of this size.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Why TLS cannot be had as configured.
+/// Why TLS cannot be set up as configured.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// Keys that do not fit together.
+    /// The configuration keys are inconsistent.
     #[error("{problem}")]
     Config {
-        /// Which and why.
+        /// A message that names the keys and the conflict.
         problem: String,
     },
     /// A file cannot be read.
     #[error("read {path}")]
     Read {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// A file holds something else than it should.
+    /// A file does not have the expected content.
     #[error("{path}: {problem}")]
     Pem {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// What is wrong with its content.
         problem: String,
     },
-    /// The files are readable and do not fit: e.g. a key of another certificate.
+    /// The files are readable, but rustls rejects them. For example, the key belongs to another certificate.
     #[error("{path}: certificate, key or authorities are refused")]
     Refused {
-        /// The certificate, or else the authorities.
+        /// The rejected certificate file or CA file.
         path: PathBuf,
-        /// Why.
+        /// The error from rustls.
         #[source]
         source: rustls::Error,
     },
@@ -57,12 +57,12 @@ impl Coded for TlsError {
     }
 }
 
-/// The one provider of cryptography; named, so that no default of the process decides.
+/// Returns the aws-lc-rs provider. It is chosen explicitly, so that nothing depends on a process-wide default.
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-/// A file as it was read.
+/// The path and the content of a PEM file.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {
     path: PathBuf,
@@ -77,23 +77,23 @@ impl Pem {
         file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(read)?;
         let pem = Self { path: path.to_owned(), bytes };
         if pem.bytes.len() as u64 > FILE_BYTES_MAX {
-            return Err(pem.wrong(format!("larger than {FILE_BYTES_MAX} bytes")));
+            return Err(pem.invalid(format!("larger than {FILE_BYTES_MAX} bytes")));
         }
         Ok(pem)
     }
 
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let found = CertificateDer::pem_slice_iter(&self.bytes).collect::<Result<Vec<_>, _>>();
-        let found = found.map_err(|error| self.wrong(format!("no PEM file of certificates: {error}")))?;
+        let found = found.map_err(|error| self.invalid(format!("no PEM file of certificates: {error}")))?;
         if found.is_empty() {
-            return Err(self.wrong("holds no certificate in PEM".to_owned()));
+            return Err(self.invalid("holds no certificate in PEM".to_owned()));
         }
         Ok(found)
     }
 
     pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        // The cause may quote the file: it is not told.
-        PrivateKeyDer::from_pem_slice(&self.bytes).map_err(|_| self.wrong("holds no private key in PEM".to_owned()))
+        // Drop the parser's error, because it may quote the private key.
+        PrivateKeyDer::from_pem_slice(&self.bytes).map_err(|_| self.invalid("holds no private key in PEM".to_owned()))
     }
 
     pub(super) fn roots(&self) -> Result<RootCertStore, TlsError> {
@@ -108,52 +108,52 @@ impl Pem {
         TlsError::Refused { path: self.path.clone(), source }
     }
 
-    fn wrong(&self, problem: String) -> TlsError {
+    fn invalid(&self, problem: String) -> TlsError {
         TlsError::Pem { path: self.path.clone(), problem }
     }
 }
 
-/// It may hold a private key.
+/// Omits the content, which may be a private key.
 impl std::fmt::Debug for Pem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Pem").field(&self.path).finish()
     }
 }
 
-/// What was made of some files, and the files.
+/// A value built from PEM files, kept with the content of these files to detect changes.
 #[derive(Debug)]
-pub(super) struct Watched<T> {
-    seen: Mutex<Vec<Pem>>,
-    made: RwLock<Arc<T>>,
+pub(super) struct Reloadable<T> {
+    sources: Mutex<Vec<Pem>>,
+    value: RwLock<Arc<T>>,
 }
 
-impl<T> Watched<T> {
-    pub(super) fn new(files: Vec<Pem>, made: T) -> Self {
-        Self { seen: Mutex::new(files), made: RwLock::new(Arc::new(made)) }
+impl<T> Reloadable<T> {
+    pub(super) fn new(files: Vec<Pem>, value: T) -> Self {
+        Self { sources: Mutex::new(files), value: RwLock::new(Arc::new(value)) }
     }
 
-    /// The files that hold.
+    /// The files from which the current value was built.
     pub(super) fn files(&self) -> Vec<Pem> {
-        self.seen.lock().clone()
+        self.sources.lock().clone()
     }
 
     pub(super) fn get(&self) -> Arc<T> {
-        Arc::clone(&self.made.read())
+        Arc::clone(&self.value.read())
     }
 
-    /// `true` = made anew. On an error everything stays as it was.
-    pub(super) fn renew(
+    /// Rebuilds the value if `files` have changed, and returns whether it did. On an error, the previous value stays in use.
+    pub(super) fn rebuild_if_changed(
         &self,
         files: Vec<Pem>,
         make: impl FnOnce(&[Pem]) -> Result<T, TlsError>,
     ) -> Result<bool, TlsError> {
-        let mut seen = self.seen.lock();
-        if *seen == files {
+        let mut sources = self.sources.lock();
+        if *sources == files {
             return Ok(false);
         }
-        let made = make(&files)?;
-        *self.made.write() = Arc::new(made);
-        *seen = files;
+        let value = make(&files)?;
+        *self.value.write() = Arc::new(value);
+        *sources = files;
         Ok(true)
     }
 }

@@ -1,4 +1,4 @@
-//! TLS of a port: from an accepted connection to an encrypted one, within a time and among a bounded number that are not done.
+//! Server-side TLS. It performs the handshake on accepted connections, with a timeout and a limit on concurrent handshakes.
 
 use std::fmt;
 use std::io;
@@ -14,54 +14,54 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::config::{ClientAuth, ListenFiles};
-use super::files::{Pem, TlsError, Watched, provider};
+use super::files::{Pem, Reloadable, TlsError, provider};
 use super::validity::{CertificateUse, Validity};
 
-/// From the first byte to the last, waiting for others included.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
-/// Handshakes under way at once; each costs a signature and some ten kilobytes. Others wait for one to end.
+/// The timeout for a whole handshake, including the wait for a free slot.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of concurrent handshakes. Each costs a signature and tens of kilobytes. Further handshakes wait.
 const HANDSHAKES_MAX: usize = 256;
-/// What a client that does not speak TLS is told, as it can read it.
+/// The response to a client that speaks plain HTTP. It is sent unencrypted, so that the client can read it.
 const PLAIN_TEXT_ANSWER: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\nContent-Length: 41\r\n\r\nThis port speaks TLS only: use https://.\n";
-/// Of what such a client sent, so much is read so that it sees the answer.
+/// How much of such a client's request is read and discarded, so that it gets to see the response.
 const PLAIN_TEXT_BYTES_MAX: usize = 64 << 10;
-const PLAIN_TEXT_WITHIN: Duration = Duration::from_secs(1);
-/// First byte of every TLS connection: a handshake record.
+const PLAIN_TEXT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The first byte of every TLS connection: the type of a handshake record.
 const HANDSHAKE_RECORD: u8 = 22;
 
-/// The certificate of a port, and whom it lets in.
+/// The TLS configuration of a port: its certificate, and the clients that it accepts.
 pub struct ListenTls {
     files: ListenFiles,
-    current: Watched<ServerConfig>,
+    current: Reloadable<ServerConfig>,
     handshakes: Semaphore,
 }
 
 impl ListenTls {
-    /// Reads the files; a bad one is an error here, at start.
+    /// Reads the files at startup. Fails if one of them is invalid.
     pub fn open(files: ListenFiles) -> Result<Self, TlsError> {
         let read = read(&files)?;
         let config = config(&files, &read)?;
-        Ok(Self { current: Watched::new(read, config), files, handshakes: Semaphore::new(HANDSHAKES_MAX) })
+        Ok(Self { current: Reloadable::new(read, config), files, handshakes: Semaphore::new(HANDSHAKES_MAX) })
     }
 
-    /// Reads the files again: `true` = new connections get something else from now on. On an error the last good ones stay.
+    /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        self.current.renew(read(&self.files)?, |read| config(&self.files, read))
+        self.current.rebuild_if_changed(read(&self.files)?, |read| config(&self.files, read))
     }
 
-    /// How long the certificates in force hold.
+    /// Returns the validity periods of the certificates in use.
     pub fn validity(&self) -> Vec<(CertificateUse, Validity)> {
         let files = self.current.files();
         let [certificate, _key, authorities @ ..] = &files[..] else { return Vec::new() };
         let used = std::iter::once((CertificateUse::Own, certificate));
         let used = used.chain(authorities.iter().map(|file| (CertificateUse::Authorities, file)));
-        used.filter_map(|(used_as, file)| Some((used_as, Validity::of(file, used_as).ok()??))).collect()
+        used.filter_map(|(used_as, file)| Some((used_as, Validity::from_pem(file, used_as).ok()??))).collect()
     }
 
-    /// The encrypted connection; the error tells why there is none.
+    /// Performs the handshake and returns the encrypted connection.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let handshake = async {
-            // Who says nothing keeps nobody else from a handshake.
+            // Wait for the first byte before taking a slot, so that a silent client cannot block other handshakes.
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE_RECORD {
                 return Err(refuse_plain_text(stream, first[0]).await);
@@ -70,7 +70,7 @@ impl ListenTls {
             TlsAcceptor::from(self.current.get()).accept(stream).await
         };
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the handshake was not done in time");
-        tokio::time::timeout(HANDSHAKE_WITHIN, handshake).await.map_err(late)?
+        tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?
     }
 }
 
@@ -80,23 +80,23 @@ impl fmt::Debug for ListenTls {
     }
 }
 
-/// HTTP gets an answer, anything else is closed.
+/// Responds with 400 to a client that seems to speak HTTP, and just closes any other connection.
 async fn refuse_plain_text(mut stream: TcpStream, first: u8) -> io::Error {
     let answer = async {
         if first.is_ascii_uppercase() {
             stream.write_all(PLAIN_TEXT_ANSWER).await?;
             stream.shutdown().await?;
-            // Closing with bytes unread would reset the connection, and the answer with it.
+            // Closing a socket with unread bytes resets the connection, which could discard the response.
             let mut rest = stream.take(PLAIN_TEXT_BYTES_MAX as u64);
             tokio::io::copy(&mut rest, &mut tokio::io::sink()).await?;
         }
         io::Result::Ok(())
     };
-    let _ = tokio::time::timeout(PLAIN_TEXT_WITHIN, answer).await;
+    let _ = tokio::time::timeout(PLAIN_TEXT_TIMEOUT, answer).await;
     io::Error::new(io::ErrorKind::InvalidData, "plain text on a port with TLS")
 }
 
-/// Certificate, key and, if clients are asked for theirs, authorities.
+/// Reads the certificate, the key and, if client certificates are requested, the CA certificates, in this order.
 fn read(files: &ListenFiles) -> Result<Vec<Pem>, TlsError> {
     [Some(&files.cert), Some(&files.key), files.client_ca.as_ref()]
         .into_iter()

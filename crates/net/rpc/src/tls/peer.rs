@@ -1,4 +1,4 @@
-//! TLS of calls to other processes: one connector for all channels, so that each new connection takes the newest files.
+//! Client-side TLS for calls to other processes. All channels share one connector, so that each new connection uses the latest files.
 
 use std::fmt;
 use std::io;
@@ -13,25 +13,25 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::config::PeerTlsConfig;
-use super::files::{Pem, TlsError, Watched, provider};
+use super::files::{Pem, Reloadable, TlsError, provider};
 use super::validity::{CertificateUse, Validity};
 
-/// Whom this process trusts, and as whom it calls.
+/// The CAs that this process trusts, and the certificate that it presents to other processes.
 pub struct PeerTls {
     files: Files,
-    current: Watched<ClientConfig>,
+    current: Reloadable<ClientConfig>,
     server_name: Option<ServerName<'static>>,
 }
 
 #[derive(Debug)]
 struct Files {
     authorities: Option<PathBuf>,
-    /// Certificate and key.
+    /// The client certificate and its key.
     own: Option<[PathBuf; 2]>,
 }
 
 impl PeerTls {
-    /// Reads the files; `None` = plain text. A bad file is an error here, at start.
+    /// Reads the files at startup. Returns `None` if calls use plain text, and fails if a file is invalid.
     pub fn open(config: &PeerTlsConfig) -> Result<Option<Self>, TlsError> {
         let PeerTlsConfig { enabled, ca_path, cert_path, key_path, server_name } = config;
         let wrong = |problem: &str| TlsError::Config { problem: problem.to_owned() };
@@ -49,25 +49,25 @@ impl PeerTls {
         };
         let read = files.read()?;
         let config = files.config(&read)?;
-        Ok(Some(Self { current: Watched::new(read, config), files, server_name }))
+        Ok(Some(Self { current: Reloadable::new(read, config), files, server_name }))
     }
 
-    /// Reads the files again: `true` = new connections are made with something else from now on. On an error the last good ones stay.
+    /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        self.current.renew(self.files.read()?, |read| self.files.config(read))
+        self.current.rebuild_if_changed(self.files.read()?, |read| self.files.config(read))
     }
 
-    /// How long the certificates in force hold; those of the machine's authorities are not told.
+    /// Returns the validity periods of the certificates in use, except for the machine's own CA certificates.
     pub fn validity(&self) -> Vec<(CertificateUse, Validity)> {
         let files = self.current.files();
         let (authorities, own) = files.split_at(usize::from(self.files.authorities.is_some()));
         let used = authorities.iter().map(|file| (CertificateUse::Authorities, file));
         // The second file is the key.
         let used = used.chain(own.first().map(|file| (CertificateUse::Own, file)));
-        used.filter_map(|(used_as, file)| Some((used_as, Validity::of(file, used_as).ok()??))).collect()
+        used.filter_map(|(used_as, file)| Some((used_as, Validity::from_pem(file, used_as).ok()??))).collect()
     }
 
-    /// What went wrong before the handshake was done is `ConnectionRefused`: no request has left then.
+    /// Opens a TLS connection. A failed handshake is reported as `ConnectionRefused`, which tells callers that no request was sent.
     pub(crate) async fn connect(&self, uri: Uri) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
         let name = match &self.server_name {
@@ -106,7 +106,7 @@ impl Files {
     }
 }
 
-/// Those that cannot be read are passed over, as other programs do.
+/// Loads the machine's CA certificates. Unreadable ones are skipped, as other programs do.
 fn machine_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -1,38 +1,38 @@
-//! From when until when certificates hold, so that somebody is told before they end.
+//! Reads the validity periods of certificates, so that operators can be warned before they expire.
 //!
-//! Only the two times are read of a certificate, by walking its DER as far as they stand; rustls has judged everything else.
+//! The parser walks the DER encoding only as far as the two times. rustls has already validated everything else.
 
 use chrono::NaiveDate;
 
 use super::files::{Pem, TlsError};
 
-/// What a file of certificates is for.
+/// The purpose of a certificate file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CertificateUse {
-    /// Shown to the other side, with those that lead to its authority: ends when the first of them ends.
+    /// The chain that is presented to the other side. It expires when its first certificate expires.
     Own,
-    /// Whom this side believes: ends when the last of them ends.
+    /// The trusted CA certificates. The file expires when its last certificate expires.
     Authorities,
 }
 
-/// Unix times in seconds.
+/// The validity period of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// It holds from here on.
+    /// The start, in Unix seconds.
     pub from: i64,
-    /// It holds until here.
+    /// The expiry, in Unix seconds.
     pub until: i64,
 }
 
 impl Validity {
-    /// Of the certificates of a PEM file; `None` if their times cannot be read.
-    pub fn of_file(path: &std::path::Path, used_as: CertificateUse) -> Result<Option<Self>, TlsError> {
-        Self::of(&Pem::read(path)?, used_as)
+    /// Reads the validity of a PEM file's certificates. Returns `None` if their times cannot be parsed.
+    pub fn from_file(path: &std::path::Path, used_as: CertificateUse) -> Result<Option<Self>, TlsError> {
+        Self::from_pem(&Pem::read(path)?, used_as)
     }
 
-    pub(super) fn of(pem: &Pem, used_as: CertificateUse) -> Result<Option<Self>, TlsError> {
+    pub(super) fn from_pem(pem: &Pem, used_as: CertificateUse) -> Result<Option<Self>, TlsError> {
         let certificates = pem.certificates()?;
-        let all = certificates.iter().filter_map(|certificate| of_der(certificate));
+        let all = certificates.iter().filter_map(|certificate| parse_der(certificate));
         Ok(match used_as {
             CertificateUse::Own => all.min_by_key(|validity| validity.until),
             CertificateUse::Authorities => all.max_by_key(|validity| validity.until),
@@ -46,8 +46,9 @@ const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
-/// RFC 5280 section 4.1: a sequence that begins with a sequence of version, serial number, algorithm, issuer and validity.
-fn of_der(certificate: &[u8]) -> Option<Validity> {
+/// A certificate is a sequence whose first element is a sequence of version, serial number, algorithm, issuer and validity (RFC 5280,
+/// section 4.1).
+fn parse_der(certificate: &[u8]) -> Option<Validity> {
     let (to_be_signed, _) = element(element(certificate, SEQUENCE)?.0, SEQUENCE)?;
     let after_version = element(to_be_signed, VERSION).map_or(to_be_signed, |(_, rest)| rest);
     let (_, rest) = element(after_version, INTEGER)?;
@@ -59,7 +60,7 @@ fn of_der(certificate: &[u8]) -> Option<Validity> {
     Some(Validity { from, until })
 }
 
-/// Contents of the first element, and what follows it; `None` if it has another tag or does not end.
+/// Returns the content of the first DER element and the bytes after it, or `None` if it has another tag or is truncated.
 fn element(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let [found, first, rest @ ..] = bytes else { return None };
     if *found != tag {
@@ -67,7 +68,7 @@ fn element(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     }
     let (length, rest) = match first {
         0..=0x7f => (usize::from(*first), rest),
-        // The next bytes are the length; four are enough for any file that is read.
+        // Long form: the next bytes hold the length. Four bytes are enough for any file within the size limit.
         0x81..=0x84 => {
             let (digits, rest) = rest.split_at_checked(usize::from(first - 0x80))?;
             (digits.iter().fold(0, |length, digit| (length << 8) | usize::from(*digit)), rest)
@@ -77,7 +78,7 @@ fn element(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(length)
 }
 
-/// A time and what follows it.
+/// Parses a DER time. Returns Unix seconds and the bytes after it.
 fn time(bytes: &[u8]) -> Option<(i64, &[u8])> {
     let (digits, rest, year_digits) = match bytes.first()? {
         &UTC_TIME => element(bytes, UTC_TIME).map(|(digits, rest)| (digits, rest, 2))?,
@@ -89,7 +90,7 @@ fn time(bytes: &[u8]) -> Option<(i64, &[u8])> {
     }
     let (year, others) = digits.split_at(year_digits);
     let year: i32 = year.parse().ok()?;
-    // Two digits are years from 1950 to 2049.
+    // A two-digit year is in the range 1950 to 2049.
     let year = match year_digits {
         2 if year < 50 => year + 2000,
         2 => year + 1900,
@@ -127,8 +128,8 @@ mod tests {
         assert_eq!(time_of(INTEGER, "261128203000Z"), None);
     }
 
-    /// What openssl says of the same file, as seconds.
-    fn told(file: &std::path::Path, which: &str) -> i64 {
+    /// Returns the date that openssl reports for the file, in Unix seconds.
+    fn openssl_date(file: &std::path::Path, which: &str) -> i64 {
         let output = Command::new("openssl").args(["x509", "-noout", which, "-in"]).arg(file).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
         let date = text.trim().split_once('=').unwrap().1.to_owned();
@@ -143,17 +144,20 @@ mod tests {
         for (file, used_as) in
             [(own.certificate, CertificateUse::Own), (authority.certificate(), CertificateUse::Authorities)]
         {
-            let validity = Validity::of_file(&file, used_as).unwrap().unwrap();
-            assert_eq!((validity.from, validity.until), (told(&file, "-startdate"), told(&file, "-enddate")));
+            let validity = Validity::from_file(&file, used_as).unwrap().unwrap();
+            assert_eq!(
+                (validity.from, validity.until),
+                (openssl_date(&file, "-startdate"), openssl_date(&file, "-enddate"))
+            );
         }
-        assert!(Validity::of_file(&own.key, CertificateUse::Own).is_err(), "a key is no certificate");
+        assert!(Validity::from_file(&own.key, CertificateUse::Own).is_err(), "a key is no certificate");
     }
 
     proptest! {
         #[test]
         fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _ = of_der(&bytes);
-            let _ = of_der(&[&[SEQUENCE, 0x82, 0, bytes.len() as u8][..], &bytes].concat());
+            let _ = parse_der(&bytes);
+            let _ = parse_der(&[&[SEQUENCE, 0x82, 0, bytes.len() as u8][..], &bytes].concat());
         }
     }
 }

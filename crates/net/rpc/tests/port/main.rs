@@ -1,4 +1,4 @@
-//! The public port over real sockets: every protocol, every refusal (docs/compatibility/wire.md).
+//! Tests of the public port over real sockets, with every protocol and every kind of refusal (docs/compatibility/wire.md).
 
 mod support;
 mod connect;

@@ -1,4 +1,4 @@
-//! The socket: plain routes, metrics, bounds, drain.
+//! Tests of the server: plain routes, metrics, limits and draining on shutdown.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ async fn plain_routes_answer_and_fail_in_json() {
     assert_eq!((refused.status, refused.header("allow")), (405, Some("POST")));
 }
 
-/// A proxy may pass the prefix on or take it away.
+/// A proxy may pass the prefix on or strip it.
 #[tokio::test]
 async fn routes_answer_below_the_prefix_and_without_it() {
     let config = ServerConfig { path_prefix: PathPrefix::parse("/tools/profiles").unwrap(), ..ServerConfig::default() };

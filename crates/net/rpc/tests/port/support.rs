@@ -1,4 +1,4 @@
-//! An echo service on a free port, and the plainest client there is.
+//! An echo service on a free port, and a minimal HTTP client.
 
 use std::future::ready;
 use std::io::{Read as _, Write as _};
@@ -96,7 +96,7 @@ fn plain_routes() -> Router {
         )
 }
 
-/// A running server; stops when dropped.
+/// A running server. It stops when dropped.
 pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
     pub(crate) health: Health,
@@ -146,12 +146,12 @@ impl TestServer {
         value.unwrap_or_default()
     }
 
-    pub(crate) async fn send(&self, request: TestRequest) -> Answer {
+    pub(crate) async fn send(&self, request: TestRequest) -> TestResponse {
         request.send(self.address).await
     }
 }
 
-/// A request in the making.
+/// A builder for a request.
 pub(crate) struct TestRequest {
     method: Method,
     path: String,
@@ -160,9 +160,9 @@ pub(crate) struct TestRequest {
     version: Version,
 }
 
-/// A reply, read to its end.
+/// A response that has been read completely.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
@@ -200,7 +200,7 @@ impl TestRequest {
         Self { version: Version::HTTP_2, ..self }
     }
 
-    async fn send(self, address: SocketAddr) -> Answer {
+    async fn send(self, address: SocketAddr) -> TestResponse {
         let mut request = Request::builder().method(self.method).uri(format!("http://{address}{}", self.path));
         for (name, value) in self.headers {
             request = request.header(name, value);
@@ -210,11 +210,11 @@ impl TestRequest {
         let (head, body) = client.request(request).await.unwrap().into_parts();
         let body = body.collect().await.unwrap();
         let trailers = body.trailers().cloned().unwrap_or_default();
-        Answer { status: head.status.as_u16(), headers: head.headers, body: body.to_bytes(), trailers }
+        TestResponse { status: head.status.as_u16(), headers: head.headers, body: body.to_bytes(), trailers }
     }
 }
 
-impl Answer {
+impl TestResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }

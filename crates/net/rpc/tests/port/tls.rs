@@ -1,4 +1,4 @@
-//! A port with TLS: who gets in, what others are told, and what changes when files change.
+//! Tests of a port with TLS: which clients can connect, what the others receive, and the reloading of files.
 
 use std::io;
 use std::net::SocketAddr;
@@ -34,7 +34,7 @@ fn listen(own: &Issued, client_ca: Option<&Authority>, client_auth: &str) -> Arc
         client_auth: client_auth.into(),
         ..HttpTlsConfig::default()
     };
-    Arc::new(ListenTls::open(ListenFiles::of_http(&config).unwrap().unwrap()).unwrap())
+    Arc::new(ListenTls::open(ListenFiles::for_public_port(&config).unwrap().unwrap()).unwrap())
 }
 
 async fn connect(
@@ -60,7 +60,7 @@ async fn connect(
     TlsConnector::from(Arc::new(config)).connect(ServerName::try_from("localhost").unwrap(), stream).await
 }
 
-/// With TLS 1.3 a client learns only by its first read that it is refused.
+/// Sends a request. With TLS 1.3, a client learns only on its first read that it was refused.
 async fn ask(mut stream: TlsStream<TcpStream>) -> io::Result<String> {
     stream.write_all(b"GET /plain HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await?;
     let mut answer = String::new();
@@ -80,7 +80,7 @@ async fn https_and_http2_are_offered_and_wrong_authorities_refused() {
     let stream = connect(server.address, &authority, None, "h2").await.unwrap();
     assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
     assert!(get(server.address, &other, None).await.is_err());
-    // The port notices a moment after the client.
+    // The server counts the failure shortly after the client sees it.
     while server.metric("flamelake_tls_handshakes_failed_total") < 1.0 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -175,9 +175,9 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
     let (good, bad) = (authority.issue("good"), other.issue("bad"));
     check(files(&authority, &good)).await.unwrap();
     check(PeerTlsConfig { server_name: "localhost".to_owned(), ..files(&authority, &good) }).await.unwrap();
-    // Not trusted there.
+    // The server does not trust this client certificate.
     assert!(check(files(&authority, &bad)).await.is_err());
-    // Not trusted here, or not the one that was called: surely nothing was sent.
+    // The client does not trust the server, or the server has another name. In both cases no request was sent.
     for config in
         [files(&other, &good), PeerTlsConfig { server_name: "another".to_owned(), ..files(&authority, &good) }]
     {
