@@ -1,4 +1,5 @@
-//! Puts the web UI into the binary: the files of `web/dist`, or where nobody ran `make web`, those of the last release, which are in git.
+//! Embeds the web UI in the binary. It uses `web/dist` if `make web` has been run, and otherwise the files of the last release, which are
+//! in git.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use std::{env, fs, io};
 fn main() -> io::Result<()> {
     let variable = |name| env::var_os(name).map(PathBuf::from).ok_or_else(|| io::Error::other(name));
     let here = variable("CARGO_MANIFEST_DIR")?;
-    // Both folders are kept in git, so that this does not run again and again where one would be missing.
+    // Both folders are kept in git, because Cargo reruns a build script every time if a watched path is missing.
     let (built, released) = (here.join("../../../web/dist"), here.join("page"));
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed={}", built.display());
@@ -50,7 +51,7 @@ fn collect(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-/// FNV-1a: tells two builds apart, nothing more.
+/// FNV-1a. It only has to distinguish two builds, so it need not be cryptographic.
 fn fnv(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }

@@ -1,4 +1,4 @@
-//! Keys of the source code view.
+//! The configuration keys of the source code view.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ flamelake_config::section! {
 }
 
 impl VcsConfig {
-    /// False: nothing of it is configured. An error: a part is.
-    pub(crate) fn is_on(&self) -> Result<bool, VcsError> {
+    /// Returns whether the view is enabled. Fails if it is only partly configured, or if the session secret is too short.
+    pub(crate) fn is_enabled(&self) -> Result<bool, VcsError> {
         let given = [
             ("vcs.github.client-id", self.client_id.is_empty()),
             ("vcs.github.client-secret", self.client_secret.is_empty()),

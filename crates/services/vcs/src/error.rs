@@ -1,34 +1,35 @@
-//! Why the source code view cannot be set up. What goes wrong later is a `StatusError` from the start: it is for the person who looks.
+//! Errors in setting up the source code view. Errors in requests are created directly as `StatusError`, because they are meant for the
+//! user.
 
-/// See the module.
+/// Why the source code view cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum VcsError {
-    /// A part of the configuration.
+    /// The configuration is incomplete.
     #[error(
         "{key} is missing: the source code view needs vcs.github.client-id, vcs.github.client-secret and vcs.github.session-secret"
     )]
     Missing {
-        /// The key.
+        /// The missing key.
         key: &'static str,
     },
-    /// Guessable.
+    /// The session secret is short enough to be guessed.
     #[error("vcs.github.session-secret must have at least {min} characters: use `openssl rand -hex 32`")]
     ShortSecret {
-        /// Characters.
+        /// The minimum number of characters.
         min: usize,
     },
-    /// No URL of HTTP.
+    /// A key does not hold an HTTP or HTTPS URL.
     #[error("{key} is {url:?}, which is not an http or https URL")]
     Url {
-        /// The key.
+        /// The configuration key.
         key: &'static str,
-        /// As it was given.
+        /// The configured value.
         url: String,
     },
-    /// No client could be made.
+    /// The HTTP client could not be built.
     #[error("make a client for GitHub")]
     Client(#[source] reqwest::Error),
-    /// The registry refuses.
+    /// The metrics could not be registered.
     #[error("register the metrics of the source code view")]
     Metrics(#[from] prometheus::Error),
 }

@@ -1,4 +1,5 @@
-//! GitHub's REST API and its login, as documented (<https://docs.github.com/rest>). Every answer is bounded in size and time, and no answer leads to another host.
+//! The client for GitHub's REST API and login (<https://docs.github.com/rest>). Every response is limited in size and time, and redirects
+//! to other hosts are not followed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,18 +20,18 @@ use crate::config::VcsConfig;
 use crate::error::VcsError;
 use crate::repository::Repository;
 use crate::session::Session;
-use crate::source_path::Place;
+use crate::source_path::FileLocation;
 
-/// Requests under way at a time, for everybody; others wait.
+/// The maximum number of concurrent requests to GitHub, for all users together. Further requests wait.
 const REQUESTS_MAX: usize = 16;
-/// Answers in JSON: a commit names its files.
+/// The maximum size of a JSON response. It is generous because a commit lists its files.
 const JSON_BYTES_MAX: usize = 8 << 20;
-/// Renamed repositories answer with one.
+/// GitHub responds with a redirect for a renamed repository.
 const REDIRECTS_MAX: usize = 3;
-/// Of a message of GitHub's.
+/// Error messages from GitHub are truncated to this length.
 const MESSAGE_BYTES_MAX: usize = 500;
 
-/// See the module. Cheap to clone.
+/// A GitHub client that acts with the token of a user's session. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Github {
     http: reqwest::Client,
@@ -41,11 +42,11 @@ pub(crate) struct Github {
     callback_url: String,
     file_bytes_max: usize,
     clock: SharedClock,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     requests: IntCounterVec,
 }
 
-/// A commit, as people want to see it.
+/// The details of a commit that are shown to users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Commit {
     pub(crate) sha: String,
@@ -57,7 +58,7 @@ pub(crate) struct Commit {
 }
 
 #[derive(Deserialize)]
-struct TokenAnswer {
+struct TokenResponse {
     #[serde(default)]
     access_token: String,
     expires_in: Option<i64>,
@@ -71,7 +72,7 @@ struct TokenAnswer {
 }
 
 #[derive(Deserialize)]
-struct CommitAnswer {
+struct CommitResponse {
     sha: String,
     #[serde(default)]
     html_url: String,
@@ -103,7 +104,7 @@ struct Account {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct ErrorAnswer {
+struct ErrorResponse {
     message: String,
 }
 
@@ -125,12 +126,12 @@ impl Github {
             callback_url: config.callback_url.clone(),
             file_bytes_max: config.file_bytes_max.as_usize(),
             clock,
-            turns: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            permits: Arc::new(Semaphore::new(REQUESTS_MAX)),
             requests,
         })
     }
 
-    /// Of the app.
+    /// The client ID of the GitHub App.
     pub(crate) fn client_id(&self) -> &str {
         &self.client_id
     }
@@ -139,7 +140,7 @@ impl Github {
         &self.callback_url
     }
 
-    /// A session for the code that GitHub sent a person back with.
+    /// Exchanges the authorization code with which GitHub redirected the user for a session.
     pub(crate) async fn log_in(&self, code: &str) -> Result<Session, StatusError> {
         let mut form = vec![("code", code)];
         if !self.callback_url.is_empty() {
@@ -148,7 +149,7 @@ impl Github {
         self.token("log_in", &form).await
     }
 
-    /// A new session for one that ends.
+    /// Exchanges the refresh token of an expiring session for a new session.
     pub(crate) async fn renew(&self, session: &Session) -> Result<Session, StatusError> {
         if session.refresh_token.is_empty() {
             return Err(StatusError::new(ErrorCode::FailedPrecondition, "GitHub gave no refresh token: log in again"));
@@ -157,16 +158,16 @@ impl Github {
     }
 
     async fn token(&self, operation: &'static str, form: &[(&str, &str)]) -> Result<Session, StatusError> {
-        let url = joined(&self.url, &["login", "oauth", "access_token"]);
+        let url = join_segments(&self.url, &["login", "oauth", "access_token"]);
         let own = [("client_id", self.client_id.as_str()), ("client_secret", self.client_secret.expose())];
-        // It takes the parameters as JSON, too.
+        // GitHub accepts these form parameters as JSON too.
         let parameters: BTreeMap<&str, &str> = own.into_iter().chain(form.iter().copied()).collect();
         let request = self.http.post(url).header(header::ACCEPT, "application/json").json(&parameters);
-        let answer: TokenAnswer = self.json(operation, request).await?;
-        // Refusals come with status 200.
+        let answer: TokenResponse = self.json(operation, request).await?;
+        // GitHub reports a refused login with status 200.
         if !answer.error.is_empty() || answer.access_token.is_empty() {
             let why =
-                shortened(if answer.error_description.is_empty() { &answer.error } else { &answer.error_description });
+                truncate(if answer.error_description.is_empty() { &answer.error } else { &answer.error_description });
             return Err(StatusError::new(ErrorCode::Unauthenticated, format!("GitHub does not log in: {why}")));
         }
         let now_ms = self.clock.unix_nanos() / 1_000_000;
@@ -180,24 +181,28 @@ impl Github {
         })
     }
 
-    /// The file, and where a person sees it.
-    pub(crate) async fn file(&self, session: &Session, place: &Place) -> Result<(Vec<u8>, String), StatusError> {
-        let Place { repository: Repository { owner, name }, reference, path } = place;
+    /// Returns the content of the file and the URL of its page on GitHub.
+    pub(crate) async fn file(
+        &self,
+        session: &Session,
+        location: &FileLocation,
+    ) -> Result<(Vec<u8>, String), StatusError> {
+        let FileLocation { repository: Repository { owner, name }, reference, path } = location;
         let mut segments = vec!["repos", owner, name, "contents"];
         segments.extend(path.iter().map(String::as_str));
-        let mut url = joined(&self.api_url, &segments);
+        let mut url = join_segments(&self.api_url, &segments);
         url.query_pairs_mut().append_pair("ref", reference);
         let request = self.api(session, url, "application/vnd.github.raw+json");
         let (headers, content) = self.bytes("file", request, self.file_bytes_max).await?;
         let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        // A folder has no raw form and comes as JSON of another kind.
+        // A folder has no raw form, so GitHub returns it as ordinary JSON.
         if media_type.starts_with("application/json") {
             return Err(StatusError::new(ErrorCode::NotFound, format!("{} is a folder", path.join("/"))));
         }
         let mut segments = vec![owner.as_str(), name, "blob"];
         segments.extend(reference.split('/'));
         segments.extend(path.iter().map(String::as_str));
-        Ok((content, joined(&self.url, &segments).to_string()))
+        Ok((content, join_segments(&self.url, &segments).to_string()))
     }
 
     pub(crate) async fn commit(
@@ -208,13 +213,13 @@ impl Github {
     ) -> Result<Commit, StatusError> {
         let mut segments = vec!["repos", &repository.owner, &repository.name, "commits"];
         segments.extend(reference.split('/'));
-        let mut url = joined(&self.api_url, &segments);
-        // Of its files, which nobody asked for.
+        let mut url = join_segments(&self.api_url, &segments);
+        // The response lists the commit's files, which are not needed, so request as few as possible.
         url.query_pairs_mut().append_pair("per_page", "1");
         let request = self.api(session, url, "application/vnd.github+json");
-        let CommitAnswer { sha, html_url, commit, author } = self.json("commit", request).await?;
+        let CommitResponse { sha, html_url, commit, author } = self.json("commit", request).await?;
         let signature = commit.author.unwrap_or(Signature { name: String::new(), date: String::new() });
-        // Who has no account is known by a name.
+        // For an author without a GitHub account, use the name in the commit.
         let account = author.unwrap_or_default();
         let login = if account.login.is_empty() { signature.name } else { account.login };
         Ok(Commit {
@@ -251,8 +256,8 @@ impl Github {
         request: RequestBuilder,
         bytes_max: usize,
     ) -> Result<(HeaderMap, Vec<u8>), StatusError> {
-        // It is never closed.
-        let _turn = self.turns.acquire().await;
+        // This cannot fail, because the semaphore is never closed.
+        let _permit = self.permits.acquire().await;
         let answer = read(request, bytes_max).await;
         let outcome = answer.as_ref().map_or_else(|error| error.code.name(), |_| "ok");
         self.requests.with_label_values(&[operation, outcome]).inc();
@@ -278,17 +283,17 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
         }
         bytes.extend_from_slice(&chunk);
     }
-    if is_good { Ok((headers, bytes)) } else { Err(refusal(status, &headers, &bytes)) }
+    if is_good { Ok((headers, bytes)) } else { Err(to_client_error(status, &headers, &bytes)) }
 }
 
-/// What a refusal of GitHub's means to a person.
-fn refusal(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> StatusError {
-    let told = serde_json::from_slice::<ErrorAnswer>(body).unwrap_or_default().message;
-    let told = shortened(&told);
-    // The secondary limit is known by its text alone: the header counts the primary one, and `retry-after` may be absent.
+/// Converts an error response from GitHub to an error for the user.
+fn to_client_error(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> StatusError {
+    let message = serde_json::from_slice::<ErrorResponse>(body).unwrap_or_default().message;
+    let message = truncate(&message);
+    // The secondary rate limit can be recognised only by its message: the header counts the primary limit, and `retry-after` may be absent.
     let is_used_up = headers.get("x-ratelimit-remaining").is_some_and(|left| left == "0")
         || headers.contains_key(header::RETRY_AFTER)
-        || told.to_ascii_lowercase().contains("rate limit");
+        || message.to_ascii_lowercase().contains("rate limit");
     let (code, what) = match status.as_u16() {
         401 => (ErrorCode::Unauthenticated, "GitHub does not take the session any more, log in again"),
         403 | 429 if is_used_up || status.as_u16() == 429 => {
@@ -300,7 +305,7 @@ fn refusal(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> StatusError 
         500.. => (ErrorCode::Unavailable, "GitHub has trouble, try again later"),
         _ => (ErrorCode::Unknown, "GitHub refuses"),
     };
-    StatusError::new(code, format!("{what} ({status}): {told}"))
+    StatusError::new(code, format!("{what} ({status}): {message}"))
 }
 
 fn same_origin(attempt: Attempt<'_>) -> reqwest::redirect::Action {
@@ -313,14 +318,14 @@ fn url(key: &'static str, text: &str) -> Result<Url, VcsError> {
     url.ok_or_else(|| VcsError::Url { key, url: text.to_owned() })
 }
 
-/// Each segment is one, whatever it holds.
-fn joined(base: &Url, segments: &[&str]) -> Url {
+/// Appends path segments. Each one is escaped, so a slash inside it does not start another segment.
+fn join_segments(base: &Url, segments: &[&str]) -> Url {
     let mut url = base.clone();
     url.path_segments_mut().expect("http URLs have paths").pop_if_empty().extend(segments);
     url
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(MESSAGE_BYTES_MAX).collect()
 }
 
@@ -332,7 +337,7 @@ mod tests {
     fn limits_are_no_lack_of_rights() {
         let code = |status: u16, message: &str| {
             let body = format!(r#"{{"message":"{message}"}}"#);
-            refusal(StatusCode::from_u16(status).unwrap(), &HeaderMap::new(), body.as_bytes()).code
+            to_client_error(StatusCode::from_u16(status).unwrap(), &HeaderMap::new(), body.as_bytes()).code
         };
         assert_eq!(code(403, "You have exceeded a secondary rate limit."), ErrorCode::ResourceExhausted);
         assert_eq!(code(403, "Resource not accessible by integration"), ErrorCode::PermissionDenied);

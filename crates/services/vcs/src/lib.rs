@@ -1,7 +1,8 @@
-//! Source code beside profiles (`vcs.v1.VCSService`): people log in at GitHub, and files and commits are read in their name (`docs/vcs.md`).
+//! Shows source code beside profiles (`vcs.v1.VCSService`). Users log in at GitHub, and files and commits are read on their behalf
+//! (`docs/vcs.md`).
 //!
-//! A person's token lies in that person's session alone, encrypted: nothing is kept here, no role is known, and no other host than the configured
-//! ones is called.
+//! A user's token is stored only in that user's encrypted session. This crate stores nothing, knows no role, and calls only the configured
+//! hosts.
 
 mod config;
 mod session;

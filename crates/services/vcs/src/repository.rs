@@ -1,4 +1,4 @@
-//! Repositories, references and paths as a request names them, checked before they become part of a URL.
+//! Validates the repositories, references and paths of a request before they become part of a URL.
 
 use flamelake_model::StatusError;
 use reqwest::Url;
@@ -6,10 +6,10 @@ use reqwest::Url;
 const NAME_BYTES_MAX: usize = 100;
 const REFERENCE_BYTES_MAX: usize = 256;
 const PATH_BYTES_MAX: usize = 4096;
-/// What a reference means that is not given.
+/// The reference to use if the request has an empty one.
 const DEFAULT_REFERENCE: &str = "HEAD";
 
-/// A repository of the configured host.
+/// A repository on the configured host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Repository {
     pub(crate) owner: String,
@@ -17,9 +17,9 @@ pub(crate) struct Repository {
 }
 
 impl Repository {
-    /// From `https://HOST/OWNER/NAME`, with or without scheme and `.git`; longer paths name the same repository.
+    /// Parses `https://HOST/OWNER/NAME`, where the scheme and a `.git` suffix are optional. Further path segments are ignored.
     pub(crate) fn parse(text: &str, host: &Url) -> Result<Self, StatusError> {
-        let wrong = |why: &str| StatusError::invalid_argument(format!("repository {:?}: {why}", shortened(text)));
+        let wrong = |why: &str| StatusError::invalid_argument(format!("repository {:?}: {why}", truncate(text)));
         let with_scheme = if text.contains("://") { text.to_owned() } else { format!("{}://{text}", host.scheme()) };
         let url = Url::parse(&with_scheme).map_err(|_| wrong("not a URL"))?;
         if !matches!(url.scheme(), "http" | "https") || !url.username().is_empty() || url.password().is_some() {
@@ -36,7 +36,7 @@ impl Repository {
         Self::new(owner, name.strip_suffix(".git").unwrap_or(name)).ok_or_else(|| wrong("not a name on GitHub"))
     }
 
-    /// `None`: no names of GitHub.
+    /// Returns `None` unless both are valid names on GitHub.
     pub(crate) fn new(owner: &str, name: &str) -> Option<Self> {
         let is_name = |text: &str| {
             let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
@@ -46,31 +46,31 @@ impl Repository {
     }
 }
 
-/// A branch, a tag or a commit; nothing given is the default branch.
+/// Validates a branch, a tag or a commit. An empty text means the default branch.
 pub(crate) fn reference(text: &str) -> Result<String, StatusError> {
     if text.is_empty() {
         return Ok(DEFAULT_REFERENCE.to_owned());
     }
-    // As git checks names of references, as far as URLs are concerned.
+    // These are git's rules for reference names, as far as they matter for URLs.
     let is_plain = text.chars().all(|char| !char.is_control() && !" ~^:?*[\\#%".contains(char));
     let is_path = text.split('/').all(|part| !part.is_empty() && !part.starts_with('.') && !part.contains(".."));
     if text.len() > REFERENCE_BYTES_MAX || !is_plain || !is_path || text.starts_with('-') {
-        return Err(StatusError::invalid_argument(format!("{:?} is not a Git reference", shortened(text))));
+        return Err(StatusError::invalid_argument(format!("{:?} is not a Git reference", truncate(text))));
     }
     Ok(text.to_owned())
 }
 
-/// The parts of a path below a repository's root; none may lead out of it.
+/// Splits a path inside a repository into its segments. Fails if a segment could lead out of the repository.
 pub(crate) fn path(text: &str) -> Result<Vec<String>, StatusError> {
     let parts: Vec<&str> = text.split('/').filter(|part| !part.is_empty() && *part != ".").collect();
     let is_part = |part: &&str| *part != ".." && !part.chars().any(|char| char.is_control() || char == '\\');
     if text.len() > PATH_BYTES_MAX || !parts.iter().all(is_part) {
-        return Err(StatusError::invalid_argument(format!("{:?} is not a path in a repository", shortened(text))));
+        return Err(StatusError::invalid_argument(format!("{:?} is not a path in a repository", truncate(text))));
     }
     Ok(parts.into_iter().map(str::to_owned).collect())
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(100).collect()
 }
 

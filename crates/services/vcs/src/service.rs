@@ -1,4 +1,5 @@
-//! `vcs.v1.VCSService` on the public port: sessions in and out, questions to GitHub, answers to messages.
+//! Implements `vcs.v1.VCSService` on the public port. It opens and issues sessions, calls GitHub, and converts the results to response
+//! messages.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,91 +16,91 @@ use crate::error::VcsError;
 use crate::github::{Commit, Github};
 use crate::repository::{Repository, reference};
 use crate::session::{self, Sealer, Session};
-use crate::source_path::{Wanted, places};
+use crate::source_path::{FileRequest, candidate_locations};
 
-const WHAT: &str = "the source code view";
-/// Commits of one request.
+const FEATURE_NAME: &str = "the source code view";
+/// The maximum number of commits in one request.
 const COMMITS_MAX: usize = 100;
-/// Of one request, at a time.
+/// How many commits of one request are fetched concurrently.
 const COMMITS_AT_ONCE: usize = 4;
 const CODE_BYTES_MAX: usize = 1024;
-/// A proxy that ends TLS says so.
+/// A proxy that terminates TLS reports the original scheme in this header.
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
-/// What it works with.
+/// The dependencies of [`Vcs`].
 #[derive(Clone, Debug)]
 pub struct VcsDeps {
-    /// Time.
+    /// The clock against which sessions expire.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
 }
 
-/// The service. Cheap to clone.
+/// The source code service. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Vcs {
-    on: Option<On>,
+    enabled: Option<EnabledVcs>,
 }
 
-/// Where it is configured.
+/// The state of the service when it is enabled.
 #[derive(Clone, Debug)]
-struct On {
+struct EnabledVcs {
     github: Github,
     sealer: std::sync::Arc<Sealer>,
     clock: SharedClock,
 }
 
 impl Vcs {
-    /// With the app of the settings; without one every method answers `unimplemented`.
+    /// Creates the service for the configured GitHub App. Without an app, every method responds with `unimplemented`.
     pub fn new(config: &VcsConfig, deps: VcsDeps) -> Result<Self, VcsError> {
-        if !config.is_on()? {
-            return Ok(Self { on: None });
+        if !config.is_enabled()? {
+            return Ok(Self { enabled: None });
         }
         let options = Opts::new("flamelake_vcs_requests_total", "Requests to GitHub, by operation and outcome.");
         let requests = IntCounterVec::new(options, &["operation", "outcome"])?;
         deps.registry.register(Box::new(requests.clone()))?;
         let github = Github::new(config, SharedClock::clone(&deps.clock), requests)?;
         let sealer = std::sync::Arc::new(Sealer::new(config.session_secret.clone()));
-        Ok(Self { on: Some(On { github, sealer, clock: deps.clock }) })
+        Ok(Self { enabled: Some(EnabledVcs { github, sealer, clock: deps.clock }) })
     }
 
-    /// The methods on the public port.
+    /// Returns the RPC methods for the public port.
     pub fn rpc(&self) -> RpcRouter {
         let (app, log_in, renew) = (self.clone(), self.clone(), self.clone());
         let (file, commit, commits) = (self.clone(), self.clone(), self.clone());
         RpcRouter::new()
             .unary("/vcs.v1.VCSService/GithubApp", Idempotent::Yes, move |_, _: v1::GithubAppRequest| {
                 let vcs = app.clone();
-                async move { Ok(vcs.on()?.app()) }
+                async move { Ok(vcs.enabled()?.app()) }
             })
             .unary_with_headers("/vcs.v1.VCSService/GithubLogin", Idempotent::No, move |context, request| {
                 let vcs = log_in.clone();
-                async move { vcs.on()?.log_in(&context, request).await }
+                async move { vcs.enabled()?.log_in(&context, request).await }
             })
             .unary_with_headers(
                 "/vcs.v1.VCSService/GithubRefresh",
                 Idempotent::No,
                 move |context, _: v1::GithubRefreshRequest| {
                     let vcs = renew.clone();
-                    async move { vcs.on()?.renew(&context).await }
+                    async move { vcs.enabled()?.renew(&context).await }
                 },
             )
             .unary("/vcs.v1.VCSService/GetFile", Idempotent::Yes, move |context, request| {
                 let vcs = file.clone();
-                async move { vcs.on()?.file(&context, request).await }
+                async move { vcs.enabled()?.file(&context, request).await }
             })
             .unary("/vcs.v1.VCSService/GetCommit", Idempotent::Yes, move |context, request| {
                 let vcs = commit.clone();
-                async move { vcs.on()?.commit(&context, request).await }
+                async move { vcs.enabled()?.commit(&context, request).await }
             })
             .unary("/vcs.v1.VCSService/GetCommits", Idempotent::Yes, move |context, request| {
                 let vcs = commits.clone();
-                async move { vcs.on()?.commits(&context, request).await }
+                async move { vcs.enabled()?.commits(&context, request).await }
             })
     }
 
-    fn on(&self) -> Result<&On, StatusError> {
-        self.on.as_ref().ok_or_else(|| {
+    fn enabled(&self) -> Result<&EnabledVcs, StatusError> {
+        self.enabled.as_ref().ok_or_else(|| {
             StatusError::unimplemented(
                 "the source code view is off: set vcs.github.client-id, vcs.github.client-secret and vcs.github.session-secret",
             )
@@ -107,7 +108,7 @@ impl Vcs {
     }
 }
 
-impl On {
+impl EnabledVcs {
     fn app(&self) -> v1::GithubAppResponse {
         v1::GithubAppResponse {
             client_id: self.github.client_id().to_owned(),
@@ -120,31 +121,31 @@ impl On {
         context: &RequestContext,
         request: v1::GithubLoginRequest,
     ) -> Result<Reply<v1::GithubLoginResponse>, StatusError> {
-        let tenant = context.tenants.exactly_one(WHAT)?;
+        let tenant = context.tenants.exactly_one(FEATURE_NAME)?;
         let code = request.authorization_code;
         if code.is_empty() || code.len() > CODE_BYTES_MAX {
             return Err(StatusError::invalid_argument("authorizationCode is empty or too long"));
         }
-        let given = self.give(tenant, &self.github.log_in(&code).await?, &context.headers)?;
+        let issued = self.issue_session(tenant, &self.github.log_in(&code).await?, &context.headers)?;
         let message = v1::GithubLoginResponse {
-            cookie: given.cookie,
-            token: given.token,
-            token_expires_at: given.expires_at_ms,
-            refresh_token_expires_at: given.refresh_expires_at_ms,
+            cookie: issued.cookie,
+            token: issued.token,
+            token_expires_at: issued.expires_at_ms,
+            refresh_token_expires_at: issued.refresh_expires_at_ms,
         };
-        Ok(Reply { message, headers: given.headers })
+        Ok(Reply { message, headers: issued.headers })
     }
 
     async fn renew(&self, context: &RequestContext) -> Result<Reply<v1::GithubRefreshResponse>, StatusError> {
         let (tenant, session) = self.session(context)?;
-        let given = self.give(tenant, &self.github.renew(&session).await?, &context.headers)?;
+        let issued = self.issue_session(tenant, &self.github.renew(&session).await?, &context.headers)?;
         let message = v1::GithubRefreshResponse {
-            cookie: given.cookie,
-            token: given.token,
-            token_expires_at: given.expires_at_ms,
-            refresh_token_expires_at: given.refresh_expires_at_ms,
+            cookie: issued.cookie,
+            token: issued.token,
+            token_expires_at: issued.expires_at_ms,
+            refresh_token_expires_at: issued.refresh_expires_at_ms,
         };
-        Ok(Reply { message, headers: given.headers })
+        Ok(Reply { message, headers: issued.headers })
     }
 
     async fn file(
@@ -153,15 +154,15 @@ impl On {
         request: v1::GetFileRequest,
     ) -> Result<v1::GetFileResponse, StatusError> {
         let session = self.valid_session(context)?;
-        let wanted = Wanted {
+        let requested = FileRequest {
             repository: Repository::parse(&request.repository_url, &self.github.url)?,
             reference: reference(&request.r#ref)?,
             local_path: request.local_path,
             root_path: request.root_path,
         };
         let mut missing = StatusError::new(ErrorCode::NotFound, "no place to look at");
-        for place in places(&wanted)? {
-            match self.github.file(&session, &place).await {
+        for location in candidate_locations(&requested)? {
+            match self.github.file(&session, &location).await {
                 Ok((content, url)) => return Ok(v1::GetFileResponse { content: STANDARD.encode(content), url }),
                 Err(error) if error.code == ErrorCode::NotFound => missing = error,
                 Err(error) => return Err(error),
@@ -183,7 +184,7 @@ impl On {
         Ok(v1::GetCommitResponse { message, author, date, sha, url })
     }
 
-    /// Those that there are, in the order asked.
+    /// Returns the commits that exist, in the requested order.
     async fn commits(
         &self,
         context: &RequestContext,
@@ -221,7 +222,7 @@ impl On {
     }
 
     fn session<'a>(&self, context: &'a RequestContext) -> Result<(&'a TenantId, Session), StatusError> {
-        let tenant = context.tenants.exactly_one(WHAT)?;
+        let tenant = context.tenants.exactly_one(FEATURE_NAME)?;
         let sealed = session::from_headers(&context.headers)?;
         let opened = self.sealer.open(tenant, sealed)?;
         Ok((tenant, opened.ok_or_else(|| unauthenticated("the session does not belong to this tenant: log in again"))?))
@@ -236,7 +237,12 @@ impl On {
         Ok(session)
     }
 
-    fn give(&self, tenant: &TenantId, session: &Session, headers: &HeaderMap) -> Result<Given, StatusError> {
+    fn issue_session(
+        &self,
+        tenant: &TenantId,
+        session: &Session,
+        headers: &HeaderMap,
+    ) -> Result<IssuedSession, StatusError> {
         let token = self.sealer.seal(tenant, session)?;
         let now_ms = self.clock.unix_nanos() / 1_000_000;
         let ends_at_ms = session.expires_at_ms.max(session.refresh_expires_at_ms);
@@ -244,7 +250,7 @@ impl On {
         let cookie = session::cookie(&token, seconds);
         let is_https =
             headers.get(FORWARDED_PROTO).is_some_and(|proto| proto.as_bytes().eq_ignore_ascii_case(b"https"));
-        Ok(Given {
+        Ok(IssuedSession {
             headers: session::set_cookie(&cookie, is_https)?,
             cookie,
             token,
@@ -254,8 +260,8 @@ impl On {
     }
 }
 
-/// A session as a client gets it.
-struct Given {
+/// A sealed session, in the forms in which the client receives it.
+struct IssuedSession {
     headers: HeaderMap,
     cookie: String,
     token: String,

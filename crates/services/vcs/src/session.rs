@@ -1,4 +1,4 @@
-//! A person's GitHub token, sealed: what the cookie holds.
+//! The session cookie, which holds a user's GitHub token in sealed form.
 //!
 //! Each tenant has its own key, derived from the session secret, so that a session opens only for the tenant that it was issued for.
 
@@ -8,29 +8,29 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, header};
 use serde::{Deserialize, Serialize};
 
-/// Its name (docs/compatibility/wire.md#source-code-sessions).
+/// The name of the cookie (docs/compatibility/wire.md#source-code-sessions).
 pub(crate) const COOKIE: &str = "pyroscope_git_session";
-/// A cookie that is longer is none of ours: browsers keep 4096 bytes.
+/// Browsers limit a cookie to 4096 bytes, so a longer value cannot be a session.
 const TEXT_BYTES_MAX: usize = 4096;
 const CONTEXT: &[u8] = b"flamelake vcs session 1";
 
-/// What GitHub gave a person.
+/// The tokens that GitHub issued for a user.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Session {
     #[serde(rename = "t")]
     pub(crate) access_token: String,
-    /// Unix milliseconds; 0 = never.
+    /// When the access token expires, in Unix milliseconds. 0 = never.
     #[serde(rename = "e", default)]
     pub(crate) expires_at_ms: i64,
-    /// Empty: it cannot be renewed.
+    /// Empty if the session cannot be renewed.
     #[serde(rename = "r", default)]
     pub(crate) refresh_token: String,
-    /// Unix milliseconds; 0 = never.
+    /// When the refresh token expires, in Unix milliseconds. 0 = never.
     #[serde(rename = "f", default)]
     pub(crate) refresh_expires_at_ms: i64,
 }
 
-/// Without tokens.
+/// Omits the tokens, which are secret.
 impl std::fmt::Debug for Session {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Session").field("expires_at_ms", &self.expires_at_ms).finish_non_exhaustive()
@@ -58,7 +58,7 @@ impl Sealer {
         sealed.ok_or_else(|| StatusError::internal("seal a session: the cipher refused"))
     }
 
-    /// `None`: sealed by nobody, for somebody else, or with another secret.
+    /// Returns `None` if the text is invalid, or was sealed for another tenant or with another secret.
     pub(crate) fn open(&self, tenant: &TenantId, text: &str) -> Result<Option<Session>, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
             return Ok(None);
@@ -72,7 +72,7 @@ impl Sealer {
     }
 }
 
-/// The sealed session of a request; `unauthenticated` without one.
+/// Returns the sealed session of a request. Fails with `unauthenticated` if the cookie is missing.
 pub(crate) fn from_headers(headers: &HeaderMap) -> Result<&str, StatusError> {
     let own = find_cookie(headers, COOKIE).map(|value| value.trim().trim_matches('"'));
     own.ok_or_else(|| {
@@ -80,13 +80,13 @@ pub(crate) fn from_headers(headers: &HeaderMap) -> Result<&str, StatusError> {
     })
 }
 
-/// A cookie as a page may set it; see [`set_cookie`] for the one that we set.
+/// Formats the cookie so that a script can set it. [`set_cookie`] builds the one that the server sets.
 pub(crate) fn cookie(sealed: &str, seconds: Option<i64>) -> String {
     let age = seconds.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
     format!("{COOKIE}={sealed}; Path=/; SameSite=Lax{age}")
 }
 
-/// The header that gives the cookie to a browser, out of reach of scripts.
+/// Builds the `Set-Cookie` header, with `HttpOnly` so that scripts cannot read the cookie.
 pub(crate) fn set_cookie(cookie: &str, is_https: bool) -> Result<HeaderMap, StatusError> {
     let secure = if is_https { "; Secure" } else { "" };
     let mut value = HeaderValue::try_from(format!("{cookie}; HttpOnly{secure}"))

@@ -1,72 +1,73 @@
-//! From the path of a file as a profile has it, to where the file may lie: in the repository itself, in Go's standard library, or in a Go module on GitHub.
+//! Maps the path of a file in a profile to the locations where the file may be: in the repository itself, in Go's standard library, or in a
+//! Go module on GitHub.
 //!
-//! Only what a path itself tells is used. Not built (`docs/vcs.md`): `go.mod` files and vanity import paths are not read, and no other language's packages
-//! are known.
+//! Only the path itself is used. `go.mod` files, vanity import paths and the packages of other languages are not supported (`docs/vcs.md`).
 
 use flamelake_model::StatusError;
 
 use crate::repository::{Repository, path};
 
-/// Where Go's standard library lies when the path does not tell its version.
+/// The branch of Go's standard library to use if the path contains no version.
 const GO_DEFAULT: &str = "master";
 const PSEUDO_COMMIT_CHARS: usize = 12;
 
-/// One place to look at.
+/// A location on GitHub where the file may be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct FileLocation {
     pub(crate) repository: Repository,
     pub(crate) reference: String,
     pub(crate) path: Vec<String>,
 }
 
-/// What a request names.
+/// The file that a request asks for.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct FileRequest {
     pub(crate) repository: Repository,
     pub(crate) reference: String,
-    /// As the profile has it.
+    /// The path as it appears in the profile.
     pub(crate) local_path: String,
-    /// Where in the repository the program's sources begin.
+    /// The folder of the repository that holds the program's sources.
     pub(crate) root_path: String,
 }
 
-/// The best place first, at most three.
-pub(crate) fn places(wanted: &Wanted) -> Result<Vec<Place>, StatusError> {
-    let local = path(&wanted.local_path)?;
+/// Returns up to three locations to try, the most likely first.
+pub(crate) fn candidate_locations(requested: &FileRequest) -> Result<Vec<FileLocation>, StatusError> {
+    let local = path(&requested.local_path)?;
     if local.is_empty() {
         return Err(StatusError::invalid_argument("localPath is empty"));
     }
-    if let Some(place) = standard_library(&local).or_else(|| module(&local)) {
-        return Ok(vec![place]);
+    if let Some(location) = standard_library(&local).or_else(|| module(&local)) {
+        return Ok(vec![location]);
     }
-    let root = path(&wanted.root_path)?;
-    let Repository { owner, name } = &wanted.repository;
-    let own = |path: &[String]| Place {
-        repository: wanted.repository.clone(),
-        reference: wanted.reference.clone(),
+    let root = path(&requested.root_path)?;
+    let Repository { owner, name } = &requested.repository;
+    let own = |path: &[String]| FileLocation {
+        repository: requested.repository.clone(),
+        reference: requested.reference.clone(),
         path: [root.as_slice(), path].concat(),
     };
-    let mut places = Vec::new();
-    // As `go build -trimpath` writes it: by the module's own name.
+    let mut locations = Vec::new();
+    // `go build -trimpath` writes paths that start with the module's name.
     if let [_, path_owner, path_name, rest @ ..] = &local[..]
         && (path_owner, path_name) == (owner, name)
     {
-        places.push(own(rest));
+        locations.push(own(rest));
     }
-    places.push(own(&local));
-    // As a build in a clone writes it: below a folder that is called as the repository.
-    if wanted.local_path.starts_with('/')
+    locations.push(own(&local));
+    // A build in a clone writes absolute paths, with a folder that is named after the repository.
+    if requested.local_path.starts_with('/')
         && let Some(at) = local.iter().rposition(|part| part == name)
     {
-        places.push(own(&local[at + 1..]));
+        locations.push(own(&local[at + 1..]));
     }
-    places.retain(|place| !place.path.is_empty());
-    places.dedup();
-    Ok(places)
+    locations.retain(|location| !location.path.is_empty());
+    locations.dedup();
+    Ok(locations)
 }
 
-/// `$GOROOT/src/…`, `/usr/local/go/src/…`, `/usr/lib/go-1.22/src/…`, and toolchains that Go downloads, whose folders tell the version.
-fn standard_library(local: &[String]) -> Option<Place> {
+/// Recognises Go's standard library: `$GOROOT/src/…`, `/usr/local/go/src/…`, `/usr/lib/go-1.22/src/…`, and toolchains that Go downloads,
+/// whose folder names contain the version.
+fn standard_library(local: &[String]) -> Option<FileLocation> {
     let at = local.iter().position(|part| part == "src").filter(|at| *at > 0)?;
     let (root, rest) = (&local[at - 1], &local[at + 1..]);
     let before = local.get(at.checked_sub(2).unwrap_or(usize::MAX)).map(String::as_str);
@@ -74,7 +75,7 @@ fn standard_library(local: &[String]) -> Option<Place> {
         "$GOROOT" => None,
         "go" if matches!(before, Some("local" | "lib")) => None,
         root => Some(match root.strip_prefix("toolchain@v0.0.1-go") {
-            // e.g. 1.22.3.linux-amd64
+            // For example, `1.22.3.linux-amd64`.
             Some(tail) => tail.rsplit_once('.').map_or(tail, |(version, _)| version),
             None => root.strip_prefix("go-").or_else(|| root.strip_prefix("go")).filter(|_| before == Some("lib"))?,
         }),
@@ -83,22 +84,22 @@ fn standard_library(local: &[String]) -> Option<Place> {
         |text: &&str| !text.is_empty() && text.chars().all(|char| char.is_ascii_alphanumeric() || char == '.');
     let reference = version.filter(is_version).map_or_else(|| GO_DEFAULT.to_owned(), |version| format!("go{version}"));
     let path = [&["src".to_owned()][..], rest].concat();
-    Some(Place { repository: Repository::new("golang", "go")?, reference, path })
+    Some(FileLocation { repository: Repository::new("golang", "go")?, reference, path })
 }
 
-/// `github.com/OWNER/NAME[/SUB…]@VERSION/…`, and the same of `golang.org/x`, wherever the module cache lies.
-fn module(local: &[String]) -> Option<Place> {
+/// Recognises `github.com/OWNER/NAME[/SUB…]@VERSION/…` and the same form under `golang.org/x`, regardless of where the module cache is.
+fn module(local: &[String]) -> Option<FileLocation> {
     let at = local.iter().position(|part| part.contains('@'))?;
     let from = local[..at].iter().rposition(|part| matches!(part.as_str(), "github.com" | "golang.org"))?;
     let (last, version) = local[at].split_once('@')?;
-    let mut module: Vec<String> = local[from + 1..at].iter().map(|part| unescaped(part)).collect::<Option<_>>()?;
-    module.push(unescaped(last)?);
+    let mut module: Vec<String> = local[from + 1..at].iter().map(|part| unescape(part)).collect::<Option<_>>()?;
+    module.push(unescape(last)?);
     let repository = match (local[from].as_str(), &module[..]) {
         ("github.com", [owner, name, ..]) => Repository::new(owner, name)?,
         ("golang.org", [x, name, ..]) if x == "x" => Repository::new("golang", name)?,
         _ => return None,
     };
-    // A module in a folder of its repository has that folder in its tags; a major version is no folder.
+    // The tags of a module in a subfolder start with that folder. A major version suffix such as `v2` is not treated as a folder.
     let is_major = |part: &&String| part.strip_prefix('v').is_some_and(|digits| digits.parse::<u32>().is_ok());
     let folder: Vec<String> = module[2..].iter().filter(|part| !is_major(part)).cloned().collect();
     let version = crate::repository::reference(version.trim_end_matches("+incompatible")).ok()?;
@@ -107,10 +108,10 @@ fn module(local: &[String]) -> Option<Place> {
         (None, true) => version,
         (None, false) => format!("{}/{version}", folder.join("/")),
     };
-    Some(Place { repository, reference, path: [folder.as_slice(), &local[at + 1..]].concat() })
+    Some(FileLocation { repository, reference, path: [folder.as_slice(), &local[at + 1..]].concat() })
 }
 
-/// The commit of `v0.0.0-20240102030405-0123456789ab`.
+/// Returns the commit of a pseudo-version such as `v0.0.0-20240102030405-0123456789ab`.
 fn pseudo_commit(version: &str) -> Option<&str> {
     let (before, commit) = version.rsplit_once('-')?;
     let has_time = before.rsplit(['-', '.']).next()?.chars().filter(char::is_ascii_digit).count() == 14;
@@ -118,8 +119,8 @@ fn pseudo_commit(version: &str) -> Option<&str> {
     (has_time && is_commit).then_some(commit)
 }
 
-/// The module cache writes upper-case letters as `!` and the lower-case one.
-fn unescaped(part: &str) -> Option<String> {
+/// Reverses the escaping of the module cache, which writes an upper-case letter as `!` followed by the lower-case letter.
+fn unescape(part: &str) -> Option<String> {
     let mut text = String::with_capacity(part.len());
     let mut chars = part.chars();
     while let Some(char) = chars.next() {
@@ -133,17 +134,17 @@ mod tests {
     use super::*;
 
     fn check(local_path: &str, root_path: &str, expected: &[&str]) {
-        let wanted = Wanted {
+        let requested = FileRequest {
             repository: Repository::new("me", "app").unwrap(),
             reference: "main".to_owned(),
             local_path: local_path.to_owned(),
             root_path: root_path.to_owned(),
         };
-        let text = |place: &Place| {
-            let Place { repository: Repository { owner, name }, reference, path } = place;
+        let text = |location: &FileLocation| {
+            let FileLocation { repository: Repository { owner, name }, reference, path } = location;
             format!("{owner}/{name} {reference} {}", path.join("/"))
         };
-        let found: Vec<String> = places(&wanted).unwrap().iter().map(text).collect();
+        let found: Vec<String> = candidate_locations(&requested).unwrap().iter().map(text).collect();
         assert_eq!(found, expected, "{local_path}");
     }
 
@@ -188,13 +189,13 @@ mod tests {
     #[test]
     fn no_path_leads_out() {
         for local_path in ["../x", "/a/../../etc/passwd", "github.com/a/b@v1/../../x", "", "/"] {
-            let wanted = Wanted {
+            let requested = FileRequest {
                 repository: Repository::new("me", "app").unwrap(),
                 reference: "main".to_owned(),
                 local_path: local_path.to_owned(),
                 root_path: String::new(),
             };
-            assert!(places(&wanted).is_err(), "{local_path}");
+            assert!(candidate_locations(&requested).is_err(), "{local_path}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! One file and how it is sent: zipped as it was built, once to each browser, under a policy that forbids all but ourselves.
+//! Serves one embedded file: precompressed at build time, cacheable by browsers, and with a content security policy that allows only this
+//! server.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -7,17 +8,18 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 /// The files, sorted by path.
 pub(crate) static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-/// Scripts and styles of our own files alone, no other host, no frame of others. `data:` and `blob:` are pictures and files that the page makes.
+/// Allows only this server's own scripts and styles, no other hosts, and no framing by other sites. `data:` and `blob:` are for the images
+/// and files that the web UI generates.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
-/// Names of assets hold a hash of what is in them.
-const FOR_EVER: &str = "public, max-age=31536000, immutable";
+/// Assets can be cached for ever, because their names contain a hash of their content.
+const CACHE_FOR_EVER: &str = "public, max-age=31536000, immutable";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct File {
-    /// Below the folder of the page.
+    /// The path relative to the root of the web UI.
     pub(crate) path: &'static str,
-    /// Of the plain bytes.
+    /// The hash of the uncompressed content.
     pub(crate) hash: &'static str,
     pub(crate) plain: &'static [u8],
     pub(crate) zipped: Option<&'static [u8]>,
@@ -28,27 +30,27 @@ impl File {
         files.iter().find(|file| file.path == path)
     }
 
-    /// The whole answer; 304 if the browser has it.
-    pub(crate) fn answer(&self, request: &HeaderMap) -> Response {
-        let zipped = self.zipped.filter(|_| takes_gzip(request));
-        // Other bytes, other tag.
+    /// Builds the response, which is 304 if the browser already has this version.
+    pub(crate) fn respond(&self, request: &HeaderMap) -> Response {
+        let zipped = self.zipped.filter(|_| accepts_gzip(request));
+        // The compressed representation has different bytes, so it needs its own ETag.
         let tag = format!("\"{}{}\"", self.hash, if zipped.is_some() { "-gz" } else { "" });
-        let known = has(request, &tag);
-        let body = if known { Body::empty() } else { Body::from(zipped.unwrap_or(self.plain)) };
+        let is_cached = matches_etag(request, &tag);
+        let body = if is_cached { Body::empty() } else { Body::from(zipped.unwrap_or(self.plain)) };
         let mut response = Response::new(body);
-        if known {
+        if is_cached {
             *response.status_mut() = StatusCode::NOT_MODIFIED;
         }
         let headers = response.headers_mut();
-        let cache = if self.path.starts_with("assets/") { FOR_EVER } else { "no-cache" };
+        let cache = if self.path.starts_with("assets/") { CACHE_FOR_EVER } else { "no-cache" };
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(cache));
         headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
         headers.extend(HeaderValue::from_str(&tag).ok().map(|tag| (header::ETAG, tag)));
-        // Also without a body: a browser takes the headers of such an answer over into what it has kept.
+        // A 304 needs these too, because the browser copies its headers into the cached response.
         headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
         headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-        if known {
+        if is_cached {
             return response;
         }
         let headers = response.headers_mut();
@@ -71,8 +73,8 @@ fn content_type(path: &str) -> &'static str {
     }
 }
 
-/// Whether gzip is among the encodings, and not with weight 0.
-fn takes_gzip(request: &HeaderMap) -> bool {
+/// Whether the client accepts gzip with a weight other than 0.
+fn accepts_gzip(request: &HeaderMap) -> bool {
     items(request, &header::ACCEPT_ENCODING).any(|item| {
         let mut parts = item.split(';').map(str::trim);
         let named = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
@@ -81,8 +83,8 @@ fn takes_gzip(request: &HeaderMap) -> bool {
     })
 }
 
-/// Whether `If-None-Match` names this tag; weak tags compare like strong ones.
-fn has(request: &HeaderMap, tag: &str) -> bool {
+/// Whether `If-None-Match` contains this ETag. Weak tags are compared like strong ones.
+fn matches_etag(request: &HeaderMap, tag: &str) -> bool {
     items(request, &header::IF_NONE_MATCH).any(|item| item == "*" || item.trim_start_matches("W/") == tag)
 }
 
@@ -106,9 +108,9 @@ mod tests {
         headers.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value))).collect()
     }
 
-    /// Status, tag, encoding and cache of an answer.
+    /// Checks the status, ETag, encoding and `Cache-Control` of the response.
     fn check(file: File, headers: &[(header::HeaderName, &'static str)], wanted: &str) {
-        let answer = file.answer(&request(headers));
+        let answer = file.respond(&request(headers));
         let get = |name| answer.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or("-");
         let got = [answer.status().as_str(), get("etag"), get("content-encoding"), get("cache-control")].join(" ");
         assert_eq!(got, wanted);
@@ -132,13 +134,13 @@ mod tests {
 
     #[test]
     fn every_answer_carries_the_policy() {
-        let known = request(&[(header::IF_NONE_MATCH, "*")]);
-        for (file, request) in [(SCRIPT, HeaderMap::new()), (PAGE, HeaderMap::new()), (PAGE, known)] {
-            let answer = file.answer(&request);
+        let conditional = request(&[(header::IF_NONE_MATCH, "*")]);
+        for (file, request) in [(SCRIPT, HeaderMap::new()), (PAGE, HeaderMap::new()), (PAGE, conditional)] {
+            let answer = file.respond(&request);
             let policy = answer.headers()[header::CONTENT_SECURITY_POLICY].to_str().unwrap();
             assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
             assert_eq!(answer.headers()[header::X_CONTENT_TYPE_OPTIONS], "nosniff");
         }
-        assert_eq!(SCRIPT.answer(&HeaderMap::new()).headers()[header::CONTENT_TYPE], "text/javascript; charset=utf-8");
+        assert_eq!(SCRIPT.respond(&HeaderMap::new()).headers()[header::CONTENT_TYPE], "text/javascript; charset=utf-8");
     }
 }

@@ -1,7 +1,7 @@
-//! The web page, in the binary: the files of `web/dist`, which `make web` builds, at `/`.
+//! Serves the web UI at `/`. Its files are those of `web/dist`, which `make web` builds, embedded in the binary.
 //!
-//! Only bytes that were there when this was compiled: no folder is read, so no path of a request can reach one. Knows no API
-//! and no tenant: the page asks the same port as any client does, and its policy lets it ask nobody else.
+//! No folder is read at run time, so a request path cannot reach the file system. This crate knows no API and no tenants. The UI calls the
+//! same port as any other client, and its content security policy forbids other hosts.
 
 mod file;
 
@@ -13,12 +13,12 @@ use http::{HeaderMap, StatusCode, Uri, header};
 
 use crate::file::{FILES, File};
 
-/// What a server says at `/` that was compiled without the page.
+/// The response at `/` of a server that was compiled without the web UI.
 const NO_PAGE: &str = "Flamelake is running, but this binary was built without its web page.\n\
     Build the page, then the server:  make web && make build  (needs Node 20)\n\
     Meanwhile: Grafana's Grafana Pyroscope data source, or flamelake query --help\n";
 
-/// The routes of the page: `/` and the addresses that older links have, and the files that it loads.
+/// Returns the routes of the web UI: `/`, the paths that older links use, and the files that the UI loads.
 pub fn routes() -> Router {
     let page = || get(async |headers: HeaderMap| page(&headers));
     Router::new()
@@ -26,38 +26,38 @@ pub fn routes() -> Router {
         .route("/explore", page())
         .route("/comparison", page())
         .route("/comparison-diff", page())
-        .route("/ui", get(to_page))
-        .route("/ui/{*rest}", get(to_page))
-        .route("/icon.svg", get(async |headers: HeaderMap| named("icon.svg", &headers)))
+        .route("/ui", get(redirect_to_root))
+        .route("/ui/{*rest}", get(redirect_to_root))
+        .route("/icon.svg", get(async |headers: HeaderMap| serve_file("icon.svg", &headers)))
         .route("/assets/{*name}", get(asset))
 }
 
-/// Whether the page was there when this was compiled.
+/// Whether the web UI was embedded when this binary was compiled.
 pub fn is_built() -> bool {
     File::find(FILES, "index.html").is_some()
 }
 
-/// By a relative address, since a proxy may show the server below a path of its own.
-async fn to_page(uri: Uri) -> impl IntoResponse {
+/// Redirects to the root with a relative URL, because a proxy may serve the server under a path prefix.
+async fn redirect_to_root(uri: Uri) -> impl IntoResponse {
     let folders = uri.path().matches('/').count().saturating_sub(1);
     let location = if folders == 0 { "./".to_owned() } else { "../".repeat(folders) };
     (StatusCode::FOUND, [(header::LOCATION, location)])
 }
 
 async fn asset(Path(name): Path<String>, headers: HeaderMap) -> Response {
-    named(&format!("assets/{name}"), &headers)
+    serve_file(&format!("assets/{name}"), &headers)
 }
 
 fn page(headers: &HeaderMap) -> Response {
     match File::find(FILES, "index.html") {
-        Some(file) => file.answer(headers),
+        Some(file) => file.respond(headers),
         None => ([(header::CACHE_CONTROL, "no-store")], NO_PAGE).into_response(),
     }
 }
 
-fn named(path: &str, headers: &HeaderMap) -> Response {
+fn serve_file(path: &str, headers: &HeaderMap) -> Response {
     match File::find(FILES, path) {
-        Some(file) => file.answer(headers),
+        Some(file) => file.respond(headers),
         None => (StatusCode::NOT_FOUND, "404 page not found\n").into_response(),
     }
 }
