@@ -1,16 +1,16 @@
-//! Which right each path needs. A test finds every route of the program and fails for one that is not listed here; what is not listed needs
-//! `admin`.
+//! The right that each path requires. An unlisted path requires `admin`, and a test fails for every route of the program that is not listed
+//! here.
 
 use flamelake_auth::{Access, Right};
 
-/// Exact paths, and folders that end in `/`; the longest that fits counts.
+/// Exact paths, and prefixes that end in `/`. The longest match wins.
 const PATHS: &[(&str, Access)] = &[
-    // Kubelets and Prometheus send no tokens; these tell nothing of any tenant.
+    // Kubelets and Prometheus send no tokens. Without one, these paths reveal nothing about any tenant.
     ("/ready", Access::Open),
     ("/healthz", Access::Open),
     ("/metrics", Access::Open),
     ("/grpc.health.v1.Health/", Access::Open),
-    // The page: the same for everybody. What it asks for wants rights.
+    // The files of the web UI are the same for every user. The API calls that it makes require rights.
     ("/", Access::Open),
     ("/explore", Access::Open),
     ("/comparison", Access::Open),
@@ -19,9 +19,9 @@ const PATHS: &[(&str, Access)] = &[
     ("/ui/", Access::Open),
     ("/icon.svg", Access::Open),
     ("/assets/", Access::Open),
-    // Who has no session comes here for one.
+    // Users come here to get a session.
     ("/auth/", Access::Open),
-    // Of the program, not of any data.
+    // These describe the program and return no tenant data.
     ("/api/v1/status/buildinfo", Access::AnyToken),
     ("/capabilities.v1.FeatureFlagsService/", Access::AnyToken),
     ("/grpc.reflection.v1.ServerReflection/", Access::AnyToken),
@@ -61,7 +61,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/api/v1/delete", DELETE),
     ("/api/v1/delete/", DELETE),
     ("/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo", DELETE),
-    // The process, whatever tenant.
+    // These concern the process as a whole, not a tenant.
     ("/api/v1/status/config", ADMIN),
     ("/api/v1/status/config/", ADMIN),
     ("/compactor/status", ADMIN),
@@ -78,13 +78,13 @@ const WRITE_SETTINGS: Access = Access::Needs(Right::WriteSettings);
 const DELETE: Access = Access::Needs(Right::Delete);
 const ADMIN: Access = Access::Needs(Right::Admin);
 
-/// What the path needs.
+/// Returns the access that `path` requires.
 pub(crate) fn access(path: &str) -> Access {
-    listed(path).unwrap_or(ADMIN)
+    find_access(path).unwrap_or(ADMIN)
 }
 
-fn listed(path: &str) -> Option<Access> {
-    // Most differ in their first letter, which is quicker to compare than a text.
+fn find_access(path: &str) -> Option<Access> {
+    // Most paths differ in the letter after the slash, and comparing one byte is faster than comparing strings.
     let similar = PATHS.iter().filter(|(known, _)| known.as_bytes().get(1) == path.as_bytes().get(1));
     let fits = |known: &str| path == known || (known.len() > 1 && known.ends_with('/') && path.starts_with(known));
     let known = similar.filter(|(known, _)| fits(known)).max_by_key(|(known, _)| known.len());
@@ -145,7 +145,7 @@ mod tests {
         assert_eq!(of(PUSH), ["ShouldInitiateUpload", "UploadFinished", "Push"]);
     }
 
-    /// The literal paths of a source file's routes, without its tests.
+    /// Returns the literal paths of the routes in a source file, ignoring its tests.
     fn routes_of(source: &str) -> Vec<String> {
         let source = source.split("#[cfg(test)]").next().unwrap_or_default();
         let calls = source.split(".route(").skip(1).chain(source.split(".route_service(").skip(1));
@@ -180,9 +180,9 @@ mod tests {
         assert!(routes.len() > 50 && routes.iter().any(|path| path == "/ingester/flush"), "{routes:?}");
         routes.extend(METHODS.iter().map(|method| method.path.to_owned()));
         for route in routes {
-            // What stands in braces is the caller's.
+            // Turn path parameters in braces into ordinary segments.
             let path = route.replace(['{', '}', '*'], "x");
-            assert!(listed(&path).is_some(), "{route} needs a line in PATHS: which right opens it?");
+            assert!(find_access(&path).is_some(), "{route} needs a line in PATHS: which right opens it?");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Files of any format as pprof messages, for ad hoc profiles: read by the decoders of `/ingest`.
+//! Converts uploaded ad hoc files of any format to pprof, with the decoders of `/ingest`.
 
 use bytes::Bytes;
 use flamelake_distributor::read_file;
@@ -6,32 +6,32 @@ use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, Source, is_pa
 use flamelake_rpc::{RequestMemory, gunzip};
 use flamelake_tenant_documents::AdHocPprof;
 
-/// Samples a second of a JFR file's CPU events, unless the file says another rate. They are told in nanoseconds.
+/// The samples per second assumed for the CPU events of a JFR file that states no rate. The samples are reported as nanoseconds.
 const JFR_RATE: u32 = 100;
-/// Of a file once it is unpacked.
+/// The maximum size of a decompressed file.
 const UNPACKED_BYTES_MAX: usize = 256 << 20;
 const GZIP: [u8; 2] = [0x1f, 0x8b];
-/// People pack a file that is packed.
+/// Users sometimes compress a file that is already compressed.
 const GZIP_LAYERS_MAX: usize = 3;
-/// What a frame of a folded stack takes while it is read, if no other stack has it.
+/// The memory for decoding one frame of a folded stack that no other stack shares.
 const FRAME_BYTES: usize = 160;
-/// Text is told by its first bytes.
-const TEXT_LOOKED_AT: usize = 4096;
-/// What a byte takes beside that, and a byte of other formats.
+/// How many bytes at the start of a file are checked to decide whether it is text.
+const TEXT_PROBE_BYTES: usize = 4096;
+/// The memory per input byte: for text in addition to its frames, and for other formats in total.
 const TEXT_FACTOR: usize = 2;
 const BINARY_FACTOR: usize = 10;
 /// By default, `/ingest` accepts profiles of this size. It reads any file within that limit, because most of a file only repeats stacks.
 const PUSH_PROFILE_BYTES_MAX: usize = 4 << 20;
-/// What the tables of such a profile take while they are built.
+/// The memory for building the tables of a profile of that size.
 const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
-/// What a list or an object of JSON takes once it is parsed, and any other value.
+/// The memory for a parsed JSON array or object, and for any other JSON value.
 const JSON_CONTAINER_BYTES: usize = 64;
 const JSON_VALUE_BYTES: usize = 8;
-/// Whoever uploads a file wants to see all of it.
+/// Only the size is limited, because a user who uploads a file wants to see all of it.
 const LIMITS: DecodeLimits = DecodeLimits::of_bytes(UNPACKED_BYTES_MAX);
 
-/// The profiles of a file; the error is told to the user. What it becomes is charged to the request before it does.
-pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
+/// Decodes the profiles of a file. The request is charged for the memory before decoding. The error is a message for the user.
+pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let memory = RequestMemory::current();
     let mut plain = file.clone();
     for _ in 0..GZIP_LAYERS_MAX {
@@ -39,16 +39,16 @@ pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
             plain = gunzip(&plain, UNPACKED_BYTES_MAX, &memory).map_err(|error| error.message)?;
         }
     }
-    // What it would become is charged by its bytes, so none may be hidden within.
+    // The memory estimate is based on the size of the file, so another layer of compression would defeat it.
     if is_packed(&plain) {
         return Err("the file is packed by Zstandard or LZ4, or too often: unpack it, or pack it by gzip".to_owned());
     }
-    let worst_bytes = grown(&plain);
-    let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes(&plain)).min(worst_bytes);
+    let worst_bytes = decoded_bytes_estimate(&plain);
+    let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes_estimate(&plain)).min(worst_bytes);
     let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.take(usual_bytes).map_err(|error| error.message)?;
     let format = Format::of(&plain).map_err(|error| error.to_string());
-    // Only a format that is converted is bounded by the size of its profile.
+    // Only a format that is converted can be limited by the size of its profile. For the others, charge the worst case.
     if matches!(format, Ok(Format::Pprof) | Err(_)) {
         take_the_rest()?;
     }
@@ -62,7 +62,7 @@ pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         until_ns: 2_000_000_000,
         is_now: true,
         has_time: true,
-        // Stacks without types are counted, not measured: their values stay as they are.
+        // A rate of 0 keeps the values of untyped stacks as counts, instead of converting them to time.
         sample_rate: if format == Format::Jfr { JFR_RATE } else { 0 },
         spy: "unknown".to_owned(),
     };
@@ -73,15 +73,16 @@ pub(crate) fn pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         // Only a file with a larger profile is charged for the worst case.
         _ => take_the_rest().and_then(|()| read(LIMITS.bytes_max).map_err(|refused| refused.to_string()))?,
     };
-    let of_series = |series: PushSeries| {
+    let series_pprofs = |series: PushSeries| {
         let name = series.label("__name__").to_owned();
         series.profiles.into_iter().map(move |one| AdHocPprof { name: name.clone(), pprof: one.content.into_pprof() })
     };
-    Ok(decoded.series.into_iter().flat_map(of_series).collect())
+    Ok(decoded.series.into_iter().flat_map(series_pprofs).collect())
 }
 
-/// What a file takes beside the tables of its profile. JSON is parsed whole; the other formats are read in place.
-fn parsed_bytes(plain: &[u8]) -> usize {
+/// Estimates the memory for parsing a file, excluding the tables of its profile. JSON is parsed into a tree, and other formats are read in
+/// place.
+fn parsed_bytes_estimate(plain: &[u8]) -> usize {
     if !matches!(plain.trim_ascii_start().first(), Some(b'{' | b'[')) {
         return plain.len() / 2;
     }
@@ -89,10 +90,10 @@ fn parsed_bytes(plain: &[u8]) -> usize {
     containers * JSON_CONTAINER_BYTES + memchr::memchr_iter(b',', plain).count() * JSON_VALUE_BYTES
 }
 
-/// Most that a file becomes on its way, told before it is looked at. Frames of text become nodes of a tree, and what is left of them entries
-/// of a profile; other formats grow with their bytes.
-fn grown(plain: &[u8]) -> usize {
-    let mut start = plain.iter().take(TEXT_LOOKED_AT);
+/// Estimates the worst-case memory for decoding a file, without decoding it. Each frame of a text format can become a tree node and then an
+/// entry of a profile. Other formats grow in proportion to their size.
+fn decoded_bytes_estimate(plain: &[u8]) -> usize {
+    let mut start = plain.iter().take(TEXT_PROBE_BYTES);
     let is_text = start.all(|byte| *byte >= b' ' || byte.is_ascii_whitespace());
     if is_text && !plain.trim_ascii_start().starts_with(b"{") {
         return memchr::memchr2_iter(b';', b'\n', plain).count() * FRAME_BYTES + plain.len() * TEXT_FACTOR;
@@ -109,7 +110,7 @@ mod tests {
 
     #[test]
     fn files_become_profiles() {
-        let of = |file: &[u8]| pprofs(&Bytes::copy_from_slice(file));
+        let of = |file: &[u8]| decode_pprofs(&Bytes::copy_from_slice(file));
         let names = |file: &[u8]| of(file).unwrap().into_iter().map(|one| one.name).collect::<Vec<_>>();
         assert_eq!(names(&ProfileBuilder::cpu().time_ns(1).folded("main;a 1").gzip()), ["adhoc"]);
         assert_eq!(names(b"main;a 3\nmain;b 4\n"), ["process_cpu"]);

@@ -1,4 +1,4 @@
-//! Plain HTTP routes for operators (docs/http-api.md).
+//! The routes for readiness, metrics, build information, the configuration and flushing (docs/http-api.md).
 
 use std::sync::Arc;
 
@@ -21,16 +21,16 @@ use serde_json::json;
 
 use crate::contribution::Contribution;
 
-/// What the routes tell about.
+/// The state that these routes report.
 #[derive(Clone)]
 pub(crate) struct Admin {
     pub(crate) readiness: Arc<Readiness>,
     pub(crate) registry: Registry,
-    /// Of traced requests.
+    /// The exemplars of traced requests.
     pub(crate) exemplars: Exemplars,
-    /// The ingester of this process.
+    /// The ingester of this process, if it has one.
     pub(crate) ingester: Option<Arc<dyn IngesterApi>>,
-    /// The resolved configuration, what differs from the defaults, and the defaults, as YAML without secrets.
+    /// The resolved configuration, its differences from the defaults, and the defaults. Each is YAML without secrets.
     pub(crate) config: Arc<ConfigTexts>,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct ConfigTexts {
     pub(crate) defaults: String,
 }
 
-/// What operators do and read; `rpc` and `routes` are for everybody.
+/// Returns the routes and methods for operators. Those of [`rpc`] and [`routes`] are for all clients.
 pub(crate) fn contribution(admin: Admin) -> Contribution {
     let operators = App::new().rpc(config_rpc(&admin.config));
     let operators = operators.plain(operator_routes(admin.clone())).plain(config_routes(admin));
@@ -53,7 +53,7 @@ fn operator_routes(admin: Admin) -> Router {
     Router::new().route("/ingester/flush", post(flush)).with_state(admin)
 }
 
-/// What anybody may ask, from the first moment on.
+/// The routes that every client may call, and that already respond while the process starts.
 pub(crate) fn starting_routes(admin: Admin) -> Router {
     Router::new()
         .route("/ready", get(ready))
@@ -62,12 +62,12 @@ pub(crate) fn starting_routes(admin: Admin) -> Router {
         .with_state(admin)
 }
 
-/// Routes of the public and the admin port.
+/// The routes that both the public port and the admin port serve.
 pub(crate) fn routes(admin: Admin) -> Router {
     starting_routes(admin).route("/api/v1/status/buildinfo", get(build_info))
 }
 
-/// The same as methods (`status.v1.StatusService`), for those who speak gRPC or Connect.
+/// Serves the configuration through `status.v1.StatusService`, for gRPC and Connect clients.
 fn config_rpc(config: &ConfigTexts) -> RpcRouter {
     let texts = [
         ("/status.v1.StatusService/GetConfig", config.all.clone()),
@@ -83,7 +83,7 @@ fn config_rpc(config: &ConfigTexts) -> RpcRouter {
     })
 }
 
-/// What the program is, as a method.
+/// Serves the build information as an RPC method.
 pub(crate) fn rpc() -> RpcRouter {
     RpcRouter::new().unary_without_tenant(
         "/status.v1.StatusService/GetBuildInfo",
@@ -100,7 +100,7 @@ pub(crate) fn rpc() -> RpcRouter {
     )
 }
 
-/// How the process is configured.
+/// The routes that show the configuration.
 fn config_routes(admin: Admin) -> Router {
     Router::new()
         .route("/config", get(config))
@@ -119,14 +119,15 @@ async fn ready(State(admin): State<Admin>) -> Response {
     }
 }
 
-/// Prometheus text; OpenMetrics where it says more, and is taken. Tenants by name only for those who may see them.
+/// Serves the Prometheus text format, or OpenMetrics if there are exemplars and the client accepts it. Tenants are named only to callers
+/// who may see them.
 async fn metrics(
     State(admin): State<Admin>,
-    shown: Option<Extension<VisibleTenants>>,
+    visible: Option<Extension<VisibleTenants>>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
-    let shown = shown.map(|Extension(shown)| shown).unwrap_or_default();
-    let text = flamelake_telemetry::encode_for(&admin.registry, &|tenant| shown.has(tenant))
+    let visible = visible.map(|Extension(visible)| visible).unwrap_or_default();
+    let text = flamelake_telemetry::encode_for(&admin.registry, &|tenant| visible.has(tenant))
         .map_err(|error| StatusError::internal(error.to_string()))?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     if accepted.contains("application/openmetrics-text") && !admin.exemplars.is_empty() {
@@ -156,18 +157,18 @@ fn yaml(text: &str) -> Response {
     ([(header::CONTENT_TYPE, YAML)], text.to_owned()).into_response()
 }
 
-/// Indented for who accepts `application/json+pretty`.
+/// Serves the build information. It is indented if the client accepts `application/json+pretty`.
 async fn build_info(headers: HeaderMap) -> Response {
     let build = BuildInfo::current();
-    let told = json!({"status": "success", "data": {
+    let body = json!({"status": "success", "data": {
         "version": build.version, "revision": build.revision, "branch": "", "buildUser": "", "buildDate": "", "goVersion": "",
     }});
     let is_pretty =
         |value: &axum::http::HeaderValue| value.to_str().is_ok_and(|text| text.contains("application/json+pretty"));
     if headers.get_all(header::ACCEPT).iter().any(is_pretty) {
-        return ([(header::CONTENT_TYPE, "application/json+pretty")], format!("{told:#}")).into_response();
+        return ([(header::CONTENT_TYPE, "application/json+pretty")], format!("{body:#}")).into_response();
     }
-    Json(told).into_response()
+    Json(body).into_response()
 }
 
 #[derive(Deserialize)]
@@ -175,7 +176,7 @@ struct FlushScope {
     tenant: Option<String>,
 }
 
-/// Cuts the heads and answers when their blocks are committed; the status reflects the result.
+/// Writes the heads as blocks, and responds when they are committed. The status reflects the result.
 async fn flush(State(admin): State<Admin>, Query(scope): Query<FlushScope>) -> Result<Response, HttpError> {
     let tenant = scope.tenant.as_deref().map(TenantId::parse).transpose();
     let tenant = tenant.map_err(|error| StatusError::invalid_argument(error.to_string()))?;

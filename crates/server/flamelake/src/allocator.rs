@@ -1,7 +1,9 @@
-//! Where jemalloc keeps memory that is free again. On its own it has four arenas a core, and gives nothing back for ten seconds: under load
-//! that was a third of all memory. Here threads share an arena a core, and what is free for a second goes back to the system.
+//! Tunes how jemalloc keeps freed memory.
 //!
-//! `_RJEM_MALLOC_CONF` comes first: what it says of arenas or of decay stays.
+//! By default it uses four arenas per core and returns nothing to the system for ten seconds. Under load, that was a third of all memory.
+//! With these settings, threads share one arena per core, and memory that is free for a second is returned.
+//!
+//! `_RJEM_MALLOC_CONF` takes precedence for whatever it sets about arenas or decay.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -9,10 +11,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tikv_jemalloc_ctl::{Access as _, AsName as _};
 use tracing::debug;
 
-/// How long free memory waits to be used again.
+/// How long freed memory is kept for reuse.
 const DECAY_MS: isize = 1000;
 
-/// The arenas of the process. Cheap to clone.
+/// Assigns threads to arenas in turn. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Arenas {
     count: u32,
@@ -20,18 +22,18 @@ pub(crate) struct Arenas {
 }
 
 impl Arenas {
-    /// Call it before there are other threads.
+    /// Configures the decay. Call it before other threads are started.
     pub(crate) fn prepare() -> Self {
         let set_by_operator = std::env::var("_RJEM_MALLOC_CONF").unwrap_or_default();
         if !set_by_operator.contains("decay") {
-            // The first is that of this thread; the others take the default when they begin.
+            // Arena 0 already exists for this thread, so it is set directly. The others take the defaults when they are created.
             for (name, after_ms) in [
                 (&b"arenas.dirty_decay_ms\0"[..], DECAY_MS),
                 (b"arenas.muzzy_decay_ms\0", 0),
                 (b"arena.0.dirty_decay_ms\0", DECAY_MS),
                 (b"arena.0.muzzy_decay_ms\0", 0),
             ] {
-                tell(name.name().write(after_ms));
+                log_failure(name.name().write(after_ms));
             }
         }
         let cores = u32::try_from(flamelake_runtime::cores()).unwrap_or(1);
@@ -39,17 +41,17 @@ impl Arenas {
         Self { count, joined: Arc::default() }
     }
 
-    /// Gives the thread that calls this its arena.
+    /// Binds the calling thread to the next arena.
     pub(crate) fn join(&self) {
         if self.count > 0 {
             let arena = self.joined.fetch_add(1, Ordering::Relaxed) % self.count;
-            tell(b"thread.arena\0".name().write(arena));
+            log_failure(b"thread.arena\0".name().write(arena));
         }
     }
 }
 
-/// Only memory is at stake.
-fn tell(result: Result<(), tikv_jemalloc_ctl::Error>) {
+/// A failed setting only costs memory, so it is logged and otherwise ignored.
+fn log_failure(result: Result<(), tikv_jemalloc_ctl::Error>) {
     if let Err(error) = result {
         debug!(%error, "jemalloc takes no advice");
     }

@@ -1,4 +1,5 @@
-//! The bucket of this process, and who decides its puts-if-absent: the store, or etcd where the store cannot (`log.arbiter`).
+//! Opens the bucket, and selects what decides between concurrent put-if-absent requests: the object store, or etcd if the store cannot
+//! (`log.arbiter`).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,10 +15,10 @@ use tracing::{info, warn};
 
 use crate::config::ServerSettings;
 
-/// No put takes so long; what is older was left by a crash.
-const LEFT_BEHIND: Duration = Duration::from_secs(24 * 3600);
+/// No put takes this long, so anything older was left by a crash.
+const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// The bucket that the configuration names. No request is made yet.
+/// Opens the configured bucket without sending a request.
 pub(crate) fn open_bucket(
     settings: &ServerSettings,
     clock: &SharedClock,
@@ -29,7 +30,7 @@ pub(crate) fn open_bucket(
         return Ok(bucket);
     }
     let names = EtcdNames::new(&settings.ring, Arc::clone(clock))?;
-    Ok(bucket.with_arbiter(Arc::new(ByEtcd(names))))
+    Ok(bucket.with_arbiter(Arc::new(EtcdArbiter(names))))
 }
 
 /// Refuses a `log.arbiter` that cannot work.
@@ -48,7 +49,8 @@ pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// As [`open_bucket`], for those who look at what a server left: a folder that is not there has a wrong name, and is not created.
+/// Like [`open_bucket`], for commands that inspect existing data. A missing folder is an error and is not created, because its name must be
+/// wrong.
 pub(crate) fn open_existing_bucket(
     settings: &ServerSettings,
     clock: &SharedClock,
@@ -62,16 +64,16 @@ pub(crate) fn open_existing_bucket(
     open_bucket(settings, clock, registry)
 }
 
-/// Clears away what crashes left; without an arbiter nothing. What fails is left to the next start.
+/// Removes what crashed puts left behind. Does nothing without an arbiter. After a failure, the next start tries again.
 pub(crate) async fn sweep(bucket: &Bucket) {
-    match bucket.sweep_arbiter(LEFT_BEHIND).await {
+    match bucket.sweep_arbiter(ABANDONED_AFTER).await {
         Ok((0, 0)) => {}
         Ok((names, objects)) => info!(names, objects, "what crashed puts left was swept"),
         Err(error) => warn!(error = &error as &dyn std::error::Error, "what crashed puts left was not swept"),
     }
 }
 
-/// Logs and merged blocks are deleted all the time; a bucket that keeps old versions needs a rule that removes them.
+/// Warns if the bucket keeps old versions. Logs and merged blocks are deleted constantly, so such a bucket needs a lifecycle rule.
 pub(crate) async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
     if !tells_versions(settings) {
         return;
@@ -85,16 +87,16 @@ pub(crate) async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings)
     }
 }
 
-/// Does a version of an object mean that old ones are kept?
+/// Whether a version ID on an object shows that the bucket keeps old versions. Google Cloud Storage, for example, gives every object one.
 pub(crate) fn tells_versions(settings: &ServerSettings) -> bool {
     matches!(settings.storage.backend.as_str(), "s3" | "azure")
 }
 
 #[derive(Debug)]
-struct ByEtcd(EtcdNames);
+struct EtcdArbiter(EtcdNames);
 
 #[async_trait]
-impl Arbiter for ByEtcd {
+impl Arbiter for EtcdArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
         Ok(self.0.bind(name, holder).await?)
     }

@@ -1,4 +1,4 @@
-//! All sections in one: the only place that knows every key.
+//! Combines all configuration sections. This is the only place that knows every key.
 
 mod self_profiling;
 
@@ -73,39 +73,39 @@ flamelake_config::section! {
             pub grpc_tls: flamelake_rpc::tls::GrpcTlsConfig,
             /// TLS of the admin port.
             pub admin_tls: flamelake_rpc::tls::AdminTlsConfig,
-            /// Who people are.
+            /// Single sign-on.
             pub sign_on: SignOnConfig,
             /// Logs and traces.
             pub telemetry: flamelake_telemetry::TelemetryConfig,
-            /// Where everything durable lies.
+            /// The object store.
             pub storage: flamelake_object_storage::StorageConfig,
             /// The write path.
             pub distributor: flamelake_distributor::DistributorConfig,
-            /// The head.
+            /// The ingester and its head.
             pub ingester: flamelake_ingester::IngesterConfig,
-            /// The log.
+            /// The write-ahead log.
             pub journal: flamelake_journal::JournalConfig,
             /// Calls between members of the cluster.
             pub peers: flamelake_rpc::peer::PeerConfig,
-            /// Who is a member of the cluster.
+            /// Cluster membership.
             pub ring: flamelake_ring::RingConfig,
-            /// Lists of blocks.
+            /// The catalogs of blocks.
             pub catalog: flamelake_catalog::CatalogConfig,
             /// Reading of blocks.
             pub store_gateway: flamelake_store_gateway::StoreGatewayConfig,
-            /// Names for addresses of native code.
+            /// Symbolisation of native code.
             pub symbolizer: flamelake_debuginfo::SymbolizerConfig,
             /// The query API.
             pub querier: flamelake_querier::QuerierConfig,
             /// Source code beside profiles.
             pub vcs: flamelake_vcs::VcsConfig,
-            /// Metrics of profiles.
+            /// Recording rules, which turn profiles into metrics.
             pub recording_rules: flamelake_recording_rules::RecordingRulesConfig,
-            /// Retention.
+            /// Compaction and retention.
             pub compactor: flamelake_compactor::CompactorConfig,
             /// Profiles of the server itself.
             pub self_profiling: SelfProfilingConfig,
-            /// Bounds for each tenant.
+            /// The default limits per tenant.
             pub limits: flamelake_config::Limits,
         }
     }
@@ -117,7 +117,8 @@ impl ServerSettings {
         !self.ring.etcd.endpoints.is_empty()
     }
 
-    /// Where the log is by default if the storage is a folder: one folder is the whole state then.
+    /// The default folder of the write-ahead log with the `filesystem` backend. It is inside the storage folder, so that one folder holds
+    /// all state.
     pub(crate) fn log_folder_beside_blocks(&self) -> Option<PathBuf> {
         let storage = &self.storage;
         (storage.backend == "filesystem").then(|| Path::new(&storage.filesystem.dir).join(&storage.prefix).join("log"))

@@ -1,50 +1,51 @@
-//! What a part of the server adds to the process: routes, RPC methods and tasks. Each part returns its own. What they contribute is put together in
-//! `server::run` and `wiring::build`, one line for each.
+//! The routes, RPC methods and tasks that one part of the server adds to the process. `server::run` and `wiring::build` combine the
+//! contributions of all parts.
 
 use axum::Router;
 use flamelake_cluster::Life;
 use flamelake_rpc::App;
 use tokio_util::sync::CancellationToken;
 
-/// Begins something that runs for as long as the process.
+/// Starts something that runs for the lifetime of the process.
 pub(crate) type Task = Box<dyn FnOnce(&mut Life) + Send>;
 
-/// See the module. The default adds nothing.
+/// The routes and tasks of one part of the server, grouped by port. The default is empty.
 #[derive(Default)]
 pub(crate) struct Contribution {
-    /// On the public port: for users.
+    /// Routes for users, on the public port.
     pub(crate) public: App,
-    /// The query API alone: the tools of `/mcp` ask it.
+    /// Only the query API, which the tools of `/mcp` call.
     pub(crate) queries: Option<App>,
-    /// On the admin port, or on the public one if there is no admin port: for operators.
+    /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
     pub(crate) operators: App,
-    /// As `operators`. Where users need tokens, also on the public port: they may delete their own data.
+    /// The delete API, which is served like `operators`. If tokens are required, it is also on the public port, so that users can delete
+    /// their own data.
     pub(crate) deletes: Router,
-    /// On the internal port: for other members of the cluster.
+    /// Services for other members of the cluster, on the internal port.
     pub(crate) members: App,
     pub(crate) tasks: Vec<Task>,
 }
 
 impl Contribution {
-    /// Adds a task that works until the token is cancelled.
+    /// Adds a task that runs until the token is cancelled.
     pub(crate) fn task<F: Future<Output = ()> + Send + 'static>(
         self,
         name: &'static str,
         work: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) -> Self {
-        self.living(move |life| life.background(name, work))
+        self.on_start(move |life| life.background(name, work))
     }
 
-    /// Adds a task that may run out of things to do, as in a process that has no use for it.
-    pub(crate) fn chore(self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) -> Self {
+    /// Adds a task that may finish early without stopping the process, for example because it has nothing to do here.
+    pub(crate) fn finite_task(self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) -> Self {
         self.task(name, |stop| async move {
             stop.run_until_cancelled(work).await;
             stop.cancelled().await;
         })
     }
 
-    /// Adds something that has a stage of its own in the life of the process.
-    pub(crate) fn living(mut self, start: impl FnOnce(&mut Life) + Send + 'static) -> Self {
+    /// Adds a callback that registers its own stage in the lifecycle of the process.
+    pub(crate) fn on_start(mut self, start: impl FnOnce(&mut Life) + Send + 'static) -> Self {
         self.tasks.push(Box::new(start));
         self
     }
@@ -63,7 +64,7 @@ impl Contribution {
 }
 
 impl FromIterator<Self> for Contribution {
-    /// Two with the same route are a bug of ours, which panics.
+    /// Panics if two parts have the same route, which is a bug.
     fn from_iter<T: IntoIterator<Item = Self>>(parts: T) -> Self {
         parts.into_iter().fold(Self::default(), Self::merge)
     }

@@ -1,4 +1,4 @@
-//! How much room the disks have on which this process keeps something: asked of the system at every scrape.
+//! Metrics for the size and the free space of the disks that this process uses. They are read from the system at every scrape.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use prometheus::{GaugeVec, Opts, Registry};
 use crate::config::ServerSettings;
 use crate::wiring::log_url;
 
-/// A folder and what lies there: `blocks`, `log` or `cache`.
+/// The purpose of a folder (`blocks`, `log` or `cache`) and its path.
 type Folder = (&'static str, PathBuf);
 
 struct Disks {
@@ -18,7 +18,7 @@ struct Disks {
     size: GaugeVec,
 }
 
-/// Registers the figures of every folder that this process uses; none if all lies in a bucket.
+/// Registers the metrics of every folder that this process uses. They have no series if everything is in a bucket.
 pub(crate) fn register(settings: &ServerSettings, registry: &Registry) -> Result<(), prometheus::Error> {
     let gauge = |name: &str, help: &str| GaugeVec::new(Opts::new(name, help), &["use"]);
     let disks = Disks {
@@ -35,7 +35,7 @@ pub(crate) fn register(settings: &ServerSettings, registry: &Registry) -> Result
     registry.register(Box::new(disks))
 }
 
-/// Of the blocks first: the log may lie in it.
+/// Returns the folders in use. The folder of blocks comes first, because the log may be inside it.
 pub(crate) fn folders(settings: &ServerSettings) -> Vec<Folder> {
     let mut folders = Vec::new();
     if settings.storage.backend == "filesystem" {
@@ -58,7 +58,7 @@ impl Collector for Disks {
 
     fn collect(&self) -> Vec<MetricFamily> {
         for (what, folder) in &self.folders {
-            // A folder that is not there yet has no disk.
+            // This fails for a folder that does not exist yet, which is then left out.
             for (gauge, bytes) in
                 [(&self.available, fs4::available_space(folder)), (&self.size, fs4::total_space(folder))]
             {

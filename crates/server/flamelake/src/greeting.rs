@@ -1,4 +1,4 @@
-//! What a server that is ready says to the person who started it.
+//! The message that the server prints when it is ready.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -10,12 +10,12 @@ use tracing::{info, warn};
 use crate::config::ServerSettings;
 use crate::ports::Listening;
 
-/// Tells where to push and where to look, and warns of an open port.
+/// Prints where to push and where to view profiles, and warns if the port is unprotected.
 pub(crate) fn greet(settings: &ServerSettings, listening: &Listening, took: Duration) {
     warn_if_open(settings, listening.public);
     let scheme = if listening.has_tls { "https" } else { "http" };
     let url = format!("{scheme}://{}", reachable(listening.public));
-    // It is on the admin port where there is one.
+    // If there is an admin port, `/config` is served only there.
     let config = if settings.admin_listen_port == 0 { format!(" {url}/config") } else { String::new() };
     let ports = &listening.ports;
     info!(version = %BuildInfo::current(), url, ports, milliseconds = took.as_millis() as u64, "ready");
@@ -30,16 +30,17 @@ pub(crate) fn greet(settings: &ServerSettings, listening: &Listening, took: Dura
             other => other,
         },
     );
-    // Nobody may be reading standard output; that is no reason to stop.
+    // Ignore errors, because a closed standard output must not stop the server.
     let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
-/// Where a person on this machine finds the port.
+/// Returns the address at which a user on this machine reaches the port.
 fn reachable(address: SocketAddr) -> SocketAddr {
     if address.ip().is_unspecified() { ([127, 0, 0, 1], address.port()).into() } else { address }
 }
 
-/// Everybody who reaches the port may push and query, as with the defaults of every such server; nobody should learn that too late.
+/// Warns if every client on the network can push and query. That is the usual default for this kind of server, but operators should learn
+/// of it early.
 fn warn_if_open(settings: &ServerSettings, address: SocketAddr) {
     let asks = !settings.auth_tokens_file.is_empty() || settings.http_tls.client_auth == "require";
     if !asks && !address.ip().to_canonical().is_loopback() {

@@ -1,4 +1,4 @@
-//! Who may come in at the ports for clients: by request tokens, or signed on in the web UI.
+//! Builds the guard of the public port and the admin port from the settings for tokens and single sign-on.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::process::Process;
 use crate::reload::Reloader;
 use crate::sign_on;
 
-/// The guard, and the routes by which people sign on.
+/// Returns the guard, and the routes of single sign-on if it is enabled.
 pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result<(Guard, Contribution)> {
     let Process { settings, clock, registry, .. } = process;
     let tokens = match settings.auth_tokens_file.as_str() {

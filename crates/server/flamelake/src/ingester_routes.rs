@@ -1,5 +1,5 @@
-//! Routes that lead an ingester through its life (docs/http-api.md#ingesters): before a scale-down, before its disk goes.
-//! Only POST and DELETE change anything, so that no browser does it by following a link.
+//! Routes that prepare an ingester for a scale-down or for the removal of its disk (docs/http-api.md#ingesters). Only POST and DELETE
+//! change anything, so that a browser cannot trigger them by following a link.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,15 +19,15 @@ use tracing::info;
 
 use crate::contribution::Contribution;
 
-/// The ingester of this process and its place in the ring.
+/// The state of these routes: the ingester of this process and its membership in the ring.
 #[derive(Clone)]
-pub(crate) struct IngesterPlace {
+pub(crate) struct IngesterControl {
     cluster: Arc<Cluster>,
     ingester: Option<Arc<Ingester>>,
     readiness: Arc<Readiness>,
 }
 
-impl IngesterPlace {
+impl IngesterControl {
     pub(crate) fn new(cluster: &Arc<Cluster>, ingester: Option<&Arc<Ingester>>, readiness: &Arc<Readiness>) -> Self {
         Self { cluster: Arc::clone(cluster), ingester: ingester.cloned(), readiness: Arc::clone(readiness) }
     }
@@ -39,29 +39,30 @@ impl IngesterPlace {
     }
 }
 
-/// For operators.
-pub(crate) fn contribution(place: IngesterPlace) -> Contribution {
-    Contribution { operators: App::new().plain(routes(place)), ..Contribution::default() }
+/// Returns the routes, which are for operators.
+pub(crate) fn contribution(control: IngesterControl) -> Contribution {
+    Contribution { operators: App::new().plain(routes(control)), ..Contribution::default() }
 }
 
-fn routes(place: IngesterPlace) -> Router {
+fn routes(control: IngesterControl) -> Router {
     Router::new()
         .route("/ingester/shutdown", post(shutdown))
-        .route("/ingester/prepare-shutdown", get(prepared).post(prepare).delete(do_not_prepare))
+        .route("/ingester/prepare-shutdown", get(prepared).post(prepare).delete(cancel_prepare))
         .route(
             "/ingester/prepare-instance-ring-downscale",
-            get(read_only_since).post(read_only).delete(take_writes_again),
+            get(read_only_since).post(make_read_only).delete(clear_read_only),
         )
-        .with_state(place)
+        .with_state(control)
 }
 
-/// Refuses pushes, commits everything and leaves the ring; then the process answers queries until SIGTERM and is not ready.
-async fn shutdown(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    let ingester = place.ingester()?;
+/// Refuses further pushes, commits everything and leaves the ring. The process then reports that it is not ready, but answers queries until
+/// SIGTERM.
+async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    let ingester = control.ingester()?;
     info!("shutdown of the ingester was asked for");
-    place.readiness.set("ingester", false);
-    place.cluster.retire().await;
-    let finished = place.cluster.leave(Some(ingester), Duration::ZERO).await;
+    control.readiness.set("ingester", false);
+    control.cluster.retire().await;
+    let finished = control.cluster.leave(Some(ingester), Duration::ZERO).await;
     if !finished {
         let message =
             "not everything could be committed: the log has it still; see the log of this process, and try again";
@@ -70,40 +71,41 @@ async fn shutdown(State(place): State<IngesterPlace>) -> Result<Response, HttpEr
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn prepared(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    place.ingester()?;
-    Ok(Json(json!({ "prepared": place.cluster.leaves_at_stop() })).into_response())
+async fn prepared(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    control.ingester()?;
+    Ok(Json(json!({ "prepared": control.cluster.leaves_at_stop() })).into_response())
 }
 
-/// At the next SIGTERM everything is committed, whatever `ring.unregister-on-shutdown` says and wherever the log lies.
-async fn prepare(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    place.ingester()?;
-    place.cluster.prepare_to_leave(true);
+/// Makes the next SIGTERM commit everything, regardless of `ring.unregister-on-shutdown` and of where the log is stored.
+async fn prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    control.ingester()?;
+    control.cluster.prepare_to_leave(true);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn do_not_prepare(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    place.ingester()?;
-    place.cluster.prepare_to_leave(false);
+async fn cancel_prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    control.ingester()?;
+    control.cluster.prepare_to_leave(false);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn read_only_since(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    place.ingester()?;
-    Ok(since(place.cluster.read_only_since_ms()))
+async fn read_only_since(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    control.ingester()?;
+    Ok(timestamp_response(control.cluster.read_only_since_ms()))
 }
 
-/// No new pushes; it is asked still. `timestamp`: Unix seconds since when, 0 = it takes pushes.
-async fn read_only(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    place.ingester()?;
-    Ok(since(place.cluster.set_read_only(true).await.map_err(|error| StatusError::from_coded(&error))?))
+/// Stops new pushes to the ingester, which still answers queries. `timestamp` in the response is when that began, in Unix seconds, or 0 if
+/// it accepts pushes.
+async fn make_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    control.ingester()?;
+    Ok(timestamp_response(control.cluster.set_read_only(true).await.map_err(|error| StatusError::from_coded(&error))?))
 }
 
-async fn take_writes_again(State(place): State<IngesterPlace>) -> Result<Response, HttpError> {
-    place.ingester()?;
-    Ok(since(place.cluster.set_read_only(false).await.map_err(|error| StatusError::from_coded(&error))?))
+async fn clear_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
+    control.ingester()?;
+    Ok(timestamp_response(control.cluster.set_read_only(false).await.map_err(|error| StatusError::from_coded(&error))?))
 }
 
-fn since(ms: Option<i64>) -> Response {
+fn timestamp_response(ms: Option<i64>) -> Response {
     Json(json!({ "timestamp": ms.map_or(0, |ms| ms / 1000) })).into_response()
 }

@@ -1,4 +1,4 @@
-//! Unfinished files of a killed process, removed from a bucket that is a folder before this one writes to it.
+//! Removes the unfinished files that a killed process left in a `filesystem` bucket, before this process writes to it.
 
 use std::io;
 use std::path::Path;
@@ -10,23 +10,25 @@ use tracing::{info, warn};
 
 use crate::config::ServerSettings;
 
-/// In a folder that members of a ring share, others may be writing: no file takes them so long.
-const OTHERS_WRITE_WITHIN: Duration = Duration::from_secs(24 * 3600);
+/// In a folder that the members of a ring share, others may still be writing. No write takes this long.
+const WRITE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// What this server writes in a bucket. People have files of their own beside it: many projects have a folder `data`.
-const OURS: [&str; 3] = ["log", "probe", "tenants"];
+/// The folders that this server writes in a bucket. Users may have their own files beside them, because many projects already have a folder
+/// `data`.
+const SERVER_FOLDERS: [&str; 3] = ["log", "probe", "tenants"];
 
-/// See the module. A folder that cannot be read is found out by the first query; this only tells.
+/// Removes the files. Failures are only logged, because the first query will report an unreadable folder.
 pub(crate) async fn remove(settings: &ServerSettings, clock: &SharedClock) {
     if settings.storage.backend != "filesystem" {
         return;
     }
     let is_alone = settings.ring.etcd.endpoints.is_empty();
     let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(u64::try_from(clock.unix_nanos()).unwrap_or(0));
-    // Alone, also what bears a time to come, after a clock was set back.
-    let before = if is_alone { now + OTHERS_WRITE_WITHIN } else { now - OTHERS_WRITE_WITHIN };
+    // A single server also removes files with a time in the future, which occur after the clock was set back.
+    let before = if is_alone { now + WRITE_TIME_MAX } else { now - WRITE_TIME_MAX };
     let folder = Path::new(&settings.storage.filesystem.dir).join(&settings.storage.prefix);
-    let clean = move || OURS.iter().map(|name| remove_leftovers(&folder.join(name), before)).sum::<io::Result<u64>>();
+    let clean =
+        move || SERVER_FOLDERS.iter().map(|name| remove_leftovers(&folder.join(name), before)).sum::<io::Result<u64>>();
     match flamelake_runtime::spawn_blocking(clean).await {
         Ok(Ok(0)) => {}
         Ok(Ok(files)) => info!(files, "unfinished files of a killed process are removed"),

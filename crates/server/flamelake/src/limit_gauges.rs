@@ -1,4 +1,4 @@
-//! The limits as figures: what everyone has, and where a tenant has something else. Asked at every scrape, so a file that is read again shows.
+//! Exports the default limits and each tenant's overrides as metrics. They are read at every scrape, so they follow a reloaded file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ struct LimitGauges {
     overrides: GaugeVec,
 }
 
-/// Registers a figure for each limit that is a number: durations in seconds, switches as 0 and 1.
+/// Registers a gauge for each numeric limit. Durations are in seconds, and switches are 0 or 1.
 pub(crate) fn register(limits: &Arc<TenantLimits>, registry: &Registry) -> Result<(), prometheus::Error> {
     let gauges = LimitGauges {
         limits: Arc::clone(limits),
@@ -33,15 +33,15 @@ pub(crate) fn register(limits: &Arc<TenantLimits>, registry: &Registry) -> Resul
     registry.register(Box::new(gauges))
 }
 
-/// (name, figure) of each limit that is a number.
-fn figures(limits: &Limits) -> Vec<(&'static str, f64)> {
-    let figure = |kind: &str, text: &str| match kind {
+/// Returns the name and the value of each numeric limit.
+fn numeric_limits(limits: &Limits) -> Vec<(&'static str, f64)> {
+    let number = |kind: &str, text: &str| match kind {
         Duration::KIND => Duration::from_text(text).map(|duration| duration.as_secs_f64()),
         bool::KIND => bool::from_text(text).map(|on| f64::from(u8::from(on))),
         _ => text.parse().ok(),
     };
     let named = Limits::keys().into_iter().zip(limits.texts());
-    named.filter_map(|(spec, text)| Some((spec.field, figure(spec.kind, &text)?))).collect()
+    named.filter_map(|(spec, text)| Some((spec.field, number(spec.kind, &text)?))).collect()
 }
 
 impl Collector for LimitGauges {
@@ -50,13 +50,13 @@ impl Collector for LimitGauges {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let defaults = figures(self.limits.defaults());
-        for (name, figure) in &defaults {
-            self.defaults.with_label_values(&[*name]).set(*figure);
+        let defaults = numeric_limits(self.limits.defaults());
+        for (name, number) in &defaults {
+            self.defaults.with_label_values(&[*name]).set(*number);
         }
         self.overrides.reset();
         for (tenant, limits) in self.limits.overrides().iter() {
-            for own in figures(limits).into_iter().filter(|own| !defaults.contains(own)) {
+            for own in numeric_limits(limits).into_iter().filter(|own| !defaults.contains(own)) {
                 self.overrides.with_label_values(&[own.0, tenant.as_str()]).set(own.1);
             }
         }

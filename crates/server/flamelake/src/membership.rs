@@ -1,4 +1,4 @@
-//! Who this process is in the ring, by its settings.
+//! Derives this process's identity in the ring from its settings.
 
 use std::sync::Arc;
 
@@ -13,16 +13,16 @@ use crate::config::ServerSettings;
 use crate::process::Process;
 use crate::wiring::log_url;
 
-/// Name of the only ingester of a process without a ring.
-const ALONE: &str = "all";
+/// The member ID of a process without a ring.
+const SINGLE_SERVER_ID: &str = "all";
 
-/// Reads who is a member. Waits for etcd as long as it takes.
+/// Reads the members of the ring. Waits for etcd without a timeout.
 pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
     let Process { settings, roles, tls, clock, registry } = process;
     let log_url = log_url(settings);
     let config = ClusterConfig {
         is_alone: !settings.has_peers(),
-        // A log on a disk of its own waits there for the next start.
+        // A log on a local disk is kept for the next start, so the member stays in the ring.
         leaves_at_stop: settings.has_peers() && settings.ring.unregister_on_shutdown && !log_url.starts_with("file:"),
         commit_within: settings.ingester.shutdown_timeout,
         lease_ttl: settings.ring.lease_ttl,
@@ -50,10 +50,11 @@ pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
     member_id(&settings.ring).map(drop)
 }
 
-/// The name of this process, of its ingester and of its log. Without etcd it stays what it was before there was a ring.
+/// Returns the name of this process, of its ingester and of its log. Without etcd, the default is the fixed name that versions without a
+/// ring used.
 fn member_id(config: &RingConfig) -> anyhow::Result<MemberId> {
     let id = match config.instance_id.as_str() {
-        "" if config.etcd.endpoints.is_empty() => ALONE.to_owned(),
+        "" if config.etcd.endpoints.is_empty() => SINGLE_SERVER_ID.to_owned(),
         "" => host_name()?,
         id => id.to_owned(),
     };

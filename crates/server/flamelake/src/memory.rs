@@ -1,8 +1,8 @@
-//! One budget of memory for the process, `memory.limit`, from which the bounds of its parts are derived: the only place that knows all of them.
+//! Derives the memory limits of all components from the single budget `memory.limit`. This is the only place that knows all of them.
 //!
-//! A bound that the operator set stays as it is. The others are shares of the limit, so that the same defaults fit a container of 256 MiB and
-//! a machine of 256 GiB. Shares are estimates, and not every allocation is counted; so requests are refused, too, while the process itself
-//! holds nearly all of the limit.
+//! A limit that the operator has set stays unchanged. The others are shares of the budget, so that the same defaults fit a container of 256
+//! MiB and a machine of 256 GiB. The shares are estimates, and not every allocation is counted. Requests are therefore also refused while
+//! the process as a whole is close to the budget.
 
 use flamelake_config::{ByteSize, Values};
 use flamelake_ring::Role;
@@ -11,30 +11,30 @@ use flamelake_runtime::memory::{MemoryPressure, available_bytes};
 use crate::config::ServerSettings;
 use crate::target::Roles;
 
-/// Where the system does not tell what there is.
+/// The memory that is assumed if the system does not report it.
 const UNKNOWN_BYTES: u64 = 4 << 30;
-/// Of what there is, one part in so many is left to the kernel: sockets, page tables, files that are being written.
-const RESERVE: u64 = 16;
-/// Shares are counted in these.
+/// One sixteenth of the available memory is left to the kernel, for sockets, page tables and files that are being written.
+const KERNEL_RESERVE_DIVISOR: u64 = 16;
+/// The denominator of all shares.
 const PARTS: u64 = 64;
 
-/// How a key without a value gets one.
-struct Bound {
+/// The rule that gives a key its value if the operator has not set it.
+struct DerivedLimit {
     key: &'static str,
     share: Share,
     set: fn(&mut ServerSettings, u64),
 }
 
 enum Share {
-    /// So many 64ths of the limit: with an ingester in the process, and without. At most so many bytes (0 = any number).
+    /// A size: the 64ths of the limit with and without an ingester in the process, and a maximum in bytes (0 = no maximum).
     Bytes([u64; 2], u64),
-    /// One for so many bytes of the limit, at most so many.
+    /// A count: the bytes of the limit that each item needs, and the maximum number of items.
     Count(u64, u64),
 }
 
-/// Requests are refused when the rest of the process needs their share, so only the others have to leave room. Bounds whose memory another
-/// row counts already stand in the second table.
-const SHARES: [Bound; 7] = [
+/// The limits that divide the budget. Requests are refused when the rest of the process needs their share, so only the other shares must
+/// add up to less than the budget. Limits whose memory is already counted in one of these are in [`WITHIN_OTHERS`].
+const SHARES: [DerivedLimit; 7] = [
     bytes("server.request-bodies-bytes-max", [16, 16], 0, |to, max| to.request_bodies_bytes_max = ByteSize(max)),
     bytes("ingester.head-bytes-max", [16, 16], 0, |to, max| to.ingester.head_bytes_max = ByteSize(max)),
     bytes("distributor.inflight-bytes-max", [8, 16], 256 << 20, |to, max| {
@@ -44,41 +44,41 @@ const SHARES: [Bound; 7] = [
     bytes("store-gateway.cache-bytes-max", [6, 14], 512 << 20, |to, max| {
         to.store_gateway.cache_bytes_max = ByteSize(max)
     }),
-    // Two caches.
+    // This limit applies to each of two caches.
     bytes("symbolizer.cache-bytes-max", [1, 2], 128 << 20, |to, max| to.symbolizer.cache_bytes_max = ByteSize(max)),
-    // Samples of 16 bytes, and as much again for what is computed of them.
+    // A sample takes 16 bytes, and the values computed from it take as much again.
     count("querier.promql-samples-max", 512, 5_000_000, |to, max| to.querier.promql_samples_max = max as usize),
 ];
 
-const WITHIN_OTHERS: [Bound; 5] = [
-    // Of the head.
+const WITHIN_OTHERS: [DerivedLimit; 5] = [
+    // Part of the head's share.
     bytes("ingester.flush-bytes", [4, 4], 48 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
-    // The file while it is converted; its sections may unpack to more.
+    // The size of the file while it is converted. Its sections may decompress to more.
     bytes("symbolizer.max-symbol-size-bytes", [8, 8], 512 << 20, |to, max| {
         to.symbolizer.file_bytes_max = ByteSize(max)
     }),
-    // Of profiles in work.
+    // Part of the share of profiles in flight.
     bytes("log.queue-bytes", [8, 8], 128 << 20, |to, max| to.journal.queue_bytes = ByteSize(max)),
-    // Each query holds its partial answers, each block that is read some pages.
+    // Each query holds its partial results, and each block that is being read holds some pages.
     count("querier.max-concurrent", 32 << 20, 32, |to, max| to.querier.max_concurrent = max as usize),
     count("store-gateway.blocks-concurrent-max", flamelake_store_gateway::BLOCK_READ_BYTES, 16, |to, max| {
         to.store_gateway.blocks_concurrent_max = max as usize;
     }),
 ];
 
-const fn bytes(key: &'static str, parts: [u64; 2], at_most: u64, set: fn(&mut ServerSettings, u64)) -> Bound {
-    Bound { key, share: Share::Bytes(parts, at_most), set }
+const fn bytes(key: &'static str, parts: [u64; 2], at_most: u64, set: fn(&mut ServerSettings, u64)) -> DerivedLimit {
+    DerivedLimit { key, share: Share::Bytes(parts, at_most), set }
 }
 
-const fn count(key: &'static str, bytes_each: u64, at_most: u64, set: fn(&mut ServerSettings, u64)) -> Bound {
-    Bound { key, share: Share::Count(bytes_each, at_most), set }
+const fn count(key: &'static str, bytes_each: u64, at_most: u64, set: fn(&mut ServerSettings, u64)) -> DerivedLimit {
+    DerivedLimit { key, share: Share::Count(bytes_each, at_most), set }
 }
 
 impl Share {
     fn of(&self, limit: u64, has_ingester: bool) -> u64 {
         match *self {
             Self::Bytes([with, without], at_most) => {
-                let bytes = whole(limit / PARTS * if has_ingester { with } else { without });
+                let bytes = round_down_to_mib(limit / PARTS * if has_ingester { with } else { without });
                 if at_most == 0 { bytes } else { bytes.min(at_most) }
             }
             Self::Count(each, at_most) => (limit / each).clamp(2, at_most),
@@ -86,25 +86,25 @@ impl Share {
     }
 }
 
-/// Whole mebibytes, which people can read.
-fn whole(bytes: u64) -> u64 {
+/// Rounds down to whole mebibytes, which are easier to read. Smaller sizes stay unchanged.
+fn round_down_to_mib(bytes: u64) -> u64 {
     const MIB: u64 = 1 << 20;
     if bytes < MIB { bytes } else { bytes / MIB * MIB }
 }
 
-/// Fills in `memory.limit` and each bound that nobody gave a value.
+/// Fills in `memory.limit` and every limit that the operator has not set.
 pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     if settings.memory_limit.0 == 0 {
         let available = available_bytes().unwrap_or(UNKNOWN_BYTES);
-        settings.memory_limit = ByteSize(whole(available - available / RESERVE));
+        settings.memory_limit = ByteSize(round_down_to_mib(available - available / KERNEL_RESERVE_DIVISOR));
     }
     let limit = settings.memory_limit.0;
-    // Answers have no key of their own: what they may hold goes by the memory.
+    // Query results have no key of their own, so their limit follows the memory budget.
     flamelake_model::merge::set_memory_limit(limit);
-    // Without recent rows there is more for the rest. A target that is none is refused elsewhere.
+    // Without an ingester's recent rows, there is more memory for the rest. An invalid target is refused elsewhere.
     let has_ingester = Roles::parse(&settings.target, true).is_ok_and(|roles| roles.has(Role::Ingester));
     for bound in SHARES.iter().chain(&WITHIN_OTHERS) {
-        // 0 of the head has always meant a share.
+        // For compatibility, an explicit 0 for the head also selects its share.
         let is_head = bound.key == "ingester.head-bytes-max" && settings.ingester.head_bytes_max.0 == 0;
         if is_head || !values.is_given(bound.key) {
             (bound.set)(settings, bound.share.of(limit, has_ingester));
@@ -112,12 +112,12 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     }
 }
 
-/// An eighth of the limit is left for what is being answered when requests are refused.
+/// Requests are refused above seven eighths of the limit, which leaves room for those already in flight.
 pub(crate) fn pressure(settings: &ServerSettings) -> MemoryPressure {
     MemoryPressure::above(settings.memory_limit.0 / 8 * 7)
 }
 
-/// The table of `docs/operations/memory.md`.
+/// Renders the table in `docs/operations/memory.md`.
 #[cfg(test)]
 fn table() -> String {
     use std::fmt::Write as _;
@@ -177,7 +177,7 @@ mod tests {
         assert!(limit > 0 && limit < available_bytes().unwrap());
     }
 
-    /// With enough memory everything is as it is documented for each key.
+    /// With enough memory, every key has its documented default.
     #[test]
     fn large_machines_have_the_defaults() {
         let (large, defaults) = (derived(&["memory.limit=64GiB"]), ServerSettings::default());
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn what_no_request_gives_back_leaves_a_third() {
         const SAMPLE_BYTES: u64 = 32;
-        let bytes = |bound: &Bound, limit: u64, has_ingester: bool| match bound.key {
+        let bytes = |bound: &DerivedLimit, limit: u64, has_ingester: bool| match bound.key {
             "server.request-bodies-bytes-max" | "distributor.inflight-bytes-max" => 0,
             "ingester.head-bytes-max" if !has_ingester => 0,
             "symbolizer.cache-bytes-max" => 2 * bound.share.of(limit, has_ingester),

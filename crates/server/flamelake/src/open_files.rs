@@ -1,23 +1,24 @@
-//! The system's bound of open files, which sockets and files share: connections must not take those that the log and the blocks need.
+//! Derives the connection limit from the system's open-file limit. Sockets and files share that limit, and connections must not use up what
+//! the log and the blocks need.
 
 use tracing::warn;
 
-/// Below this, a fleet of clients will wait in the listen queue.
-const ENOUGH: usize = 4096;
+/// Below this open-file limit, a fleet of clients will have to wait in the listen queue.
+const OPEN_FILES_RECOMMENDED: usize = 4096;
 
-/// Connections of one port, of two: together they leave half of the open files to everything else.
+/// Returns the connection limit for each port. Two full ports leave half of the open files for everything else.
 pub(crate) fn connections_max(wanted: usize) -> usize {
     let Some(open_files) = std::fs::read_to_string("/proc/self/limits").ok().and_then(|text| parse(&text)) else {
         return wanted;
     };
     let connections = wanted.min(open_files / 4).max(1);
-    if open_files < ENOUGH {
+    if open_files < OPEN_FILES_RECOMMENDED {
         warn!(open_files, connections, "few files may be open, and so few connections: raise it with ulimit -n");
     }
     connections
 }
 
-/// The soft limit; `None` if there is none.
+/// Returns the soft limit, or `None` if it is unlimited or not listed.
 fn parse(limits: &str) -> Option<usize> {
     let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?;
     line.split_whitespace().next()?.parse().ok()

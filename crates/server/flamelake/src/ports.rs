@@ -1,5 +1,5 @@
-//! The ports of the server. They open first, so that a process that starts can be told from a dead one; what they serve is known once the roles are
-//! built.
+//! The ports of the server. They open first, so that a starting process can be distinguished from a dead one. Their routes are set once the
+//! roles are built.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,37 +20,38 @@ use crate::contribution::Contribution;
 use crate::memory;
 use crate::open_files;
 use crate::process::Process;
-use crate::starting::Later;
+use crate::starting::DeferredRoutes;
 
-/// Requests in flight may go on this long after SIGTERM. For pushes and calls of other members, which are repeated elsewhere.
+/// How long requests in flight may continue after SIGTERM in a process without a querier. Pushes and calls from other members are retried
+/// elsewhere.
 const DRAIN: Duration = Duration::from_secs(5);
-/// For queries without a time limit.
+/// The drain time if queries have no timeout.
 const DRAIN_MAX: Duration = Duration::from_secs(120);
 
-/// See the module.
+/// The ports after they are bound, and before the roles serve on them.
 pub(crate) struct Ports {
     config: ServerConfig,
     metrics: ServerMetrics,
     clock: SharedClock,
-    public: Later,
-    admin: Later,
-    /// Other members need no news of the start: they call who is in the ring. `None` without a ring.
+    public: DeferredRoutes,
+    admin: DeferredRoutes,
+    /// Bound but not served during startup, because other members call only processes that are in the ring. `None` without a ring.
     internal: Option<Server>,
     pub(crate) listening: Listening,
 }
 
-/// Where they listen.
+/// The addresses on which the ports listen.
 #[derive(Clone, Debug)]
 pub(crate) struct Listening {
     pub(crate) public: SocketAddr,
-    /// Of the public port.
+    /// Whether the public port uses TLS.
     pub(crate) has_tls: bool,
-    /// Name and address of each.
+    /// The name and the address of each port, for display.
     pub(crate) ports: String,
 }
 
 impl Ports {
-    /// Binds all of them. Until [`Ports::serve`], those for clients only tell how the start goes.
+    /// Binds all ports. Until [`Ports::serve`] is called, the public port and the admin port only report the progress of the startup.
     pub(crate) async fn open(
         life: &mut Life,
         process: &Process,
@@ -60,7 +61,7 @@ impl Ports {
         let Process { settings, tls, clock, registry, .. } = process;
         let metrics = ServerMetrics::register(registry, Arc::clone(clock))?.with_exemplars(admin.exemplars.clone());
         let pool = || metrics.request_pool(settings.request_bodies_bytes_max.as_usize(), memory::pressure(settings));
-        // All ports share one bound, unless it is given.
+        // All ports share one memory pool. If the operator has set the key, it applies to each port separately.
         let is_for_each_port = values.is_given("server.request-bodies-bytes-max");
         let shared_pool = pool();
         let base = config(process)?;
@@ -81,16 +82,17 @@ impl Ports {
         let ports = ports.into_iter().filter_map(|(name, port)| Some(format!("{name} {}", port?.local_addr())));
         let ports = ports.collect::<Vec<_>>().join(", ");
         let listening = Listening { public: public.local_addr(), has_tls: tls.http.is_some(), ports };
-        let (public_later, admin_later) = (Later::new(Arc::clone(clock)), Later::new(Arc::clone(clock)));
-        run(life, "public port", &base, public, public_later.router(early.clone()));
+        let (public_routes, admin_routes) =
+            (DeferredRoutes::new(Arc::clone(clock)), DeferredRoutes::new(Arc::clone(clock)));
+        run(life, "public port", &base, public, public_routes.router(early.clone()));
         if let Some(admin) = admin {
-            run(life, "admin port", &base, admin, admin_later.router(early));
+            run(life, "admin port", &base, admin, admin_routes.router(early));
         }
         let clock = Arc::clone(clock);
-        Ok(Self { config: base, metrics, clock, public: public_later, admin: admin_later, internal, listening })
+        Ok(Self { config: base, metrics, clock, public: public_routes, admin: admin_routes, internal, listening })
     }
 
-    /// From now on they serve what the parts of the server contribute. `admin` tells of the process at every port for clients.
+    /// Starts to serve the contributed routes. The status routes of `admin` are on both the public port and the admin port.
     pub(crate) fn serve(
         self,
         life: &mut Life,
@@ -118,7 +120,7 @@ impl Ports {
         let (public, operators) = if settings.admin_listen_port == 0 {
             (public.merge(operators).plain(deletes), App::new())
         } else {
-            // Whoever has a token for it deletes their own data by the port that they know.
+            // With tokens, users who have the right can delete their own data through the public port.
             let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { deletes.clone() };
             (public.plain(own), for_clients().merge(operators).plain(deletes))
         };
@@ -147,7 +149,7 @@ fn config(process: &Process) -> anyhow::Result<ServerConfig> {
     })
 }
 
-/// Queries go on for as long as they may take, others not for long.
+/// A querier drains for as long as a query may take. Other processes drain only briefly.
 fn drain_time(process: &Process) -> Duration {
     match process.settings.querier.timeout {
         _ if !process.roles.has(Role::Querier) => DRAIN,
@@ -156,7 +158,7 @@ fn drain_time(process: &Process) -> Duration {
     }
 }
 
-/// `None` for port 0.
+/// Binds an optional port. Returns `None` for port 0, which disables it.
 async fn bind(host: &str, port: u16, config: ServerConfig, metrics: &ServerMetrics) -> anyhow::Result<Option<Server>> {
     if port == 0 {
         return Ok(None);
@@ -168,7 +170,8 @@ fn run(life: &mut Life, name: &'static str, config: &ServerConfig, port: Server,
     life.port(name, config.drain_timeout, |stop| port.run(app, stop));
 }
 
-/// Those without a handler answer `unimplemented`. Without recording rules their service is not there at all.
+/// Declares the methods of the public API, so that those without a handler respond with `unimplemented`. The service for recording rules is
+/// left out, because it does not exist at all while they are disabled.
 fn known_methods() -> RpcRouter {
     let known = METHODS.iter().filter(|method| !method.path.contains("RecordingRules"));
     RpcRouter::new().known_methods(known.map(|method| (method.path, method.no_side_effects)))

@@ -1,4 +1,4 @@
-//! Folders with data are for the user of this process alone: profiles name functions, hosts and customers.
+//! Restricts the data folders to the user of this process, because profiles name functions, hosts and customers.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
@@ -12,14 +12,14 @@ use crate::disks::folders;
 const OWNER: u32 = 0o700;
 const OTHERS: u32 = 0o007;
 
-/// Makes the folders that are missing, and closes those that every user of the machine may look into. A folder that was opened to a group
-/// stays so.
-pub(crate) fn close(settings: &ServerSettings) {
+/// Creates missing folders with mode 700, and sets that mode on those that every user of the machine can access. A folder that is open only
+/// to a group stays unchanged.
+pub(crate) fn restrict(settings: &ServerSettings) {
     for (what, folder) in folders(settings) {
         if !folder.exists() {
-            // Whoever uses it says why it cannot be made.
+            // Ignore errors, because the component that uses the folder reports them.
             let _ = DirBuilder::new().recursive(true).mode(OWNER).create(&folder);
-        } else if is_open(&folder) && is_ours(&folder) {
+        } else if is_world_accessible(&folder) && is_data_folder(&folder) {
             match fs::set_permissions(&folder, Permissions::from_mode(OWNER)) {
                 Ok(()) => info!(what, folder = %folder.display(), "closed a folder that every user could read"),
                 Err(error) => {
@@ -30,12 +30,13 @@ pub(crate) fn close(settings: &ServerSettings) {
     }
 }
 
-fn is_open(folder: &Path) -> bool {
+fn is_world_accessible(folder: &Path) -> bool {
     fs::metadata(folder).is_ok_and(|metadata| metadata.permissions().mode() & OTHERS != 0)
 }
 
-/// It is empty or has what we write, so that nobody's home is closed by a wrong key.
-fn is_ours(folder: &Path) -> bool {
+/// Whether the folder is empty or holds this server's data. This keeps a wrong setting from changing the permissions of, for example, a
+/// home folder.
+fn is_data_folder(folder: &Path) -> bool {
     let Ok(entries) = fs::read_dir(folder) else { return false };
     let names: Vec<_> = entries.flatten().map(|entry| entry.file_name()).collect();
     names.iter().all(|name| name == "lost+found" || name == "log")
@@ -57,7 +58,7 @@ mod tests {
         let mut settings = ServerSettings::default();
         settings.storage.backend = "filesystem".into();
         settings.storage.filesystem.dir = folder.display().to_string();
-        close(&settings);
+        restrict(&settings);
         assert_eq!(mode(&folder), 0o700);
         for (before, file, after) in [
             (0o755, None, 0o700),
@@ -69,7 +70,7 @@ mod tests {
             if let Some(file) = file {
                 fs::write(folder.join(file), "").unwrap();
             }
-            close(&settings);
+            restrict(&settings);
             assert_eq!(mode(&folder), after, "{before:o} {file:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! What every part of the server is built with.
+//! The context that every part of the server is built from.
 
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
@@ -7,7 +7,7 @@ use crate::config::ServerSettings;
 use crate::target::Roles;
 use crate::tls::Tls;
 
-/// See the module.
+/// The settings and the shared resources of this process.
 pub(crate) struct Process {
     pub(crate) settings: ServerSettings,
     pub(crate) roles: Roles,

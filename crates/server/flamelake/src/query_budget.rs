@@ -1,4 +1,4 @@
-//! Gives the queries of this process their budget of memory, and reports it at every scrape.
+//! Installs the memory budget for the queries of this process, and reports it at every scrape.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ struct BudgetMetrics {
     bytes: IntGauge,
     restarts: IntCounter,
     refusals: IntCounter,
-    /// Two scrapes at once must not both add the same events.
+    /// Keeps two concurrent scrapes from both adding the same events to the counters.
     updating: std::sync::Mutex<()>,
 }
 

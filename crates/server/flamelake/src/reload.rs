@@ -1,5 +1,5 @@
-//! Files that are read again while the server runs: limits of tenants, tokens, certificates. A broken one changes nothing, is logged when it
-//! breaks, and shows in a metric until it is good again.
+//! Reloads files while the server runs: tenant limits, tokens and certificates. An invalid file changes nothing. Its error is logged once,
+//! and a metric shows it until the file is valid again.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -17,55 +17,55 @@ use tracing::{error, info};
 use crate::contribution::Contribution;
 use crate::tls::Tls;
 
-/// How often the files are looked at.
-const EVERY: Duration = Duration::from_secs(10);
+/// How often the files are checked.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A file, or a few that belong together.
-trait Reloaded: Send + Sync {
-    /// `true` = something else holds from now on. An error leaves everything as it was.
+/// A file, or a group of related files, that can be reloaded.
+trait Reloadable: Send + Sync {
+    /// Returns whether the content has changed. On an error, the previous content stays in use.
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>>;
 }
 
-impl Reloaded for TenantLimits {
+impl Reloadable for TenantLimits {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload(self)?)
     }
 }
 
-impl Reloaded for Tokens {
+impl Reloadable for Tokens {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload(self)?)
     }
 }
 
-impl Reloaded for ListenTls {
+impl Reloadable for ListenTls {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload(self)?)
     }
 }
 
-impl Reloaded for PeerTls {
+impl Reloadable for PeerTls {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload(self)?)
     }
 }
 
-/// All of them.
+/// Periodically reloads all registered files.
 pub(crate) struct Reloader {
     files: Vec<File>,
     good: IntGaugeVec,
 }
 
 struct File {
-    /// Value of the metric's label.
+    /// The value of the metric's label `file`.
     name: &'static str,
-    file: Arc<dyn Reloaded>,
-    /// What was logged last; empty = it was good.
-    complaint: String,
+    file: Arc<dyn Reloadable>,
+    /// The error that was logged last, so that it is not repeated. Empty while the file is valid.
+    last_error: String,
 }
 
 impl Reloader {
-    /// Knows no file yet.
+    /// Creates a reloader without files, and registers its metric.
     pub(crate) fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let opts = Opts::new(
             "flamelake_reloaded_file_good",
@@ -95,25 +95,25 @@ impl Reloader {
         }
     }
 
-    fn add(&mut self, name: &'static str, file: Arc<dyn Reloaded>) {
+    fn add(&mut self, name: &'static str, file: Arc<dyn Reloadable>) {
         self.good.with_label_values(&[name]).set(1);
-        self.files.push(File { name, file, complaint: String::new() });
+        self.files.push(File { name, file, last_error: String::new() });
     }
 
-    /// Reads them again while the process runs.
+    /// Returns the task that reloads the files while the process runs.
     pub(crate) fn contribution(self, clock: SharedClock) -> Contribution {
         Contribution::default().task("reloader", |stop| self.run(clock, stop))
     }
 
-    /// Looks at them until told to stop.
+    /// Checks the files periodically until `stop` is cancelled.
     async fn run(mut self, clock: SharedClock, stop: CancellationToken) {
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = clock.sleep(EVERY) => {}
+                () = clock.sleep(RELOAD_INTERVAL) => {}
             }
             let work = flamelake_runtime::spawn_blocking(move || {
-                self.look();
+                self.reload_all();
                 self
             });
             match work.await {
@@ -126,23 +126,23 @@ impl Reloader {
         }
     }
 
-    fn look(&mut self) {
-        for File { name, file, complaint } in &mut self.files {
+    fn reload_all(&mut self) {
+        for File { name, file, last_error } in &mut self.files {
             let good = self.good.with_label_values(&[*name]);
             match file.reload() {
                 Ok(changed) => {
                     good.set(1);
-                    if changed || !complaint.is_empty() {
+                    if changed || !last_error.is_empty() {
                         info!(file = *name, "a file was read again and holds");
-                        complaint.clear();
+                        last_error.clear();
                     }
                 }
                 Err(error) => {
                     good.set(0);
                     let text = with_causes(&*error);
-                    if *complaint != text {
+                    if *last_error != text {
                         error!(file = *name, error = text, "a file is broken; the last good one holds");
-                        *complaint = text;
+                        *last_error = text;
                     }
                 }
             }

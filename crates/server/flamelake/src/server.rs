@@ -1,4 +1,4 @@
-//! The life of the server: start in order, serve, stop in reverse order.
+//! The lifecycle of the server: start in order, serve, and stop in reverse order.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::contribution::Contribution;
 use crate::disks;
 use crate::greeting::greet;
 use crate::guard;
-use crate::ingester_routes::{self, IngesterPlace};
+use crate::ingester_routes::{self, IngesterControl};
 use crate::membership;
 use crate::memory;
 use crate::ports::Ports;
@@ -35,13 +35,13 @@ use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, System};
 
-/// What a process that is not ready waits for, as `/ready` names it.
+/// The conditions that a process can be waiting for, as `/ready` names them.
 const RING: &str = "ring (etcd)";
 const REPLAY: &str = "replay of older logs";
 const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
 
-/// Runs until SIGTERM or SIGINT. `flamelake_cluster::Life` tells in which order all of this stops.
+/// Runs until SIGTERM or SIGINT. `flamelake_cluster::Life` defines the order in which the parts stop.
 pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Result<()> {
     let mut settings = given.clone();
     memory::derive(&mut settings, values);
@@ -58,7 +58,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     let state = State::new();
     let mut life = Life::new(Arc::clone(clock));
 
-    // 1. The ports open, and tell how the start goes.
+    // 1. Open the ports, which report the progress of the startup.
     let admin = Admin {
         readiness: Arc::clone(&state.readiness),
         registry: registry.clone(),
@@ -68,44 +68,44 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     };
     let ports = Ports::open(&mut life, &process, &admin, values).await?;
     let listening = ports.listening.clone();
-    private_folders::close(settings);
+    private_folders::restrict(settings);
 
-    // 2. The ring is read.
+    // 2. Read the ring.
     let cluster = Arc::new(life.unless_failed(membership::open(&process)).await??);
     life.ring(&cluster);
     state.readiness.set(RING, true);
 
-    // 3. The roles are built. An ingester reads its older logs now.
+    // 3. Build the roles. An ingester replays its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
     let system = life.unless_failed(built).await?.context("start")?;
     let (ingester, tenure) = (system.ingester.clone(), system.tenure.clone());
     state.readiness.set(REPLAY, true);
 
-    // 4. The ports serve what every part contributes, and the tasks begin.
+    // 4. Serve the routes of all parts, and start their tasks.
     let admin = Admin { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
     let (guard, mut parts) = parts(&process, &cluster, &admin, system)?;
     let tasks = std::mem::take(&mut parts.tasks);
     ports.serve(&mut life, settings, guard, &state.health, &admin, parts)?;
     tasks.into_iter().for_each(|begin| begin(&mut life));
-    state.tell_the_end(&mut life);
+    state.report_shutdown(&mut life);
     if let Some(tenure) = &tenure {
-        state.follow(tenure, &mut life);
+        state.watch_tenure(tenure, &mut life);
     }
 
-    // 5. The process joins the ring, and takes pushes until it is asked to stop.
+    // 5. Join the ring, and accept pushes until the process is told to stop.
     let ready = || {
         state.set_ready(true);
         greet(settings, &listening, clock.monotonic().saturating_sub(started));
     };
     let stopping = CancellationToken::new();
-    let asked = async {
-        asked_to_stop(&cluster).await;
+    let stop_requested = async {
+        wait_for_stop(&cluster).await;
         stopping.cancel();
         state.set_ready(false);
     };
     tokio::select! {
-        stopped = life.run(&cluster, ingester.as_ref(), ready, asked) => stopped?,
-        signal = asked_again(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
+        stopped = life.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
+        signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
     }
     if let Some(tenure) = tenure.filter(|_| ingester.is_some_and(|ingester| ingester.has_left_nothing())) {
         tenure.release_disks().await;
@@ -114,7 +114,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     Ok(())
 }
 
-/// Everything that this process serves and does, one line for each part; the roles are put together in `wiring::build`.
+/// Collects the routes and tasks of all parts of the process. `wiring::build` has already combined those of the roles.
 fn parts(
     process: &Process,
     cluster: &Arc<Cluster>,
@@ -128,19 +128,20 @@ fn parts(
     reloader.limits(&system.limits);
     reloader.tls(tls);
     let (guard, sign_on) = guard::open(process, &mut reloader)?;
-    let place = IngesterPlace::new(cluster, system.ingester.as_ref(), &admin.readiness);
+    let control = IngesterControl::new(cluster, system.ingester.as_ref(), &admin.readiness);
     let parts = [
         system.contribution,
         sign_on,
         admin::contribution(admin.clone()),
-        ingester_routes::contribution(place),
+        ingester_routes::contribution(control),
         self_profiling::contribution(process, cluster.own_id().to_string())?,
         reloader.contribution(Arc::clone(clock)),
     ];
     Ok((guard, parts.into_iter().collect()))
 }
 
-/// Logs and traces, until the guard is dropped. Then a test may doom a task.
+/// Starts server logs and traces, which run until the guard is dropped. Also arms the panic that a test may have requested with
+/// `testing.panic`.
 fn start_telemetry(settings: &ServerSettings) -> anyhow::Result<TelemetryGuard> {
     let about =
         [("service.instance.id", settings.ring.instance_id.as_str()), ("flamelake.target", settings.target.as_str())];
@@ -151,7 +152,7 @@ fn start_telemetry(settings: &ServerSettings) -> anyhow::Result<TelemetryGuard> 
     Ok(telemetry)
 }
 
-/// What the process tells of itself, at `/ready` and as `grpc.health.v1`.
+/// The status that the process reports at `/ready` and through `grpc.health.v1`.
 struct State {
     readiness: Arc<Readiness>,
     health: Health,
@@ -171,8 +172,8 @@ impl State {
         self.health.set("", is_ready);
     }
 
-    /// A single server that another one has replaced is not ready any more, so that no load balancer sends it requests.
-    fn follow(&self, tenure: &Arc<Tenure>, life: &mut Life) {
+    /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.
+    fn watch_tenure(&self, tenure: &Arc<Tenure>, life: &mut Life) {
         let (tenure, readiness, health) = (Arc::clone(tenure), Arc::clone(&self.readiness), self.health.clone());
         life.background("tenure", |stop| async move {
             if stop.run_until_cancelled(tenure.until_replaced()).await.is_some() {
@@ -183,8 +184,8 @@ impl State {
         });
     }
 
-    /// Also if a part fails, whoever asks hears that this process goes.
-    fn tell_the_end(&self, life: &mut Life) {
+    /// Reports the process as not ready when it stops, even if it stops because one of its parts failed.
+    fn report_shutdown(&self, life: &mut Life) {
         let state = Self { readiness: Arc::clone(&self.readiness), health: self.health.clone() };
         life.tell("readiness", async move {
             state.set_ready(false);
@@ -201,7 +202,7 @@ fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Valu
     }
 }
 
-async fn asked_to_stop(cluster: &Cluster) {
+async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
         signal = stop_signal() => signal.unwrap_or("signals cannot be received"),
         () = cluster.superseded() => "another process has this one's ring.instance-id",
@@ -209,7 +210,7 @@ async fn asked_to_stop(cluster: &Cluster) {
     info!(signal, "stopping");
 }
 
-async fn asked_again(stopping: &CancellationToken) -> std::io::Result<&'static str> {
+async fn wait_for_second_signal(stopping: &CancellationToken) -> std::io::Result<&'static str> {
     stopping.cancelled().await;
     stop_signal().await
 }

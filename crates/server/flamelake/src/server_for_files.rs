@@ -1,11 +1,11 @@
-//! The server behind `flamelake ui` and `flamelake mcp FILE`: this program as a process of its own, for one developer's files.
+//! The server behind `flamelake ui` and `flamelake mcp FILE`. It is this program in a child process, and serves one developer's files.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
 
-/// Reached from this machine only, and without limits: nobody else sends anything.
+/// The server listens only on loopback, and has no limits on profiles because it has a single local user.
 const FLAGS: [&str; 9] = [
     "--server.http-listen-address=127.0.0.1",
     "--server.grpc-listen-address=127.0.0.1",
@@ -18,7 +18,7 @@ const FLAGS: [&str; 9] = [
     "--log.level=warn",
 ];
 
-/// Starts it with its data in `folder`. Port 0 is a free one.
+/// Returns the command that starts the server with its data in `folder`. Port 0 selects a free port.
 pub(crate) fn command(folder: &Path, port: u16) -> anyhow::Result<Command> {
     let mut command = Command::new(std::env::current_exe().context("find this program")?);
     command

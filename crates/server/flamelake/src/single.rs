@@ -23,9 +23,9 @@ use self::record::ServerRecord;
 pub(crate) use self::tenure::Tenure;
 use crate::config::ServerSettings;
 
-/// What a single server holds when its ingester starts.
+/// The logs and the claim on the bucket that a single server acquires before its ingester starts.
 pub(crate) struct Takeover {
-    /// The current place for logs, and all earlier ones.
+    /// The current location of logs and all earlier ones.
     pub(crate) logs: Arc<dyn LogStore>,
     pub(crate) tenure: Arc<Tenure>,
     /// The disk of this server's log, unless the log is in the storage.
@@ -34,7 +34,8 @@ pub(crate) struct Takeover {
 }
 
 impl Takeover {
-    /// Locks the folders of logs and claims the bucket. Fails if another server runs, or if acknowledged profiles are out of reach.
+    /// Locks the log folders and claims the bucket. Fails if another server is running, or if acknowledged profiles are on a disk that this
+    /// one cannot reach.
     pub(crate) async fn begin(
         settings: &ServerSettings,
         journal: &JournalConfig,
@@ -50,7 +51,7 @@ impl Takeover {
         let current = open(journal.url.clone())?;
         let own_folder = log_folder(&journal.url)?.map(Path::canonicalize).transpose()?;
         let mut others = Vec::from_iter(own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?);
-        // Its lock is the lock of the whole storage, wherever the log is.
+        // Always open the default log folder, wherever the log is, because its lock protects the whole storage folder.
         let beside_blocks = settings.log_folder_beside_blocks();
         let is_beside_blocks = |folder: &PathBuf| beside_blocks.as_ref().is_some_and(|beside| is_same(beside, folder));
         if let Some(folder) = beside_blocks.as_ref().filter(|_| !own_folder.as_ref().is_some_and(is_beside_blocks)) {
@@ -77,9 +78,9 @@ impl Takeover {
         Ok(Self { logs: Arc::new(LogPlaces::new(current, others)), tenure, own_disk, has_earlier_disks })
     }
 
-    /// Reads the logs of other names. Call it when the ingester has started, and before it answers.
+    /// Takes over the logs written under other ingester names. Call it after the ingester has started and before it serves requests.
     pub(crate) async fn complete(self, ingester: &Ingester, name: &str) -> anyhow::Result<()> {
-        // A server that claimed the bucket before this one's log existed has not sealed it.
+        // If another server claimed the bucket before this server's log existed, it has not sealed that log, so check the claim again.
         self.tenure.confirm().await?;
         ingester.take_over_other_logs(name).await.context("take over the logs of an earlier ring.instance-id")?;
         if self.has_earlier_disks {
@@ -92,7 +93,7 @@ impl Takeover {
     }
 }
 
-/// Gives up the logs on disks that the last server used, and returns their folders.
+/// Abandons the logs on the disks that the last server used, and returns their folders.
 pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow::Result<Vec<PathBuf>> {
     let (number, previous) = ServerRecord::newest(bucket).await?;
     if previous.disks.is_empty() {

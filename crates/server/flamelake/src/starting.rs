@@ -1,6 +1,7 @@
-//! A port before its roles can answer: it tells how the start goes, and lets work wait a little.
+//! Serves a port before the roles are ready. Status routes respond at once, and other requests wait briefly.
 //!
-//! A start reads older logs and waits for etcd as long as it takes. An orchestrator must be able to tell such a process from a dead one.
+//! Startup replays older logs and waits for etcd without a timeout. An orchestrator must be able to distinguish such a process from a dead
+//! one.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,28 +14,28 @@ use flamelake_runtime::clock::SharedClock;
 use tokio::sync::watch;
 use tower::ServiceExt as _;
 
-/// Starts take less than this as a rule: a request that waits so long is not refused.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a request waits for the startup before it gets 503. Startup usually takes less time than this.
+const STARTUP_WAIT: Duration = Duration::from_secs(5);
 const RETRY_AFTER_SECONDS: &str = "5";
 
-/// The routes of a port, once they are known.
+/// The routes of a port, which are set when the startup is complete.
 #[derive(Clone, Debug)]
-pub(crate) struct Later {
+pub(crate) struct DeferredRoutes {
     routes: watch::Sender<Option<Router>>,
     clock: SharedClock,
 }
 
-impl Later {
+impl DeferredRoutes {
     pub(crate) fn new(clock: SharedClock) -> Self {
         Self { routes: watch::Sender::new(None), clock }
     }
 
-    /// From now on these answer.
+    /// Serves all requests with `routes` from now on, including those that are waiting.
     pub(crate) fn set(&self, routes: Router) {
         self.routes.send_replace(Some(routes));
     }
 
-    /// Answers with `early` at once where that has a route, else with what is set later.
+    /// Returns the router for the port. Until the routes are set, it serves the paths of `early` at once and makes other requests wait.
     pub(crate) fn router(&self, early: Router) -> Router {
         let (now, later) = (self.clone(), self.clone());
         let waiting = early.fallback(move |request| later.clone().wait(request));
@@ -49,7 +50,7 @@ impl Later {
         let set = async { routes.wait_for(Option::is_some).await.ok().and_then(|routes| routes.clone()) };
         let routes = tokio::select! {
             routes = set => routes,
-            () = self.clock.sleep(PATIENCE) => None,
+            () = self.clock.sleep(STARTUP_WAIT) => None,
         };
         match routes {
             Some(routes) => routes.oneshot(request).await,
@@ -80,7 +81,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn work_waits_a_little_and_questions_about_the_start_do_not() {
-        let later = Later::new(SystemClock::shared());
+        let later = DeferredRoutes::new(SystemClock::shared());
         let router = later.router(Router::new().route("/ready", get(async || "not ready")));
         assert_eq!(ask(&router, "/ready").await, (200, "not ready".to_owned()));
         assert_eq!(ask(&router, "/work").await.0, 503);

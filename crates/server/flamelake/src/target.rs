@@ -4,7 +4,7 @@ use anyhow::bail;
 use flamelake_config::nearest;
 use flamelake_ring::Role;
 
-/// Everything in one process.
+/// The target that runs all roles in one process.
 const ALL: &str = "all";
 
 /// The roles of this process, each once, in a fixed order.
@@ -12,7 +12,8 @@ const ALL: &str = "all";
 pub(crate) struct Roles(Vec<Role>);
 
 impl Roles {
-    /// The roles that `text` (a list with commas) names. Fewer than all need others to meet: `has_ring`.
+    /// Parses a comma-separated list of roles and groups. A subset of the roles requires `has_ring`, because the process must find the
+    /// others.
     pub(crate) fn parse(text: &str, has_ring: bool) -> anyhow::Result<Self> {
         let names: Vec<&str> = text.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
         if names.is_empty() {
@@ -20,7 +21,7 @@ impl Roles {
         }
         let mut wanted = Vec::new();
         for name in names {
-            wanted.extend(named(name)?);
+            wanted.extend(resolve(name)?);
         }
         let roles: Vec<Role> = Role::ALL.into_iter().filter(|role| wanted.contains(role)).collect();
         if roles.len() < Role::ALL.len() && !has_ring {
@@ -31,19 +32,19 @@ impl Roles {
         Ok(Self(roles))
     }
 
-    /// Does it run here?
+    /// Whether `role` runs in this process.
     pub(crate) fn has(&self, role: Role) -> bool {
         self.0.contains(&role)
     }
 
-    /// All of them.
+    /// The roles as a list.
     pub(crate) fn to_vec(&self) -> Vec<Role> {
         self.0.clone()
     }
 }
 
-/// One role, or a group of them.
-fn named(name: &str) -> anyhow::Result<Vec<Role>> {
+/// Resolves the name of a role or of a group of roles.
+fn resolve(name: &str) -> anyhow::Result<Vec<Role>> {
     Ok(match name {
         ALL => Role::ALL.to_vec(),
         "write" => vec![Role::Distributor, Role::Ingester],

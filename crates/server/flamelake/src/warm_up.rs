@@ -1,4 +1,4 @@
-//! After a start, and when blocks have moved between store-gateways, this one loads the indexes of the newest blocks that are its own.
+//! Preloads the indexes of the newest blocks that this store-gateway owns, at startup and whenever a ring change may have moved blocks.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use flamelake_ring::{MemberId, RingHandle};
 use flamelake_store_gateway::StoreGateway;
 use tracing::{info, warn};
 
-/// Blocks that are looked at; the cache holds the indexes of fewer.
+/// The maximum number of blocks to consider. The cache holds the indexes of fewer blocks than this.
 const BLOCKS_MAX: usize = 10_000;
 
-/// See the module.
+/// The background task that warms up the store-gateway's cache.
 pub(crate) struct WarmUp {
     pub(crate) gateway: StoreGateway,
     pub(crate) catalog: Arc<CatalogStore>,
@@ -22,7 +22,7 @@ impl WarmUp {
     pub(crate) async fn run(self) {
         loop {
             let ring = self.ring.snapshot();
-            // Without anybody in the ring this process is alone.
+            // If the ring has no store-gateway, this process is alone and owns every block.
             let is_own = |block| ring.gateways_for(block, 1).first().is_none_or(|owner| owner.id == self.own);
             match self.catalog.newest_blocks(BLOCKS_MAX, is_own).await {
                 Ok(blocks) => {

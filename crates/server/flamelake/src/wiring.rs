@@ -1,5 +1,5 @@
-//! The one place that builds roles and hands them to each other. Roles of one process meet in memory, those of a cluster over gRPC, always
-//! through the traits of `api::roles`.
+//! Builds the roles and connects them to each other. Roles always call each other through the traits of `api::roles`: in memory within a
+//! process, and over gRPC in a cluster.
 
 mod store;
 mod ingester;
@@ -28,15 +28,15 @@ use store::LazyStore;
 
 /// The roles of this process.
 pub(crate) struct System {
-    /// Of all of them.
+    /// The combined routes and tasks of all roles.
     pub(crate) contribution: Contribution,
     pub(crate) ingester: Option<Arc<Ingester>>,
-    /// Of a single server.
+    /// The claim on the bucket, if this is a single server.
     pub(crate) tenure: Option<Arc<Tenure>>,
     pub(crate) limits: Arc<TenantLimits>,
 }
 
-/// Builds the roles of this process; when it returns, older logs are replayed and the roles can answer.
+/// Builds the roles of this process. When it returns, older logs have been replayed and the roles can serve requests.
 pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::Result<System> {
     let Process { settings, roles, clock, registry, .. } = process;
     let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
@@ -44,17 +44,17 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     limit_gauges::register(&limits, registry)?;
     let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _ };
     let store = LazyStore::default();
-    // These two first: the other roles call them. A role that does not run here contributes nothing.
+    // Build these two first, because the other roles call them. A role that does not run in this process contributes nothing.
     let (ingester, ingesting) = ingester::build(&deps, &store).await?;
     let (gateway, answering_for_blocks) = store_gateway::build(&deps, &store).await?;
-    let near = Near { ingester: ingester.as_ref().map(|built| Arc::clone(&built.api)), gateway };
+    let local = LocalRoles { ingester: ingester.as_ref().map(|built| Arc::clone(&built.api)), gateway };
     let contribution = Contribution::from_iter([
         membership(&deps),
         ingesting,
         answering_for_blocks,
-        querier::build(&deps, &store, &near).await?,
-        compactor::build(&deps, &store, &near).await?,
-        distributor::build(&deps, &near)?,
+        querier::build(&deps, &store, &local).await?,
+        compactor::build(&deps, &store, &local).await?,
+        distributor::build(&deps, &local)?,
         distributor::uploads(&deps, &store).await?,
         store.into_contribution(),
     ]);
@@ -62,7 +62,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     Ok(System { contribution, ingester, tenure: tenure.flatten(), limits })
 }
 
-/// What all builders take.
+/// The dependencies that the builders of all roles share.
 struct Deps<'a> {
     settings: &'a ServerSettings,
     roles: &'a Roles,
@@ -73,20 +73,20 @@ struct Deps<'a> {
 }
 
 impl Deps<'_> {
-    /// Of a message between members.
+    /// The maximum size of a message between members.
     fn message_bytes_max(&self) -> usize {
         self.settings.peers.message_bytes_max.as_usize()
     }
 }
 
-/// Roles of this process that its other roles call in memory.
-struct Near {
+/// The roles of this process that its other roles can call in memory.
+struct LocalRoles {
     ingester: Option<Arc<dyn IngesterApi>>,
     gateway: Option<Arc<dyn StoreGatewayApi>>,
 }
 
-impl Near {
-    /// Whom queries and deletes ask. Without a ring that is the ingester of this process.
+impl LocalRoles {
+    /// The ingesters that queries and deletes go to. Without a ring, that is the ingester of this process.
     fn ingesters(&self, cluster: &Cluster) -> Arc<dyn Ingesters> {
         match &self.ingester {
             Some(ingester) if cluster.is_alone() => {
@@ -97,7 +97,7 @@ impl Near {
     }
 }
 
-/// What every member tells of the ring, to the others and to operators.
+/// The routes through which every member shows its view of the ring to other members and to operators.
 fn membership(deps: &Deps<'_>) -> Contribution {
     let ring = deps.cluster.handle();
     Contribution {
@@ -107,7 +107,7 @@ fn membership(deps: &Deps<'_>) -> Contribution {
     }
 }
 
-/// One folder is the whole state: without `log.url` the log lies beside the blocks.
+/// Resolves `log.url`. By default the log is stored beside the blocks, so that one folder or bucket holds all state.
 pub(crate) fn log_url(settings: &ServerSettings) -> String {
     match (settings.journal.url.as_str(), settings.log_folder_beside_blocks()) {
         ("", Some(folder)) => format!("file://{}", folder.display()),

@@ -1,4 +1,4 @@
-//! The keys of profiles of this process itself.
+//! The configuration keys of self-profiling.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ flamelake_config::section! {
 }
 
 impl SelfProfilingConfig {
-    /// Within the bounds.
+    /// The push interval, clamped to the range from 1 second to 5 minutes.
     pub(crate) fn interval(&self) -> Duration {
         self.push_interval.clamp(Duration::from_secs(1), Duration::from_secs(300))
     }

@@ -1,4 +1,4 @@
-//! A folder of logs outside of the storage. It carries an id, because the same path on another machine is another disk.
+//! A log folder outside the storage. It has an ID, because the same path on another machine is a different disk.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -8,10 +8,10 @@ use anyhow::{Context as _, ensure};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
-/// Ingesters' names do not begin with a dot.
+/// This name cannot collide with a log, because ingester names do not start with a dot.
 const ID_FILE: &str = ".id";
 
-/// A folder that `log.url` names or has named.
+/// A folder that `log.url` names now or named earlier.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LogDisk {
     pub(super) folder: PathBuf,
@@ -19,7 +19,7 @@ pub(super) struct LogDisk {
 }
 
 impl LogDisk {
-    /// Reads the id of the folder, or gives it one.
+    /// Reads the ID of the folder, or generates and stores one.
     pub(super) fn mark(folder: PathBuf, clock: &SharedClock) -> anyhow::Result<Self> {
         if let Some(id) = read_id(&folder) {
             return Ok(Self { folder, id });
@@ -35,7 +35,7 @@ impl LogDisk {
         Ok(Self { folder, id })
     }
 
-    /// Fails with the remedies if this machine does not have the folder.
+    /// Fails if this machine does not have the folder, with a message that lists the remedies.
     pub(super) fn require_reachable(&self) -> anyhow::Result<()> {
         ensure!(
             read_id(&self.folder).as_ref() == Some(&self.id),

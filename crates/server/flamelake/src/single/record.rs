@@ -8,16 +8,17 @@ use super::disk::LogDisk;
 
 const FORMAT: u32 = 1;
 const FOLDER: &str = "server/";
-/// A server knows that it was replaced by the record after its own, so that record must outlive any suspension.
+/// A server learns that it was replaced from the record after its own, so that record must be kept for longer than any process is
+/// suspended.
 const RECORDS_KEPT: usize = 1000;
 
-/// What a server leaves for the next one.
+/// The information that a server leaves for its successor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ServerRecord {
     format: u32,
-    /// Generated for each record, so that the writer can recognise it after a lost answer.
+    /// A random value per record, so that the writer can recognise its own record after a lost response.
     writer: String,
-    /// Folders outside of the storage whose logs can hold rows that no block holds.
+    /// The folders outside the storage whose logs may hold rows that are not in any block.
     pub(super) disks: Vec<LogDisk>,
 }
 
@@ -26,7 +27,7 @@ impl ServerRecord {
         Self { format: FORMAT, writer: format!("{writer:032x}"), disks }
     }
 
-    /// The newest record and its number; an empty one and 0 if there is none.
+    /// Returns the newest record with its number, or an empty record and 0 if no record exists. Also deletes the oldest records.
     pub(super) async fn newest(bucket: &Bucket) -> anyhow::Result<(u64, Self)> {
         let entries = bucket.list(FOLDER).await?;
         let number_of = |key: &str| key.strip_prefix(FOLDER)?.strip_suffix(".server")?.parse::<u64>().ok();
@@ -45,7 +46,7 @@ impl ServerRecord {
         Ok(bucket.head(&key(number)).await?.is_some())
     }
 
-    /// False if another server has taken the number.
+    /// Writes the record. Returns `false` if another server has already taken the number.
     pub(super) async fn create(&self, bucket: &Bucket, number: u64) -> anyhow::Result<bool> {
         let bytes = serde_json::to_vec(self)?;
         let put = bucket.put_if_absent(&key(number), bytes.clone().into()).await?;
@@ -53,7 +54,7 @@ impl ServerRecord {
     }
 }
 
-/// With a suffix of its own, because a folder can hold files of the user too.
+/// The key has a distinctive suffix, because a `filesystem` bucket can also hold files of the user.
 fn key(number: u64) -> String {
     format!("{FOLDER}{number:020}.server")
 }

@@ -1,6 +1,7 @@
-//! The time for which a single server owns its bucket: until the record after its own exists.
+//! A single server's ownership of its bucket, which lasts until the record after its own exists.
 //!
-//! Every query checks that, after it has arrived. So no clock decides, and a replaced server never answers without its successor's rows.
+//! Every query checks this after it has arrived. Ownership therefore does not depend on clocks, and a replaced server never returns a
+//! result that lacks its successor's rows.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,9 +30,9 @@ const REPLACED: &str = "another server without ring.etcd.endpoints has taken ove
 pub(crate) struct Tenure {
     bucket: Bucket,
     clock: SharedClock,
-    /// Of the newest record that this server has written or continued from.
+    /// The number of the newest record that this server has written or continued from.
     number: AtomicU64,
-    /// False in a folder, whose lock keeps other servers out.
+    /// `false` for a folder, whose lock keeps other servers out.
     can_be_replaced: bool,
     replaced: CancellationToken,
 }
@@ -41,7 +42,7 @@ impl Tenure {
         Self { bucket, clock, number: AtomicU64::new(number), can_be_replaced, replaced: CancellationToken::new() }
     }
 
-    /// Writes the next record. Nothing may confirm the tenure meanwhile.
+    /// Writes the next record. Do not call [`Self::confirm`] concurrently, because it would mistake the new record for a successor's.
     pub(super) async fn record(&self, disks: Vec<LogDisk>) -> anyhow::Result<()> {
         let next = self.number.load(Ordering::Relaxed) + 1;
         let is_own = ServerRecord::new(self.clock.random(), disks).create(&self.bucket, next).await?;
@@ -53,7 +54,7 @@ impl Tenure {
         Ok(())
     }
 
-    /// After a stop that left no log: the next server does not need this one's disk.
+    /// Records that the next server does not need this server's disk. Call it after a stop that left no log.
     pub(crate) async fn release_disks(&self) {
         let release = async {
             let (number, newest) = ServerRecord::newest(&self.bucket).await?;
@@ -68,7 +69,7 @@ impl Tenure {
         }
     }
 
-    /// Succeeds if no other server had claimed the bucket when this was called.
+    /// Succeeds if no other server had claimed the bucket at the time of the call.
     pub(crate) async fn confirm(&self) -> Result<(), StatusError> {
         if self.can_be_replaced && !self.replaced.is_cancelled() {
             let exists = ServerRecord::exists(&self.bucket, self.number.load(Ordering::Relaxed) + 1).await;
@@ -79,27 +80,28 @@ impl Tenure {
         self.check()
     }
 
-    /// By what is known, without a request.
+    /// Like [`Self::confirm`], but uses only the last known state and sends no request.
     fn check(&self) -> Result<(), StatusError> {
         if self.replaced.is_cancelled() { Err(StatusError::unavailable(REPLACED)) } else { Ok(()) }
     }
 
-    /// Ends when another server has taken over. The process stays: if it ended, its supervisor would restart it, and it would take over again.
+    /// Returns when another server has taken over. The process keeps running, because if it exited, its supervisor would restart it and it
+    /// would take the bucket back.
     pub(crate) async fn until_replaced(&self) {
         while self.replaced.run_until_cancelled(self.clock.sleep(CHECK_EVERY)).await.is_some() {
-            // A bucket that does not answer is reported by everything else.
+            // Ignore errors, because other components already report an unreachable bucket.
             let _ = self.confirm().await;
         }
         error!("{REPLACED}");
     }
 
-    /// The ingester, refusing everything once the tenure is over.
+    /// Wraps the ingester so that it refuses every call once the tenure has ended.
     pub(crate) fn guard(self: &Arc<Self>, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
         if self.can_be_replaced { Arc::new(TenureGuard { tenure: Arc::clone(self), ingester }) } else { ingester }
     }
 }
 
-/// The successor seals this server's log. A new log must not accept pushes then, because nobody would read it.
+/// The successor seals this server's log. This blocks the ingester from accepting pushes into a new log, which no server would ever read.
 #[async_trait]
 impl Registrar for Tenure {
     async fn register_anew(&self) {

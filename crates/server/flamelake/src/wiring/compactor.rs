@@ -1,4 +1,4 @@
-//! Merges blocks, and deletes what is old or unwanted.
+//! Builds the compactor, which merges blocks and deletes data that has expired or was selected for deletion.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use flamelake_ring::Role;
 use flamelake_rpc::App;
 
 use super::store::LazyStore;
-use super::{Deps, Near};
+use super::{Deps, LocalRoles};
 use crate::contribution::Contribution;
 
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, near: &Near) -> anyhow::Result<Contribution> {
+pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles) -> anyhow::Result<Contribution> {
     if !deps.roles.has(Role::Compactor) {
         return Ok(Contribution::default());
     }
@@ -27,7 +27,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, near: &Near) -> an
             bucket: store.bucket.clone(),
             catalog: Arc::clone(&store.catalog),
             ownership,
-            ingesters: near.ingesters(deps.cluster),
+            ingesters: local.ingesters(deps.cluster),
             limits: Arc::clone(&deps.limits),
             clock: Arc::clone(deps.clock),
             registry: deps.registry.clone(),
@@ -42,7 +42,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, near: &Near) -> an
     Ok(contribution.task("compactor", |stop| async move { compactor.run(stop).await }))
 }
 
-/// The ring names one compactor for the blocks of each tenant.
+/// The ring assigns the blocks of each tenant to one compactor.
 #[derive(Debug)]
 struct OwnedByRing(Arc<RingMembers>);
 

@@ -1,4 +1,4 @@
-//! Takes profiles and debug information.
+//! Builds the distributor, which accepts profiles, and the service for uploads of debug information.
 
 use std::sync::Arc;
 
@@ -9,21 +9,21 @@ use flamelake_ring::Role;
 use flamelake_rpc::{App, RpcRouter};
 
 use super::store::LazyStore;
-use super::{Deps, Near};
+use super::{Deps, LocalRoles};
 use crate::contribution::Contribution;
 
-pub(super) fn build(deps: &Deps<'_>, near: &Near) -> anyhow::Result<Contribution> {
+pub(super) fn build(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Contribution> {
     if !deps.roles.has(Role::Distributor) {
         return Ok(Contribution::default());
     }
-    let distributor = distributor(deps, near)?;
+    let distributor = distributor(deps, local)?;
     let body_bytes_max = body_bytes_max(deps.settings.limits.ingestion_body_limit_mb);
     let methods = flamelake_distributor::register(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
     let routes = flamelake_distributor::routes(distributor, deps.settings.tenancy());
     Ok(Contribution { public: App::new().rpc(methods).plain(routes), ..Contribution::default() })
 }
 
-/// Of debug information, which goes to the bucket without an ingester.
+/// Builds the service for uploads of debug information, which go directly to the bucket and bypass the ingesters.
 pub(super) async fn uploads(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<Contribution> {
     let config = &deps.settings.symbolizer;
     if !config.enabled || !deps.roles.has(Role::Distributor) {
@@ -36,10 +36,10 @@ pub(super) async fn uploads(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Resul
     Ok(Contribution { public, ..Contribution::default() })
 }
 
-fn distributor(deps: &Deps<'_>, near: &Near) -> anyhow::Result<Arc<Distributor>> {
+fn distributor(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {
     let ring = deps.cluster.handle();
     let distributors = Distributors(Arc::new(move || ring.snapshot().usable(Role::Distributor)));
-    let ingester: Arc<dyn IngesterApi> = match &near.ingester {
+    let ingester: Arc<dyn IngesterApi> = match &local.ingester {
         Some(ingester) if deps.cluster.is_alone() => Arc::clone(ingester),
         _ => Arc::new(RoutedIngesters::new(
             &deps.settings.distributor,
@@ -63,7 +63,7 @@ fn distributor(deps: &Deps<'_>, near: &Near) -> anyhow::Result<Arc<Distributor>>
     )?)
 }
 
-/// MiB to bytes; 0 = no bound of the tenant's, only that of what fits into memory.
+/// Converts MiB to bytes. 0 means that the tenant has no limit, and gives a fixed maximum that still fits into memory.
 fn body_bytes_max(mib: f64) -> usize {
     const UNBOUNDED: usize = 1 << 30;
     if mib <= 0.0 { UNBOUNDED } else { (mib * f64::from(1 << 20)) as usize }

@@ -1,4 +1,4 @@
-//! Makes profiles durable and answers for the recent ones.
+//! Builds the ingester, which makes profiles durable and answers queries for recent ones.
 
 use std::sync::Arc;
 
@@ -15,16 +15,16 @@ use crate::leftovers;
 use crate::single::{Takeover, Tenure};
 
 /// The ingester of this process.
-pub(super) struct Built {
+pub(super) struct LocalIngester {
     pub(super) ingester: Arc<Ingester>,
-    /// How roles of this process call it.
+    /// The interface through which the other roles of this process call it.
     pub(super) api: Arc<dyn IngesterApi>,
-    /// Of a single server.
+    /// The claim on the bucket, if this is a single server.
     pub(super) tenure: Option<Arc<Tenure>>,
 }
 
-/// Returns when older logs are replayed.
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<Built>, Contribution)> {
+/// Builds and starts the ingester. Returns after older logs have been replayed.
+pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<LocalIngester>, Contribution)> {
     if !deps.roles.has(Role::Ingester) {
         return Ok((None, Contribution::default()));
     }
@@ -34,14 +34,17 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<
     let api = deps.cluster.admit(tenure.as_ref().map_or(Arc::clone(&api), |tenure| tenure.guard(api)));
     let service = ingester_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: App::new().grpc(service), ..Contribution::default() };
-    let (living, cluster) = (Arc::clone(&ingester), Arc::clone(deps.cluster));
-    Ok((Some(Built { ingester, api, tenure }), contribution.living(move |life| life.ingester(&living, &cluster))))
+    let (running, cluster) = (Arc::clone(&ingester), Arc::clone(deps.cluster));
+    Ok((
+        Some(LocalIngester { ingester, api, tenure }),
+        contribution.on_start(move |life| life.ingester(&running, &cluster)),
+    ))
 }
 
 async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, Option<Arc<Tenure>>)> {
     let (settings, store) = (deps.settings, store.open(deps).await?);
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
-    // From here on no other process has the log, and with it the folder of a process without a ring.
+    // After this, no other process holds the log. Without a ring, the same is true of the storage folder.
     let takeover = match deps.cluster.is_alone() {
         true => Some(Takeover::begin(settings, &journal, &store.bucket, deps.clock, deps.registry).await?),
         false => None,

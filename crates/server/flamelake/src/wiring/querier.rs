@@ -1,4 +1,4 @@
-//! Answers queries, and everything that stands beside them on the web page.
+//! Builds the querier, and the web UI with the other services that it uses.
 
 use std::sync::Arc;
 
@@ -13,20 +13,20 @@ use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, 
 use flamelake_vcs::{Vcs, VcsDeps};
 
 use super::store::{LazyStore, Store};
-use super::{Deps, Near};
+use super::{Deps, LocalRoles};
 use crate::adhoc_formats;
 use crate::contribution::Contribution;
 
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, near: &Near) -> anyhow::Result<Contribution> {
+pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles) -> anyhow::Result<Contribution> {
     if !deps.roles.has(Role::Querier) {
         return Ok(Contribution::default());
     }
     let store = store.open(deps).await?;
-    let querier = querier(deps, store, near);
+    let querier = querier(deps, store, local);
     let adhoc = adhoc_profiles(deps, store);
     Ok(Contribution::from_iter([
         queries(deps, store, &querier),
-        for_assistants(deps, &querier),
+        mcp_queries(deps, &querier),
         recording_rules(deps, store, querier)?,
         public(App::new().plain(flamelake_web::routes())),
         public(App::new().rpc(Settings::new(store.bucket.clone(), Arc::clone(deps.clock)).rpc())),
@@ -39,16 +39,16 @@ fn public(public: App) -> Contribution {
     Contribution { public, ..Contribution::default() }
 }
 
-fn querier(deps: &Deps<'_>, store: &Store, near: &Near) -> Querier {
+fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     let config = deps.settings.querier.clone();
-    let gateways: Arc<dyn StoreGatewayApi> = match &near.gateway {
+    let gateways: Arc<dyn StoreGatewayApi> = match &local.gateway {
         Some(gateway) if deps.cluster.is_alone() => Arc::clone(gateway),
         _ => Arc::new(ShardedGateways::new(deps.cluster.members(), config.partial_results)),
     };
     Querier::new(
         config,
         QuerierDeps {
-            ingesters: near.ingesters(deps.cluster),
+            ingesters: local.ingesters(deps.cluster),
             gateways,
             catalog: Arc::clone(&store.catalog),
             limits: Arc::clone(&deps.limits),
@@ -58,9 +58,9 @@ fn querier(deps: &Deps<'_>, store: &Store, near: &Near) -> Querier {
     )
 }
 
-/// Answered at once, or later.
+/// Returns the query API, with asynchronous queries if they are enabled.
 fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier) -> Contribution {
-    let later = || AsyncQueriesDeps {
+    let async_queries = || AsyncQueriesDeps {
         querier: Arc::new(querier.clone()),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
@@ -68,16 +68,17 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier) -> Contribution {
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
-    let later = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(later()));
+    let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
-    let app = App::new().rpc(querier.rpc(later.clone(), has_rules)).plain(querier.http(deps.settings.tenancy()));
-    match later {
-        Some(later) => public(app).task("asynchronous queries", |stop| later.run(stop)),
+    let app =
+        App::new().rpc(querier.rpc(async_queries.clone(), has_rules)).plain(querier.http(deps.settings.tenancy()));
+    match async_queries {
+        Some(async_queries) => public(app).task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
     }
 }
 
-fn for_assistants(deps: &Deps<'_>, querier: &Querier) -> Contribution {
+fn mcp_queries(deps: &Deps<'_>, querier: &Querier) -> Contribution {
     let queries = App::new().rpc(querier.rpc(None::<AsyncQueries>, false)).plain(querier.http(deps.settings.tenancy()));
     Contribution { queries: Some(queries), ..Contribution::default() }
 }
@@ -102,7 +103,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
     Ok(public(App::new().rpc(rules.rpc())).task("recording rules", |stop| rules.run(stop)))
 }
 
-/// The ring names one querier for the rules of each tenant.
+/// The ring assigns the rules of each tenant to one querier.
 #[derive(Debug)]
 struct OwnedByRing(Arc<RingMembers>);
 
@@ -113,7 +114,7 @@ impl RuleOwnership for OwnedByRing {
 }
 
 fn adhoc_profiles(deps: &Deps<'_>, store: &Store) -> AdHocProfiles {
-    let formats = Arc::new(adhoc_formats::pprofs);
+    let formats = Arc::new(adhoc_formats::decode_pprofs);
     AdHocProfiles::new(store.bucket.clone(), Arc::clone(deps.clock), Arc::clone(&deps.limits), formats)
 }
 

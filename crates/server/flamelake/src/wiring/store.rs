@@ -1,4 +1,4 @@
-//! Where blocks lie and which are live. The first role that needs it opens it: who only takes pushes has no use for a bucket.
+//! Opens the bucket and the catalogs when the first role needs them. A process that only accepts pushes never opens a bucket.
 
 use std::sync::Arc;
 
@@ -13,15 +13,15 @@ use super::Deps;
 use crate::arbiter;
 use crate::contribution::Contribution;
 
-/// See the module.
+/// A [`Store`] that is opened on first use.
 #[derive(Default)]
 pub(super) struct LazyStore(OnceCell<(Store, Option<Debuginfod>)>);
 
-/// Clones share everything.
+/// The storage that the roles of this process share. Clones share all state.
 pub(super) struct Store {
     pub(super) bucket: Bucket,
     pub(super) catalog: Arc<CatalogStore>,
-    /// `None`: addresses stay as they are.
+    /// `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(super) symboliser: Option<Symboliser>,
 }
 
@@ -31,11 +31,11 @@ impl LazyStore {
         Ok(store)
     }
 
-    /// Debug information that queries missed is fetched, if anything was opened.
+    /// Returns the task that fetches missing debug information from debuginfod, if the store was opened and that task exists.
     pub(super) fn into_contribution(self) -> Contribution {
         let debuginfod = self.0.into_inner().and_then(|(_, debuginfod)| debuginfod);
         match debuginfod {
-            Some(debuginfod) => Contribution::default().chore("debuginfod", debuginfod.run()),
+            Some(debuginfod) => Contribution::default().finite_task("debuginfod", debuginfod.run()),
             None => Contribution::default(),
         }
     }
@@ -43,7 +43,7 @@ impl LazyStore {
 
 async fn open(deps: &Deps<'_>) -> anyhow::Result<(Store, Option<Debuginfod>)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
-    // Who only reads need not be allowed to write.
+    // Only roles that write check the store, so that a read-only process needs no write permission.
     if deps.roles.has(Role::Ingester) || deps.roles.has(Role::Compactor) {
         bucket.probe_put_if_absent().await.context("check the store")?;
         arbiter::sweep(&bucket).await;

@@ -1,4 +1,4 @@
-//! Answers for committed blocks.
+//! Builds the store-gateway, which answers queries for committed blocks.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use super::store::LazyStore;
 use crate::contribution::Contribution;
 use crate::warm_up::WarmUp;
 
-/// The store-gateway as roles of this process call it.
-type Built = Arc<dyn StoreGatewayApi>;
+/// The interface through which the other roles of this process call the store-gateway.
+type LocalGateway = Arc<dyn StoreGatewayApi>;
 
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<Built>, Contribution)> {
+pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<LocalGateway>, Contribution)> {
     if !deps.roles.has(Role::StoreGateway) {
         return Ok((None, Contribution::default()));
     }
@@ -41,21 +41,21 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<
         ring: deps.cluster.handle(),
         own: deps.cluster.own_id().clone(),
     };
-    let api: Built = Arc::new(gateway);
+    let api: LocalGateway = Arc::new(gateway);
     deps.cluster.members().set_gateway(Arc::clone(&api));
     let service = store_gateway_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: App::new().grpc(service), ..Contribution::default() };
-    let contribution = contribution.chore("warm-up", warm_up.run());
+    let contribution = contribution.finite_task("warm-up", warm_up.run());
     Ok((
         Some(api),
         match cache {
-            Some(cache) => contribution.chore("local cache", cache.run()),
+            Some(cache) => contribution.finite_task("local cache", cache.run()),
             None => contribution,
         },
     ))
 }
 
-/// In front of the bucket.
+/// Opens the disk cache in front of the bucket, if one is configured.
 async fn local_cache(deps: &Deps<'_>) -> anyhow::Result<Option<LocalCache>> {
     let StoreGatewayConfig { local_cache_dir, local_cache_bytes_max, local_cache_age_max, .. } =
         &deps.settings.store_gateway;
