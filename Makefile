@@ -8,6 +8,7 @@ BENCH_ARGS ?= --noplot
 FLAMELAKE := $(CARGO_TARGET_DIR)/release/flamelake
 export FLAMELAKE_BIN ?= $(FLAMELAKE)
 DATA ?= ./data
+SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
 # Tests compile our own crates with little optimisation, which takes a third of the time; `make test-release` tests them as they are released.
@@ -15,15 +16,21 @@ TEST_PROFILE ?= --config .config/tests.toml
 # Of property tests: the same cases each time. Every night has its own.
 SEED ?= 1
 RUN_TESTS = PROPTEST_RNG_SEED=$(SEED) cargo nextest run $(CARGO_FLAGS) $(TEST_PROFILE) --workspace
+# Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
+COLLECT_SKIPS := python3 scripts/lib/skips.py collect
 
-.PHONY: print-bin help run cluster-up server build web page test test-release quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
+.PHONY: print-bin help run dev cluster-up server build web page test test-release quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
 .DEFAULT_GOAL := help
 
 help: ## Show the targets.
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 16
 
 run: tools server ## Build what is missing and start Flamelake on port 4040 with data in ./data.
-	exec $(FLAMELAKE) --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
+	exec $(FLAMELAKE) $(SERVER_ARGS)
+
+dev: tools page ## Like `run`, but compile incrementally and without optimisation: for trying out an edit.
+	cargo build --locked --profile quick -p flamelake
+	exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the server and command line.
 	cargo build $(CARGO_FLAGS) -p flamelake
@@ -31,12 +38,10 @@ server: tools page ## Build the server and command line.
 build: server ## Build these and the tools of benchmarks and simulation.
 	cargo build $(CARGO_FLAGS) --workspace --bins
 
-test: tools page ## Run all tests; real components are installed or their tests say that they skip.
+test: tools page ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
-	@scripts/check/test-web.sh
-	$(RUN_TESTS)
-	PYTHONPATH=scripts/lib python3 -m unittest cluster.tests
+	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
 
 test-release: TEST_PROFILE =
 test-release: SEED = $(shell date +%Y%m%d)
@@ -44,7 +49,7 @@ test-release: test ## Run all tests on the optimised build; nightly.
 
 quick: tools page ## Run within two minutes of an edit: unit tests, laws, 30 simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
-	FLAMELAKE_SIM_SEEDS=30 $(RUN_TESTS) --profile quick
+	@$(COLLECT_SKIPS) 'FLAMELAKE_SIM_SEEDS=30 $(RUN_TESTS) --profile quick'
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check

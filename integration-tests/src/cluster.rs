@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use flamelake_testkit::Etcd;
 use flamelake_testkit::certificates::Authority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
+use flamelake_testkit::{Etcd, SkipKind, skip};
 
 use crate::wire::Wire;
 use crate::{Client, Server, ServerOptions};
@@ -39,11 +39,12 @@ impl Tmpfs {
         match mounted {
             Ok(output) if output.status.success() => Some(Self(folder.to_owned())),
             Ok(output) => {
-                crate::skip(who, String::from_utf8_lossy(&output.stderr).trim());
+                let error = String::from_utf8_lossy(&output.stderr);
+                skip(who, SkipKind::Machine, format!("cannot mount a file system\n{}", error.trim()));
                 None
             }
             Err(error) => {
-                crate::skip(who, error);
+                skip(who, SkipKind::Machine, format!("cannot mount a file system\n{error}"));
                 None
             }
         }

@@ -1,26 +1,20 @@
-//! Plays golden rows: pushes them from here, lets `check.py` of the shared folder ask and compare.
+//! Replays the recorded scenarios of `../shared/golden` against a server. `check.py` in that folder sends the queries and compares the results.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use flamelake_testkit::{shared_path, tools};
 use serde_json::Value;
 
 use crate::Server;
 
-/// Words of queries that are left out of a recording unless `FLAMELAKE_GOLDEN_EXCEPT` says otherwise.
-const NOT_BUILT: &str = "";
-
-/// Recorded answers that are wrong, each with the reason.
+/// The table of recorded answers that are wrong, each with the reason.
 const WRONG: &str = include_str!("../golden-wrong.tsv");
 
-/// Scenarios whose pushes need `/ingest`.
-const INGEST: [&str; 3] = ["ingest-jfr", "ingest-pprof", "ingest-texts"];
-
-/// The golden folder and the scenarios that this server can play.
+/// The folder of recorded scenarios, and the scenarios to replay.
 #[derive(Clone, Debug)]
 pub struct Golden {
     folder: PathBuf,
@@ -28,14 +22,15 @@ pub struct Golden {
 }
 
 impl Golden {
-    /// `None` with a printed line if the shared folder or Python is absent. `FLAMELAKE_GOLDEN=a,b` picks scenarios.
-    pub async fn find(who: &str, server: &Server) -> anyhow::Result<Option<Self>> {
-        let Some(shared) = flamelake_testkit::shared_dir(who) else { return Ok(None) };
-        if Command::new("python3").arg("--version").output().is_err() {
-            crate::skip(who, "no python3");
+    /// Finds the scenarios, or reports a skip if the folder or Python is absent. `FLAMELAKE_GOLDEN=a,b` selects scenarios by name.
+    ///
+    /// Fails if a line of `golden-wrong.tsv` matches no recorded query.
+    pub fn find(who: &str) -> anyhow::Result<Option<Self>> {
+        let Some(folder) = shared_path(who, "golden") else { return Ok(None) };
+        if tools::program(who, "python3", &["--version"]).is_none() {
             return Ok(None);
         }
-        let folder = shared.join("golden").canonicalize()?;
+        let folder = folder.canonicalize()?;
         let mut scenarios = Vec::new();
         for entry in fs::read_dir(&folder)? {
             let entry = entry?;
@@ -44,13 +39,11 @@ impl Golden {
             }
         }
         scenarios.sort();
+        check_exclusions(WRONG, &folder)?;
         if let Ok(picked) = std::env::var("FLAMELAKE_GOLDEN") {
             scenarios.retain(|name| picked.split(',').any(|p| p == name));
         }
-        if matches!(server.tenant("probe").post_status("/ingest?name=probe").await?, 404 | 501) {
-            crate::skip(who, format!("scenarios {INGEST:?}: this server has no /ingest"));
-            scenarios.retain(|name| !INGEST.contains(&name.as_str()));
-        }
+        ensure!(!scenarios.is_empty(), "no scenario to replay in {}", folder.display());
         Ok(Some(Self { folder, scenarios }))
     }
 
@@ -107,7 +100,7 @@ impl Golden {
             let mut kept = String::new();
             for row in fs::read_to_string(from.join("queries.jsonl"))?.lines() {
                 let parsed: Value = serde_json::from_str(row)?;
-                if !is_wrong(scenario, &format!("{}{}", text(&parsed, "path"), parsed["request"])) {
+                if !exclusions(WRONG).any(|exclusion| exclusion.matches(scenario, &parsed)) {
                     kept.extend([row, "\n"]);
                 }
             }
@@ -119,8 +112,7 @@ impl Golden {
     async fn check(&self, server: &Server, rows: &Path, more_words: &str) -> anyhow::Result<()> {
         let mut command = tokio::process::Command::new("python3");
         command.arg("-B").arg(self.folder.join("check.py"));
-        // What is not built yet answers `unimplemented` or 404.
-        let words = std::env::var("FLAMELAKE_GOLDEN_EXCEPT").unwrap_or_else(|_| NOT_BUILT.to_owned()) + more_words;
+        let words = std::env::var("FLAMELAKE_GOLDEN_EXCEPT").unwrap_or_default() + more_words;
         let words = words.trim_matches(',');
         if !words.is_empty() {
             command.args(["--except", words]);
@@ -132,14 +124,59 @@ impl Golden {
     }
 }
 
-fn is_wrong(scenario: &str, question: &str) -> bool {
-    WRONG.lines().filter(|line| !line.starts_with('#')).any(|line| {
+/// A line of `golden-wrong.tsv`. It excludes the queries of one scenario that contain all of its words.
+struct Exclusion<'a> {
+    scenario: &'a str,
+    words: &'a str,
+}
+
+impl Exclusion<'_> {
+    fn matches(&self, scenario: &str, query: &Value) -> bool {
+        let query = format!("{}{}", text(query, "path"), query["request"]);
+        self.scenario == scenario && self.words.split_whitespace().all(|word| query.contains(word))
+    }
+}
+
+fn exclusions(table: &str) -> impl Iterator<Item = Exclusion<'_>> {
+    table.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#')).map(|line| {
         let mut columns = line.split('\t');
-        let (own, words) = (columns.next().unwrap_or_default(), columns.next().unwrap_or_default());
-        own == scenario && words.split_whitespace().all(|word| question.contains(word))
+        Exclusion { scenario: columns.next().unwrap_or_default(), words: columns.next().unwrap_or_default() }
     })
+}
+
+/// Fails on a line that matches no query: it would silently exclude any query that is recorded later with the same words.
+fn check_exclusions(table: &str, folder: &Path) -> anyhow::Result<()> {
+    for exclusion in exclusions(table) {
+        let Exclusion { scenario, words } = exclusion;
+        let rows = fs::read_to_string(folder.join(scenario).join("queries.jsonl"))
+            .with_context(|| format!("read the scenario {scenario}, which golden-wrong.tsv names"))?;
+        let queries: Vec<Value> = rows.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+        ensure!(
+            queries.iter().any(|query| exclusion.matches(scenario, query)),
+            "no query of {scenario} contains {words}: remove that line from golden-wrong.tsv"
+        );
+    }
+    Ok(())
 }
 
 fn text<'a>(row: &'a Value, key: &str) -> &'a str {
     row.get(key).and_then(Value::as_str).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exclusion_that_matches_no_query_is_an_error() -> anyhow::Result<()> {
+        let folder = tempfile::tempdir()?;
+        fs::create_dir(folder.path().join("small"))?;
+        fs::write(folder.path().join("small/queries.jsonl"), r#"{"path":"/Series","request":{"name":"pod"}}"#)?;
+        check_exclusions("# a comment\n\nsmall\t/Series \"name\":\"pod\"\twhy\n", folder.path())?;
+        for stale in ["small\t/Series region\twhy", "missing\t/Series\twhy"] {
+            let error = check_exclusions(stale, folder.path()).unwrap_err().to_string();
+            assert!(error.contains("golden-wrong.tsv"), "{error}");
+        }
+        Ok(())
+    }
 }

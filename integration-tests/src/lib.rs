@@ -21,9 +21,3 @@ pub use answers::{Tree, tree_of};
 pub use client::{Client, Protocol, RpcError};
 pub use pushes::{cpu_profile, now_ns, push_cpu, push_request};
 pub use server::{Server, ServerOptions};
-
-/// Prints why a test does nothing.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-pub fn skip(who: &str, why: impl std::fmt::Display) {
-    eprintln!("SKIPPED {who}: {why}");
-}

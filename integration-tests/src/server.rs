@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_testkit::free_port;
+use flamelake_testkit::{SkipKind, free_port, skip};
 
 use crate::Client;
 
@@ -135,7 +135,11 @@ impl Server {
             run("mount", &arguments, server.folder.path())
         });
         if let Err(error) = mounted {
-            crate::skip("a test on a file system of its own", error);
+            skip(
+                "a test on a file system of its own",
+                SkipKind::Machine,
+                format!("cannot mount a file system\n{error}"),
+            );
             return Ok(None);
         }
         server.is_mounted = true;
@@ -395,6 +399,7 @@ impl Server {
 }
 
 impl Drop for Server {
+    #[expect(clippy::print_stderr, reason = "a failing test shows what the server logged")]
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -404,7 +409,7 @@ impl Drop for Server {
             let _ = Command::new("umount").arg("-l").arg(self.data()).status();
         }
         if std::thread::panicking() {
-            crate::skip("the rest of this test; end of the server's log", self.log_tail());
+            eprintln!("the end of the server's log:\n{}", self.log_tail());
         }
     }
 }

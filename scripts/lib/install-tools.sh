@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
 # runner (what runs the tests), chart (helm, promtool and what checks manifests), docs (mdBook), image (what builds and runs the image).
+#
+# If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
+# When you add or remove a program here, update INSTALLED_PROGRAMS in crates/tools/testkit/src/tools.rs.
 set -euo pipefail
 
 say() { printf 'tools: %s\n' "$*"; }
@@ -11,6 +14,8 @@ apt_install() {
   as_root apt-get update -qq
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null
 }
+# Downloads a package into the current folder. The package lists of a fresh machine may be missing or outdated.
+apt_download() { { apt-get download -qq "$1" || { as_root apt-get update -qq && apt-get download -qq "$1"; }; } 2>/dev/null; }
 [[ "${1:-build}" =~ ^(chart|docs)$ ]] || command -v cargo >/dev/null || { say "Rust is missing: install it with rustup (https://rustup.rs), then run this again"; exit 1; }
 
 build() {
@@ -91,7 +96,7 @@ test_fetched() {
   local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
   if ! "$bin/nginx" -v 2>/dev/null && ! command -v nginx >/dev/null && command -v apt-get >/dev/null; then
     say "getting nginx into $bin"
-    (cd "$(mktemp -d)" && apt-get download -qq nginx && dpkg -x nginx_*.deb . && install -D usr/sbin/nginx "$bin/nginx") \
+    (cd "$(mktemp -d)" && apt_download nginx && dpkg -x nginx_*.deb . && install -D usr/sbin/nginx "$bin/nginx") \
       || say "could not get nginx: its test will skip, saying so"
   fi
   # The SDKs of other languages, for programs of integration-tests/clients; each is downloaded once.
@@ -185,7 +190,7 @@ etcd_server() {
   say "unpacking etcd (Debian's etcd-server) into $folder"
   local scratch
   scratch="$(mktemp -d)"
-  if (cd "$scratch" && { apt-get download -qq etcd-server || { as_root apt-get update -qq && apt-get download -qq etcd-server; }; } 2>/dev/null \
+  if (cd "$scratch" && apt_download etcd-server \
     && dpkg-deb -x etcd-server_*.deb . && mkdir -p "$folder" && install usr/bin/etcd "$folder/etcd"); then
     say "$("$folder/etcd" --version | head -1)"
   else
@@ -199,7 +204,7 @@ prometheus() {
   if [ -x "$bin/prometheus" ] && [ -x "$bin/promtool" ]; then return; fi
   say "unpacking Prometheus (Debian's) into $bin"
   scratch="$(mktemp -d)"
-  (cd "$scratch" && { apt-get download -qq prometheus || { as_root apt-get update -qq && apt-get download -qq prometheus; }; } 2>/dev/null \
+  (cd "$scratch" && apt_download prometheus \
     && dpkg-deb -x prometheus_*.deb . && mkdir -p "$bin" && install usr/bin/prometheus usr/bin/promtool "$bin") \
     || say "could not get Prometheus: its tests and those of alerts and dashboards will skip, saying so"
   rm -rf "$scratch"
@@ -211,7 +216,7 @@ faketime() {
   say "unpacking libfaketime into $folder"
   local scratch
   scratch="$(mktemp -d)"
-  (cd "$scratch" && { apt-get download -qq libfaketime || { as_root apt-get update -qq && apt-get download -qq libfaketime; }; } 2>/dev/null \
+  (cd "$scratch" && apt_download libfaketime \
     && dpkg-deb -x libfaketime_*.deb . && mkdir -p "$folder" && install -m 644 "$(find . -name "$library" | head -1)" "$folder/$library") \
     || say "could not get libfaketime: the test with wrong clocks will skip, saying so"
   rm -rf "$scratch"

@@ -22,12 +22,13 @@ const INGESTERS: [&str; 3] = ["ingester-0", "ingester-1", "ingester-2"];
 #[tokio::test]
 async fn a_cluster_answers_as_recorded() -> anyhow::Result<()> {
     let who = "a_cluster_answers_as_recorded";
+    let Some(golden) = Golden::find(who)? else { return Ok(()) };
     let options = ServerOptions::new().golden().flag("compactor.compaction-interval=300ms");
     let Some(mut cluster) = Cluster::prepare_with(who, options, 3)? else { return Ok(()) };
     for (name, target) in PROCESSES {
         cluster.add(name, target).await?;
     }
-    let Some(golden) = Golden::find(who, cluster.server("distributor-0")).await? else { return Ok(()) };
+
     golden.push(cluster.server("distributor-0"), async |_| Ok(())).await?;
     golden.ask(cluster.server("querier-1")).await?;
     cluster.flush(&INGESTERS).await?;

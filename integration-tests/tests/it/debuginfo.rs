@@ -12,7 +12,8 @@ use flamelake_api::querier::v1::SelectMergeProfileRequest;
 use flamelake_integration_tests::answers::{CPU, Range};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_request, skip};
+use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_request};
+use flamelake_testkit::tools;
 use prost::Message as _;
 use serde_json::{Value, json};
 
@@ -155,10 +156,8 @@ pub(crate) fn built(who: &str, folder: &Path, language: &str) -> anyhow::Result<
         "rust" => ("rustc", vec!["-g", "-O", "-Clink-arg=-Wl,--build-id", "--edition=2021", "-o", &out, "hot.rs"]),
         _ => ("go", vec!["build", "-ldflags=-B=gobuildid", "-o", &out, "hot.go"]),
     };
-    if Command::new(compiler).arg(if compiler == "go" { "version" } else { "--version" }).output().is_err() {
-        skip(who, format!("no {compiler}"));
-        return Ok(None);
-    }
+    let probe = if compiler == "go" { "version" } else { "--version" };
+    let Some(compiler) = tools::program(who, compiler, &[probe]) else { return Ok(None) };
     ensure!(Path::new(&source("hot.c")).exists(), "the sources are there");
     run(compiler, &arguments, &sources)?;
     Ok(Some(file))

@@ -11,7 +11,7 @@ use anyhow::{bail, ensure};
 use flamelake_integration_tests::faults::files;
 use flamelake_integration_tests::ledger::Pushers;
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request, skip};
+use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 
 const WITHIN: Duration = Duration::from_secs(30);
 /// More than the zeros that a record can end in.
@@ -56,11 +56,9 @@ async fn goes_on(pushers: &Pushers) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn run(server: Option<Server>, who: &str) -> anyhow::Result<()> {
-    let Some(mut server) = server else {
-        skip(who, "a file system of its own cannot be mounted");
-        return Ok(());
-    };
+/// `server` is `None` if its file system could not be mounted. That skip has already been reported.
+async fn run(server: Option<Server>) -> anyhow::Result<()> {
+    let Some(mut server) = server else { return Ok(()) };
     let pushers = Pushers::start(&server, 3);
     goes_on(&pushers).await?;
     server.flush().await?;
@@ -118,11 +116,11 @@ fn options() -> ServerOptions {
 
 #[tokio::test]
 async fn a_full_tmpfs() -> anyhow::Result<()> {
-    run(Server::start_on_tmpfs(options(), "32m").await?, "a_full_tmpfs").await
+    run(Server::start_on_tmpfs(options(), "32m").await?).await
 }
 
 /// Where folders take room too.
 #[tokio::test]
 async fn a_full_ext4() -> anyhow::Result<()> {
-    run(Server::start_on_ext4(options(), "48M").await?, "a_full_ext4").await
+    run(Server::start_on_ext4(options(), "48M").await?).await
 }

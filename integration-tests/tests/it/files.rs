@@ -86,11 +86,9 @@ async fn every_way_in_reads_a_file_alike() -> anyhow::Result<()> {
 /// Sums of real files, where they are at hand: those of folded stacks by their counts, those of `perf script` by their events.
 #[tokio::test]
 async fn real_files_keep_their_totals() -> anyhow::Result<()> {
-    let Some(shared) = flamelake_testkit::shared_dir("real_files_keep_their_totals") else { return Ok(()) };
-    let files = shared.join("field/files");
-    if !files.is_dir() {
+    let Some(files) = flamelake_testkit::shared_path("real_files_keep_their_totals", "field/files") else {
         return Ok(());
-    }
+    };
     let server = Server::start(ServerOptions::new().flag("distributor.ingestion-rate-limit-mb=0")).await?;
     for (file, total) in [
         ("collapsed/async-profiler-annotated.txt", 3279 * SAMPLE_NS),

@@ -10,7 +10,7 @@ async fn server() -> anyhow::Result<Server> {
 #[tokio::test]
 async fn as_the_checker_plays_it() -> anyhow::Result<()> {
     let server = server().await?;
-    match Golden::find("as_the_checker_plays_it", &server).await? {
+    match Golden::find("as_the_checker_plays_it")? {
         Some(golden) => golden.play(&server).await,
         None => Ok(()),
     }
@@ -19,7 +19,7 @@ async fn as_the_checker_plays_it() -> anyhow::Result<()> {
 #[tokio::test]
 async fn from_blocks_cut_after_every_push_and_after_restarts() -> anyhow::Result<()> {
     let mut server = server().await?;
-    let Some(golden) = Golden::find("from_blocks_cut_after_every_push", &server).await? else { return Ok(()) };
+    let Some(golden) = Golden::find("from_blocks_cut_after_every_push")? else { return Ok(()) };
     golden.push(&server, Server::flush).await?;
     golden.ask(&server).await?;
     server.restart().await?;
@@ -31,7 +31,7 @@ async fn from_blocks_cut_after_every_push_and_after_restarts() -> anyhow::Result
 #[tokio::test]
 async fn from_the_log_after_a_kill() -> anyhow::Result<()> {
     let mut server = server().await?;
-    let Some(golden) = Golden::find("from_the_log_after_a_kill", &server).await? else { return Ok(()) };
+    let Some(golden) = Golden::find("from_the_log_after_a_kill")? else { return Ok(()) };
     golden.push(&server, async |_| Ok(())).await?;
     server.crash().await?;
     golden.ask(&server).await?;

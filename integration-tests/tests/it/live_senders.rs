@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{CPU, Range, flame_of};
-use flamelake_integration_tests::{Server, ServerOptions, skip};
+use flamelake_integration_tests::{Server, ServerOptions};
+use flamelake_testkit::{SkipKind, skip, tools};
 use serde_json::json;
 
 /// What a sender may take; it is ended as soon as everything has been seen.
@@ -104,22 +105,20 @@ fn client(path: &str) -> PathBuf {
 }
 
 /// Where `scripts/lib/install-tools.sh test` puts what clients need: `<target>/clients`, for a test in `<target>/release/deps`.
-fn tools() -> anyhow::Result<PathBuf> {
+fn clients_dir() -> anyhow::Result<PathBuf> {
     Ok(std::env::current_exe()?.ancestors().nth(3).context("a test lies in deps/")?.join("clients"))
 }
 
-fn runs(program: &str, argument: &str) -> bool {
-    let probe = Command::new(program).arg(argument).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    probe.is_ok_and(|status| status.success())
-}
-
-/// Whether a client has what it needs; says so if not.
-fn has(who: &str, program: &str, argument: &str, installed: &Path) -> bool {
-    let (runs, installed) = (runs(program, argument), installed.exists());
-    if !(runs && installed) {
-        skip(who, format!("{program} runs: {runs}, its SDK is there: {installed}: run scripts/lib/install-tools.sh test"));
+/// Whether `program` runs and `sdk` exists, which `make test` installs with `installer`. If not, reports a skip.
+fn has_sdk(who: &str, program: &str, installer: &str, sdk: &Path) -> bool {
+    if tools::program(who, program, &["--version"]).is_none() {
+        return false;
     }
-    runs && installed
+    let is_installed = sdk.exists();
+    if !is_installed {
+        tools::skip_not_installed(who, installer, format!("the SDK is not installed in {}", sdk.display()));
+    }
+    is_installed
 }
 
 /// Time that one thread spent somewhere: some, and no more than there was.
@@ -130,8 +129,8 @@ fn time_of_one_thread(what: &str, nanos: i64, age: i64) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_node_sdk_pushes() -> anyhow::Result<()> {
-    let modules = tools()?.join("node/node_modules");
-    if !has("the_node_sdk_pushes", "node", "--version", &modules.join("@pyroscope/nodejs")) {
+    let modules = clients_dir()?.join("node/node_modules");
+    if !has_sdk("the_node_sdk_pushes", "node", "npm", &modules.join("@pyroscope/nodejs")) {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -158,9 +157,9 @@ async fn the_node_sdk_pushes() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_java_agent_pushes() -> anyhow::Result<()> {
-    let agent = tools()?.join("java/agent-2.9.2.jar");
+    let agent = clients_dir()?.join("java/agent-2.9.2.jar");
     // `javac` because the program is started from its source.
-    if !has("the_java_agent_pushes", "javac", "--version", &agent) {
+    if !has_sdk("the_java_agent_pushes", "javac", "mvn", &agent) {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -186,14 +185,16 @@ async fn the_java_agent_pushes() -> anyhow::Result<()> {
 
 /// Builds the program of `clients/go`; `None` with a line if its modules cannot be had.
 fn go_client() -> anyhow::Result<Option<PathBuf>> {
-    let binary = tools()?.join("goclient");
-    let built = Command::new("go").args(["build", "-o"]).arg(&binary).arg(".").current_dir(client("go")).output();
-    match built {
-        Ok(output) if output.status.success() => return Ok(Some(binary)),
-        Ok(output) => skip("the_go_sdk_pushes", format!("not built: {}", String::from_utf8_lossy(&output.stderr))),
-        Err(error) => skip("the_go_sdk_pushes", format!("no go: {error}")),
+    let who = "the_go_sdk_pushes";
+    let Some(go) = tools::program(who, "go", &["version"]) else { return Ok(None) };
+    let binary = clients_dir()?.join("goclient");
+    let built = Command::new(go).args(["build", "-o"]).arg(&binary).arg(".").current_dir(client("go")).output()?;
+    if !built.status.success() {
+        let errors = String::from_utf8_lossy(&built.stderr);
+        skip(who, SkipKind::Tool, format!("the client with the Go SDK does not build\n{errors}"));
+        return Ok(None);
     }
-    Ok(None)
+    Ok(Some(binary))
 }
 
 #[tokio::test]
@@ -232,8 +233,8 @@ async fn the_go_sdk_pushes() -> anyhow::Result<()> {
 #[tokio::test]
 async fn opentelemetry_exports_in_every_layout() -> anyhow::Result<()> {
     let who = "opentelemetry_exports_in_every_layout";
-    let installed = tools()?.join("otlp");
-    if !has(who, "python3", "--version", &installed.join("common/grpc")) {
+    let installed = clients_dir()?.join("otlp");
+    if !has_sdk(who, "python3", "python3", &installed.join("common/grpc")) {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu, skip};
+use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu};
 use flamelake_testkit::tools;
 use serde_json::{Value, json};
 
@@ -150,7 +150,7 @@ async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
     let target = test.ancestors().nth(3).context("a test lies in deps/")?;
     let program = target.join("clients/inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
     if !program.is_file() {
-        skip("the_inspector_calls_a_tool", "no MCP Inspector: run scripts/lib/install-tools.sh test");
+        tools::skip_not_installed("the_inspector_calls_a_tool", "npm", "the MCP Inspector is not installed");
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

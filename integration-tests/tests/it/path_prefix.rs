@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame, flame_sum};
-use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, skip};
+use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::{free_port, tools};
 use reqwest::Url;
 
@@ -91,7 +91,7 @@ async fn the_page_is_there(base: &str) -> anyhow::Result<()> {
         ensure!(page.status() == 200 && page.url().as_str().starts_with(&format!("{base}/")), "{address}: {page:?}");
         let (found, html) = (page.url().clone(), page.text().await?);
         let Some(script) = html.split('"').find(|part| part.ends_with(".js")) else {
-            skip(WHO, "the page is not built into this binary (make web)");
+            tools::skip_not_installed(WHO, "npm", "the web UI is not built (make web)");
             return Ok(());
         };
         let script: Url = found.join(script).context("the address of the script")?;

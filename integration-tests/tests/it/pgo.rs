@@ -6,7 +6,8 @@ use std::process::{Command, Output};
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Server, ServerOptions, push_request, skip};
+use flamelake_integration_tests::{Server, ServerOptions, push_request};
+use flamelake_testkit::tools;
 
 fn go(folder: &Path, arguments: &[&str]) -> anyhow::Result<Output> {
     Command::new("go").args(arguments).current_dir(folder).output().context("go")
@@ -32,11 +33,10 @@ fn inlined(program: &Path, profile: Option<&str>) -> anyhow::Result<String> {
 #[tokio::test]
 async fn go_inlines_what_our_profile_says_is_hot() -> anyhow::Result<()> {
     let who = "go_inlines_what_our_profile_says_is_hot";
-    let folder = tempfile::tempdir()?;
-    if !go(folder.path(), &["version"]).is_ok_and(|output| output.status.success()) {
-        skip(who, "no go");
+    if tools::program(who, "go", &["version"]).is_none() {
         return Ok(());
     }
+    let folder = tempfile::tempdir()?;
     let program = flamelake_testkit::package_dir().join("clients/go-hot");
     let built = folder.path().join("hot").display().to_string();
     done(go(&program, &["build", "-o", &built, "."])?)?;

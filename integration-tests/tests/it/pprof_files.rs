@@ -81,8 +81,10 @@ async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()>
 /// Files of public repositories, with their totals by the files themselves.
 #[tokio::test]
 async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
-    let Some(shared) = flamelake_testkit::shared_dir("real_files_have_their_true_totals") else { return Ok(()) };
-    let Ok(index) = std::fs::read_to_string(shared.join("field/files/INDEX.tsv")) else { return Ok(()) };
+    let Some(files) = flamelake_testkit::shared_path("real_files_have_their_true_totals", "field/files") else {
+        return Ok(());
+    };
+    let index = std::fs::read_to_string(files.join("INDEX.tsv"))?;
     let flags = ["validation.max-profile-stacktrace-samples=0", "validation.max-profile-size-bytes=67108864"];
     let server =
         Server::start(ServerOptions::new().flags(flags.into_iter().chain(["distributor.ingestion-rate-limit-mb=0"])))
@@ -91,7 +93,7 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
     for (number, row) in index.lines().filter(|row| row.starts_with("pprof/")).enumerate() {
         let columns: Vec<&str> = row.split('\t').collect();
         let (name, expected) = (columns[0], columns.last().copied().unwrap_or_default());
-        let plain = gunzip(&std::fs::read(shared.join("field/files").join(name))?);
+        let plain = gunzip(&std::fs::read(files.join(name))?);
         let service = format!("file{number}");
         store(&server, &service, "n", [plain, wire::int(9, now_ns())].concat()).await.context(name.to_owned())?;
         let totals = expected.trim_start_matches("totals: ").split(';').next().unwrap_or_default();

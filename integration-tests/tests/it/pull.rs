@@ -7,7 +7,8 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{CPU, Range, flame_of};
 use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Server, ServerOptions, skip};
+use flamelake_integration_tests::{Server, ServerOptions};
+use flamelake_testkit::tools;
 
 /// It is ended with the test, long before.
 const SECONDS_MAX: &str = "60";
@@ -26,18 +27,12 @@ impl Drop for Service {
 
 /// A Go service and its URL; `None` with a line if there is no Go.
 fn service() -> anyhow::Result<Option<(Service, String)>> {
+    let Some(go) = tools::program("what_curl_pulls_is_pushed", "go", &["version"]) else { return Ok(None) };
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("gopull");
     let sources = flamelake_testkit::package_dir().join("clients/go-pull");
-    let built = Command::new("go").args(["build", "-o"]).arg(&program).arg(".").current_dir(sources).output();
-    match built {
-        Ok(output) if output.status.success() => {}
-        Ok(output) => anyhow::bail!("not built: {}", String::from_utf8_lossy(&output.stderr)),
-        Err(error) => {
-            skip("what_curl_pulls_is_pushed", format!("no go: {error}"));
-            return Ok(None);
-        }
-    }
+    let built = Command::new(go).args(["build", "-o"]).arg(&program).arg(".").current_dir(sources).output()?;
+    ensure!(built.status.success(), "not built: {}", String::from_utf8_lossy(&built.stderr));
     let mut child = Command::new(&program).arg(SECONDS_MAX).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let out = child.stdout.take().context("its output is a pipe")?;
     let service = Service(child);

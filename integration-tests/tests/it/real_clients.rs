@@ -13,8 +13,8 @@ use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::SelectMergeProfileRequest;
 use flamelake_integration_tests::answers::{CPU, Range, flame};
 use flamelake_integration_tests::client::{Answer, gzip};
-use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_cpu, skip};
-use flamelake_testkit::tools;
+use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_cpu};
+use flamelake_testkit::{SkipKind, skip, tools};
 use prost::Message as _;
 
 fn run(program: &str, args: &[&str]) -> anyhow::Result<Output> {
@@ -75,7 +75,11 @@ fn rust_client() -> anyhow::Result<Option<PathBuf>> {
     let (manifest, folder) = (manifest.to_string_lossy(), target.to_string_lossy());
     let built = run(&cargo, &["build", "--quiet", "--locked", "--manifest-path", &manifest, "--target-dir", &folder])?;
     if !built.status.success() {
-        skip("the_rust_sdk_pushes", format!("its client cannot be built: {}", text(&built)));
+        skip(
+            "the_rust_sdk_pushes",
+            SkipKind::Tool,
+            format!("the client with the Rust SDK does not build\n{}", text(&built)),
+        );
         return Ok(None);
     }
     Ok(Some(target.join("debug/flamelake-rust-client")))
@@ -93,8 +97,7 @@ async fn the_rust_sdk_pushes() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
-    if !run("go", &["version"]).is_ok_and(|output| output.status.success()) {
-        skip("go_tool_pprof_reads_what_is_merged", "no go");
+    if tools::program("go_tool_pprof_reads_what_is_merged", "go", &["version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -122,8 +125,7 @@ async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn curl_asks() -> anyhow::Result<()> {
-    if run("curl", &["--version"]).is_err() {
-        skip("curl_asks", "no curl");
+    if tools::program("curl_asks", "curl", &["--version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

@@ -1,33 +1,44 @@
-//! The way to data that tests read in place and never copy: golden rows and real profiles.
+//! Locates the optional test data outside the repository: recorded queries and real profiles. Tests read it in place and never copy it.
 
 use std::path::PathBuf;
 
-/// The folder `../shared` beside the workspace, or `FLAMELAKE_SHARED`. `None` if it is absent; then a line says that `who` skips.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
+use crate::skips::{SkipKind, skip};
+
+/// The folder `../shared` next to the workspace, or the one that `FLAMELAKE_SHARED` names. If it is absent, reports that `who` skips.
 pub fn shared_dir(who: &str) -> Option<PathBuf> {
-    let dir = std::env::var_os("FLAMELAKE_SHARED").map_or_else(beside_the_workspace, PathBuf::from);
+    let dir = std::env::var_os("FLAMELAKE_SHARED").map_or_else(default_shared_dir, PathBuf::from);
     if dir.is_dir() {
         return Some(dir);
     }
-    eprintln!("SKIPPED {who}: no shared data at {} (FLAMELAKE_SHARED names another place)", dir.display());
+    skip(who, SkipKind::SharedData, "there is no folder ../shared (FLAMELAKE_SHARED names another one)");
     None
 }
 
-/// The bytes of a file in the shared folder, e.g. `corpus/pprof/go-cpu-small.pb.gz`; `None` with a printed line if it is absent.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-pub fn shared_file(who: &str, path: &str) -> Option<Vec<u8>> {
-    let path = shared_dir(who)?.join(path);
-    std::fs::read(&path).inspect_err(|error| eprintln!("SKIPPED {who}: read {}: {error}", path.display())).ok()
+/// The path of a file or folder in the shared folder, such as `field/files`. If it is absent, reports that `who` skips.
+pub fn shared_path(who: &str, path: &str) -> Option<PathBuf> {
+    let found = shared_dir(who)?.join(path);
+    if found.exists() {
+        return Some(found);
+    }
+    skip(who, SkipKind::SharedData, format!("the shared folder has no {path}"));
+    None
 }
 
-fn beside_the_workspace() -> PathBuf {
+/// Reads a file in the shared folder, such as `corpus/pprof/go-cpu-small.pb.gz`. If it cannot be read, reports that `who` skips.
+pub fn shared_file(who: &str, path: &str) -> Option<Vec<u8>> {
+    let bytes = std::fs::read(shared_path(who, path)?);
+    bytes.inspect_err(|error| skip(who, SkipKind::SharedData, format!("cannot read {path}: {error}"))).ok()
+}
+
+fn default_shared_dir() -> PathBuf {
     // Packages are at different depths, so search upwards for the workspace.
     let package = package_dir();
     let root = package.ancestors().find(|dir| dir.join("Cargo.lock").is_file()).unwrap_or(&package);
     root.join("../shared")
 }
 
-/// The folder of the package whose test runs. Asked when it runs, not when it was compiled: a build folder may serve several checkouts.
+/// The folder of the package under test. It is looked up at run time, not at compile time, because several checkouts may share one
+/// build folder.
 pub fn package_dir() -> PathBuf {
     let here = || std::env::current_dir().unwrap_or_else(|_| ".".into());
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(here, PathBuf::from)

@@ -1,53 +1,108 @@
-//! Programs that some tests need: those that `scripts/lib/install-tools.sh test` installs, else the machine's own. Where one cannot be
-//! had, a line says who skips.
+//! Finds the external programs that some tests need, and reports a [skip](crate::skips) if one is missing.
+//!
+//! A program that `scripts/lib/install-tools.sh test` has installed takes precedence over one on `PATH`.
 
-use std::path::PathBuf;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A Python that can import the module: `FLAMELAKE_PYTHON`, that of the tools' environment (`FLAMELAKE_VENV`), or `python3`.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
+use crate::skips::{SkipKind, skip};
+
+/// The programs that `scripts/lib/install-tools.sh test` installs, each with the installer that the script needs for it.
+const INSTALLED_PROGRAMS: [(&str, &str); 8] = [
+    ("curl", "apt-get"),
+    ("etcd", "apt-get"),
+    ("grpcurl", "go"),
+    ("nginx", "apt-get"),
+    ("prometheus", "apt-get"),
+    ("promtool", "apt-get"),
+    ("python3", "apt-get"),
+    ("versitygw", "go"),
+];
+
+/// Finds a Python that can import `module`, or reports a skip. `scripts/lib/install-tools.sh test` must install that module.
+///
+/// The candidates are `FLAMELAKE_PYTHON`, the Python of the tools' virtual environment (`FLAMELAKE_VENV`), and `python3`.
 pub fn python_with(who: &str, module: &str) -> Option<PathBuf> {
     let named = std::env::var_os("FLAMELAKE_PYTHON").map(PathBuf::from);
     let venv = cache("FLAMELAKE_VENV", "venv").map(|venv| venv.join("bin/python"));
     let import = format!("import {module}");
     let found =
-        [named, venv, Some("python3".into())].into_iter().flatten().find(|python| answers(python, &["-c", &import]));
+        [named, venv, Some("python3".into())].into_iter().flatten().find(|python| succeeds(python, &["-c", &import]));
     if found.is_none() {
-        eprintln!("SKIPPED {who}: no Python with the module {module}: run scripts/lib/install-tools.sh test");
+        skip_not_installed(who, "python3", format!("the Python module {module} is not installed"));
     }
     found
 }
 
-/// A program that answers to these arguments: from the tools' folder (`FLAMELAKE_TOOLS`) or from `PATH`.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
+/// Finds a program that succeeds with the arguments `probe`, in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, or reports a skip.
 pub fn program(who: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(name));
-    let found = [tool, Some(name.into())].into_iter().flatten().find(|program| answers(program, probe));
+    let found = [tool, Some(name.into())].into_iter().flatten().find(|program| succeeds(program, probe));
     if found.is_none() {
-        eprintln!("SKIPPED {who}: no {name}");
+        let reason = format!("{name} is not installed");
+        match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == name) {
+            Some((_, installer)) => skip_not_installed(who, installer, reason),
+            None => skip(who, SkipKind::Machine, reason),
+        }
     }
     found
 }
 
-/// A library that moves the clock of a process that preloads it (libfaketime).
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
+/// Finds libfaketime, which shifts the clock of a process that preloads it, or reports a skip.
 pub fn faketime(who: &str) -> Option<String> {
     const NAME: &str = "libfaketimeMT.so.1";
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(NAME));
     let system = PathBuf::from("/usr/lib/x86_64-linux-gnu/faketime").join(NAME);
     let found = [tool, Some(system)].into_iter().flatten().find(|library| library.is_file());
     if found.is_none() {
-        eprintln!("SKIPPED {who}: no {NAME}: run scripts/lib/install-tools.sh test");
+        skip_not_installed(who, "apt-get", "libfaketime is not installed");
     }
     found?.to_str().map(str::to_owned)
 }
 
-fn answers(program: &PathBuf, arguments: &[&str]) -> bool {
+/// Reports a skip because something is missing that `make test` installs or builds with the program `installer`, such as `npm`.
+///
+/// If the installer is on `PATH`, the installation should have worked, so the kind is [`SkipKind::Tool`]. Otherwise it is
+/// [`SkipKind::Machine`].
+pub fn skip_not_installed(who: &str, installer: &str, reason: impl Display) {
+    if is_on_path(installer) {
+        skip(who, SkipKind::Tool, reason);
+    } else {
+        skip(who, SkipKind::Machine, format!("no {installer}, so {reason}"));
+    }
+}
+
+fn is_on_path(name: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(name).is_file())
+}
+
+fn succeeds(program: &Path, arguments: &[&str]) -> bool {
     Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
 }
 
-/// Where `scripts/lib/install-tools.sh` puts things.
+/// A folder that `scripts/lib/install-tools.sh` installs into: the value of `variable`, or else `folder` in `~/.cache/flamelake`.
 fn cache(variable: &str, folder: &str) -> Option<PathBuf> {
     let named = std::env::var_os(variable).map(PathBuf::from);
     named.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/flamelake").join(folder)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_install_script_names_every_program_that_counts_as_installed() {
+        let script = crate::package_dir().join("../../../scripts/lib/install-tools.sh");
+        let script = std::fs::read_to_string(script).unwrap();
+        for (program, installer) in INSTALLED_PROGRAMS {
+            assert!(script.contains(program) && script.contains(installer), "{program} by {installer}");
+        }
+    }
+
+    #[test]
+    fn installers_are_looked_up_on_the_path() {
+        assert!(is_on_path("sh") && !is_on_path("flamelake-no-such-program"));
+    }
 }
