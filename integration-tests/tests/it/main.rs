@@ -48,6 +48,7 @@ mod protocols;
 mod pull;
 mod real_clients;
 mod real_input;
+mod recorded_profiles;
 mod recording_rules;
 mod restart;
 mod retention;

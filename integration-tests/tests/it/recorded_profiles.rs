@@ -1,0 +1,133 @@
+//! Real profiles of Go, Java, Node and Python keep the cost of every function, whether they are sent to `/ingest` or with `flamelake push`.
+//!
+//! The files are in `testdata/profiles`, so these tests need neither `../shared` nor those languages. The expected figures do not come from
+//! Flamelake: `scripts/generate/record-profiles.py` takes them from `go tool pprof`, from `jfr print`, or from its own count.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use flamelake_integration_tests::answers::{Range, flame_of, flame_sum, series_sum_of};
+use flamelake_integration_tests::{Client, Server, ServerOptions, Tree, server};
+use serde::Deserialize;
+use serde_json::json;
+
+/// An entry of `expected.json`.
+#[derive(Deserialize)]
+struct Recording {
+    /// The figures for each profile type that the file contains.
+    types: BTreeMap<String, Figures>,
+}
+
+#[derive(Clone, Deserialize)]
+struct Figures {
+    total: i64,
+    functions: FunctionCosts,
+}
+
+/// The self and total cost of each function.
+type FunctionCosts = BTreeMap<String, (i64, i64)>;
+
+fn path(file: &str) -> PathBuf {
+    flamelake_testkit::package_dir().join("testdata/profiles").join(file)
+}
+
+/// A recursive function counts once per stack in its total.
+fn function_costs(tree: &Tree) -> FunctionCosts {
+    let mut costs = FunctionCosts::new();
+    for (stack, (_, own)) in tree.iter().filter(|(_, (_, own))| *own != 0) {
+        let leaf = stack.rsplit(';').next().unwrap_or_default();
+        costs.entry(leaf.to_owned()).or_default().0 += own;
+        for function in stack.split(';').collect::<BTreeSet<_>>() {
+            costs.entry(function.to_owned()).or_default().1 += own;
+        }
+    }
+    costs
+}
+
+async fn ingest(client: &Client, file: &str) -> anyhow::Result<()> {
+    let (status, _, answer) = client.post("/ingest?name=app&now=true", &[], std::fs::read(path(file))?).await?;
+    // The response has a body only if a part of the file was left out.
+    ensure!(status == 200 && answer.is_empty(), "{file}: {status} {}", String::from_utf8_lossy(&answer));
+    Ok(())
+}
+
+fn push(server: &Server, tenant: &str, file: &str) -> anyhow::Result<()> {
+    let arguments = ["push", "--now", "--url", &server.url(), "--tenant", tenant, "--label", "service_name=app"];
+    let output = Command::new(server::binary()?).args(arguments).arg(path(file)).output()?;
+    ensure!(output.status.success(), "{file}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+/// Checks that the tenant has exactly these profile types, each with these figures.
+async fn check(client: &Client, expected: &BTreeMap<String, Figures>) -> anyhow::Result<()> {
+    let range = Range::around_now();
+    let request = json!({"start": range.start_ms, "end": range.end_ms});
+    let (_, answer) = client.json("querier.v1.QuerierService/ProfileTypes", &request).await?;
+    let types = answer["profileTypes"].as_array().into_iter().flatten();
+    let types: BTreeSet<&str> = types.filter_map(|each| each["ID"].as_str()).collect();
+    ensure!(types.iter().copied().eq(expected.keys()), "the profile types are {types:?}, not {:?}", expected.keys());
+
+    for (profile_type, Figures { total, functions }) in expected {
+        let tree = flame_of(client, profile_type, "{}", range).await?;
+        ensure!(*total > 0 && flame_sum(&tree) == *total, "{profile_type}: {}, not {total}", flame_sum(&tree));
+        let series = series_sum_of(client, profile_type, "{}", range).await?;
+        ensure!(series == *total as f64, "{profile_type}: the time series has {series}, not {total}");
+        let found = function_costs(&tree);
+        for name in found.keys().chain(functions.keys()) {
+            let (found, expected) = (found.get(name), functions.get(name));
+            ensure!(found == expected, "{profile_type}: self and total of {name} are {found:?}, not {expected:?}");
+        }
+    }
+    Ok(())
+}
+
+/// Sends each file whose name starts with `prefix` in both ways, each time as a new tenant, and checks it in memory and in a block.
+async fn check_recordings(prefix: &str, count: usize) -> anyhow::Result<()> {
+    let mut recordings: BTreeMap<String, Recording> = serde_json::from_slice(&std::fs::read(path("expected.json"))?)?;
+    recordings.retain(|file, _| file.starts_with(prefix));
+    ensure!(recordings.len() == count, "expected.json has {:?}", recordings.keys());
+
+    let mut server = Server::start(ServerOptions::new().multitenant()).await?;
+    let mut tenants = Vec::new();
+    for (file, Recording { types }) in recordings {
+        let (ingested, pushed) = (format!("ingest-{file}"), format!("push-{file}"));
+        ingest(&server.tenant(&ingested), &file).await?;
+        push(&server, &pushed, &file)?;
+        // Go's block and mutex profiles look the same. Only `flamelake push` can tell them apart, by the file name.
+        let as_mutex = types.iter().map(|(id, figures)| (id.replace("block:", "mutex:"), figures.clone())).collect();
+        tenants.extend([(ingested, as_mutex), (pushed, types)]);
+    }
+    for source in ["memory", "a block"] {
+        if source == "a block" {
+            server.flush().await?;
+            server.restart().await?;
+        }
+        for (tenant, expected) in &tenants {
+            check(&server.tenant(tenant), expected).await.with_context(|| format!("{tenant}, from {source}"))?;
+        }
+    }
+    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    Ok(())
+}
+
+#[tokio::test]
+async fn go_profiles_have_the_figures_of_go_tool_pprof() -> anyhow::Result<()> {
+    check_recordings("go-", 5).await
+}
+
+#[tokio::test]
+async fn a_flight_recording_has_the_figures_of_jfr_print() -> anyhow::Result<()> {
+    check_recordings("java.", 1).await
+}
+
+#[tokio::test]
+async fn node_profiles_have_the_sums_of_their_samples() -> anyhow::Result<()> {
+    check_recordings("node.", 2).await
+}
+
+#[tokio::test]
+async fn python_profiles_have_the_sums_of_their_samples() -> anyhow::Result<()> {
+    check_recordings("py", 3).await
+}
