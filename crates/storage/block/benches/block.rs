@@ -1,4 +1,4 @@
-//! What do a sample's encode and decode cost, cold and warm?
+//! Benchmarks the cost per sample of writing a block, and of reading it with a cold and a warm reader.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 const SERIES: usize = 20;
-/// Profiles of a series at n.
+/// Profiles per series at the base size `n`.
 const PROFILES: usize = 20;
 const SAMPLES: usize = 500;
 
@@ -32,7 +32,8 @@ fn identity() -> BlockIdentity {
     }
 }
 
-/// `factor` times 200,000 samples on 5,000 stacks: values in steps of the period, stacks by a power law, as CPU profiles have them.
+/// Builds `factor` times 200,000 samples on 5,000 stacks. As in real CPU profiles, values are multiples of the period and stacks follow a
+/// power law.
 fn partition(factor: usize) -> PartitionRows {
     let mut random = StdRng::seed_from_u64(1);
     let mut frame = FrameBuilder::cpu("bench").group(&[]);
@@ -85,7 +86,7 @@ async fn sum(reader: &BlockReader) -> i64 {
     sums.iter().sum()
 }
 
-fn again(rows: &PartitionRows) -> PartitionRows {
+fn clone_rows(rows: &PartitionRows) -> PartitionRows {
     PartitionRows {
         service_name: rows.service_name.clone(),
         symbols: Arc::clone(&rows.symbols) as Arc<dyn SymbolSource>,
@@ -93,13 +94,15 @@ fn again(rows: &PartitionRows) -> PartitionRows {
     }
 }
 
-/// Writing n and 2n profiles of as many series.
+/// Checks that writing scales linearly, with `n` and `2n` profiles in the same number of series.
 fn growth(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("growth-block-write");
     group.sample_size(10);
     for (size, factor) in [("n", 1), ("2n", 2)] {
         let rows = partition(factor);
-        group.bench_function(size, |bencher| bencher.iter(|| write_block(identity(), std::iter::once(again(&rows)))));
+        group.bench_function(size, |bencher| {
+            bencher.iter(|| write_block(identity(), std::iter::once(clone_rows(&rows))))
+        });
     }
     group.finish();
 }
@@ -109,8 +112,10 @@ fn block(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("block");
     group.throughput(Throughput::Elements((SERIES * PROFILES * SAMPLES) as u64)).sample_size(10);
     let rows = partition(1);
-    group.bench_function("write", |bencher| bencher.iter(|| write_block(identity(), std::iter::once(again(&rows)))));
-    let finished = write_block(identity(), std::iter::once(again(&rows))).expect("rows are valid");
+    group.bench_function("write", |bencher| {
+        bencher.iter(|| write_block(identity(), std::iter::once(clone_rows(&rows))))
+    });
+    let finished = write_block(identity(), std::iter::once(clone_rows(&rows))).expect("rows are valid");
     let bucket = Bucket::in_memory();
     for (name, bytes) in &finished.files {
         let key = format!("{}{name}", block_folder(&TenantId::anonymous(), Ulid(1)));

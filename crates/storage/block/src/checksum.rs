@@ -1,22 +1,22 @@
-//! CRC-32C per chunk of a file, so that a part of a file can be checked without the rest.
+//! One CRC-32C per chunk of a file, so that a byte range can be verified without reading the whole file.
 
 use std::ops::Range;
 
 /// Bytes that one checksum covers; the last chunk of a file is shorter.
 pub(crate) const CHUNK_BYTES: u64 = 128 * 1024;
 
-/// Eight lower-case hex digits a chunk, back to back.
+/// Returns the checksums of all chunks, concatenated, with eight lower-case hex digits per chunk.
 pub(crate) fn chunk_checksums(bytes: &[u8], chunk_bytes: u64) -> String {
     bytes.chunks(chunk_bytes as usize).map(|chunk| format!("{:08x}", crc32c::crc32c(chunk))).collect()
 }
 
-/// The range widened to whole chunks.
+/// Widens a range to whole chunks.
 pub(crate) fn widen(range: &Range<u64>, chunk_bytes: u64, file_bytes: u64) -> Range<u64> {
     let start = range.start / chunk_bytes * chunk_bytes;
     start..range.end.div_ceil(chunk_bytes).saturating_mul(chunk_bytes).min(file_bytes)
 }
 
-/// Checks bytes that begin at a chunk boundary `start`; the index of the first chunk that differs.
+/// Verifies bytes that begin at the chunk boundary `start`. The error is the index of the first chunk whose checksum differs.
 pub(crate) fn verify(bytes: &[u8], start: u64, chunk_bytes: u64, checksums: &str) -> Result<(), u64> {
     let first = start / chunk_bytes;
     for (at, chunk) in bytes.chunks(chunk_bytes as usize).enumerate() {

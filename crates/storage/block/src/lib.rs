@@ -1,6 +1,6 @@
-//! The block: flat Parquet tables of one tenant's rows with their symbols, and `block.json` (docs/formats/block.md).
+//! The block format: Parquet tables with one tenant's rows and symbols, and `block.json` (docs/formats/block.md).
 //!
-//! Sole owner of the layout. Knows nothing of queries, catalogs or the wire.
+//! This is the only crate that knows the layout. It knows nothing about queries, catalogs or wire formats.
 
 pub mod meta;
 pub mod partition;

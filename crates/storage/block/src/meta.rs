@@ -1,4 +1,4 @@
-//! `block.json`: what a planner and a reader need to know of a block without opening its files.
+//! `block.json`: the metadata that planners and readers need before they open the Parquet files of a block.
 
 use std::collections::BTreeMap;
 
@@ -10,26 +10,26 @@ pub use ulid::Ulid;
 
 /// The version that this code writes and reads.
 pub const VERSION: u32 = 1;
-/// Name of the file.
+/// Name of the metadata file in the block's folder.
 pub const META_FILE: &str = "block.json";
-/// A file up to this size is fetched with one request when a query needs it: the bytes that another round of ranges would save take less
-/// time than the round.
+/// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
+/// ranges.
 pub(crate) const WHOLE_FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// Larger footers are not repeated in `block.json`, which every query reads.
+/// Larger footers are not copied into `block.json`, because every query reads that file.
 const FOOTER_BYTES_MAX: u64 = 256 * 1024;
-/// How the file begins; the checksum covers everything after the comma that follows it.
+/// The first bytes of `block.json`. The checksum follows, and covers everything after the next comma.
 const PREFIX: &str = "{\"crc32c\":\"";
 
 /// Consecutive rows of one table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowRange {
-    /// Row number of the first in its file.
+    /// Number of the first row in the table's file.
     pub first: u64,
-    /// How many.
+    /// Number of rows.
     pub count: u64,
 }
 
-/// Where a partition's rows lie in each table.
+/// The rows that belong to one partition, for each table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "names are those of the tables")]
 pub struct PartitionTables {
@@ -47,7 +47,7 @@ pub struct PartitionTables {
 }
 
 impl RowRange {
-    /// No rows?
+    /// Whether the range has no rows.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -58,41 +58,42 @@ impl RowRange {
 pub struct FileMeta {
     /// Name in the block's folder.
     pub name: String,
-    /// Size.
+    /// Size of the file.
     pub bytes: u64,
-    /// Rows in all.
+    /// Total number of rows.
     pub rows: u64,
-    /// Where the page indexes and the footer begin; they reach to the end of the file.
+    /// Offset at which the page indexes and the footer begin. They extend to the end of the file.
     pub footer_start: u64,
     /// Bytes that one checksum covers, at least 1.
     pub checksum_chunk_bytes: u64,
-    /// CRC-32C of each chunk, eight lower-case hex digits each, back to back.
+    /// The CRC-32C of each chunk as eight lower-case hex digits, concatenated.
     pub crc32c: String,
 }
 
 /// One partition (service) of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionMeta {
-    /// Dense index, column `part` of every table.
+    /// Index of the partition, counted from 0 without gaps. It is stored in the column `part` of every table.
     pub part: u16,
-    /// Label `service_name`.
+    /// Value of the label `service_name`.
     pub service_name: String,
     /// Distinct profile type ids, sorted.
     pub profile_types: Vec<String>,
-    /// Earliest profile, nanoseconds.
+    /// Time of the earliest profile, in nanoseconds.
     pub min_time_ns: i64,
-    /// Latest profile, nanoseconds.
+    /// Time of the latest profile, in nanoseconds.
     pub max_time_ns: i64,
-    /// Series (label set with type).
+    /// Number of series. A series is a label set with its profile type.
     pub series: u64,
-    /// Rows of `profiles`.
+    /// Number of rows in `profiles`.
     pub profiles: u64,
-    /// Rows of `samples`.
+    /// Number of rows in `samples`.
     pub samples: u64,
-    /// Build ids, as mappings have them, of binaries with locations that have no lines (`docs/formats/debuginfo.md`); sorted, at most 1,024.
+    /// Build ids of the binaries that have unsymbolised locations, that is, locations without lines (`docs/formats/debuginfo.md`). The ids
+    /// are spelled as in the mappings and sorted. There are at most 1,024.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub native_build_ids: Vec<String>,
-    /// Its rows in each file.
+    /// The partition's rows in each table.
     #[serde(default)]
     pub tables: PartitionTables,
 }
@@ -100,7 +101,7 @@ pub struct PartitionMeta {
 /// Which part of an ingester's log a block covers: rows with `from < seq <= to`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogRange {
-    /// `<ingester>/<epoch>`.
+    /// Name of the log: `<ingester>/<epoch>`.
     pub log: String,
     /// Exclusive start.
     pub from: u64,
@@ -109,32 +110,32 @@ pub struct LogRange {
 }
 
 impl LogRange {
-    /// Do both cover some of the same rows?
+    /// Whether the two ranges have rows in common.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.log == other.log && self.from < other.to && other.from < self.to
     }
 }
 
-/// See the module. Unknown fields are ignored, an unknown version is an error.
+/// The content of `block.json`. Unknown fields are ignored, but an unknown version is an error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockMeta {
-    /// Format version, 1.
+    /// Format version, see [`VERSION`].
     pub version: u32,
-    /// The block's id; also its folder.
+    /// The block's id, which is also the name of its folder.
     pub ulid: Ulid,
-    /// Tenant it belongs to.
+    /// The tenant that owns the block.
     pub tenant: String,
-    /// Earliest profile, nanoseconds.
+    /// Time of the earliest profile, in nanoseconds.
     pub min_time_ns: i64,
-    /// Latest profile, nanoseconds.
+    /// Time of the latest profile, in nanoseconds.
     pub max_time_ns: i64,
     /// Sum of all file sizes.
     pub bytes: u64,
-    /// Compaction level; 0 = cut from a head.
+    /// Compaction level. 0 means that an ingester wrote the block from its head.
     pub level: u32,
-    /// Log rows it was cut from, for a rebuild of the catalog.
+    /// The ranges of write-ahead logs that the block covers. They are used to rebuild the catalog.
     pub log_ranges: Vec<LogRange>,
-    /// Blocks it was merged from.
+    /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
     /// Partitions in order of `part`.
     pub partitions: Vec<PartitionMeta>,
@@ -146,18 +147,18 @@ pub struct BlockMeta {
 /// A `block.json` that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum MetaError {
-    /// Bytes are missing or changed.
+    /// The file is truncated or was modified.
     #[error("checksum differs")]
     Checksum,
-    /// Not the fields we expect.
+    /// The JSON is invalid or lacks the expected fields.
     #[error("parse: {0}")]
     Json(#[from] serde_json::Error),
-    /// Written by a newer program.
+    /// The file was written by a newer version of Flamelake.
     #[error("version {0} is not known, this program reads version {VERSION}: upgrade it")]
     Version(u32),
 }
 
-/// Puts the CRC-32C of all that follows in front of the fields of a JSON object.
+/// Inserts a `crc32c` field at the start of a JSON object. The checksum covers all bytes after that field.
 pub fn with_checksum(json: &[u8]) -> Vec<u8> {
     let rest = json.strip_prefix(b"{").unwrap_or(json);
     let mut out = format!("{PREFIX}{:08x}\",", crc32c::crc32c(rest)).into_bytes();
@@ -165,7 +166,7 @@ pub fn with_checksum(json: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Is the checksum right with which the JSON object begins? `None` if it begins with none.
+/// Verifies the checksum at the start of a JSON object. Returns `None` if the object does not start with a checksum.
 pub fn check_checksum(bytes: &[u8]) -> Option<bool> {
     let digits = bytes.strip_prefix(PREFIX.as_bytes())?.get(..10)?;
     let rest = &bytes[PREFIX.len() + 10..];
@@ -173,13 +174,13 @@ pub fn check_checksum(bytes: &[u8]) -> Option<bool> {
 }
 
 impl BlockMeta {
-    /// The bytes of `block.json`.
+    /// Serialises the metadata as `block.json`.
     pub fn to_json(&self) -> Vec<u8> {
         with_checksum(&serde_json::to_vec(self).expect("strings, numbers and lists always serialise"))
     }
 
-    /// The bytes of `block.json` with the ends of the larger files in it, so that reading these needs one round less. `files`: name and
-    /// bytes, or at least the last ones.
+    /// Serialises the metadata as `block.json`, with a copy of the footers of the larger files, which saves readers a round trip. `files`
+    /// has the name and content of each file; the tail of the content is enough.
     pub(crate) fn to_json_with_footers(&self, files: &[(String, Bytes)]) -> Vec<u8> {
         #[derive(Serialize)]
         struct WithFooters<'a> {
@@ -200,7 +201,7 @@ impl BlockMeta {
         with_checksum(&serde_json::to_vec(&with_footers).expect("strings, numbers and lists always serialise"))
     }
 
-    /// The ends of files that `block.json` has, by name.
+    /// Returns the footers that are embedded in `block.json`, by file name.
     pub(crate) fn footers(&self, json: &[u8]) -> Result<BTreeMap<String, Bytes>, String> {
         #[derive(Deserialize)]
         struct Footers {
@@ -218,9 +219,9 @@ impl BlockMeta {
         footers.into_iter().map(decode).collect()
     }
 
-    /// Reads the bytes of `block.json` and checks checksum and version.
+    /// Parses `block.json` and checks its checksum and version.
     pub fn from_json(bytes: &[u8]) -> Result<Self, MetaError> {
-        /// Read first: other versions may have other fields.
+        /// Parsed first, because other versions may have different fields.
         #[derive(Deserialize)]
         struct Version {
             version: u32,
@@ -235,7 +236,7 @@ impl BlockMeta {
         Ok(serde_json::from_slice(bytes)?)
     }
 
-    /// A file by name.
+    /// Looks up a file by name.
     pub fn file(&self, name: &str) -> Option<&FileMeta> {
         self.files.iter().find(|file| file.name == name)
     }

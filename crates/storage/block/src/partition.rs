@@ -1,31 +1,31 @@
-//! The rows of a partition as a writer takes them, with the symbols that they refer to.
+//! The input of the block writer: the rows of a partition and the symbols that they refer to.
 
 use std::sync::Arc;
 
 use flamelake_model::rows::SeriesRows;
 use flamelake_symbols::SymbolSource;
 
-/// All rows of one partition, as a writer takes them.
+/// All rows of one partition, in memory.
 pub struct PartitionRows {
-    /// Label `service_name`.
+    /// Value of the label `service_name`.
     pub service_name: String,
     /// The symbols that `stacks` refer to; only referenced ones are written.
     pub symbols: Arc<dyn SymbolSource>,
-    /// In any order; the writer sorts by labels.
+    /// The series, in any order. The writer sorts them by labels.
     pub series: Vec<SeriesRows>,
 }
 
-/// One partition whose series are made while they are written: only one of them is in memory at a time.
+/// A partition whose series are produced while it is being written, so that only one series is in memory at a time.
 pub struct PartitionStream<'a> {
-    /// Label `service_name`.
+    /// Value of the label `service_name`.
     pub service_name: String,
     /// The symbols that `stacks` refer to; only referenced ones are written.
     pub symbols: Arc<dyn SymbolSource>,
-    /// By stack: whether a sample refers to it. As long as there are stacks, and at least one.
+    /// For each stack, whether any sample refers to it. Has one entry per stack, and at least one entry.
     pub used_stacks: Vec<bool>,
-    /// Of all series.
+    /// Total number of samples in all series.
     pub samples: u64,
-    /// In order of their labels.
+    /// The series, sorted by labels.
     pub series: Box<dyn Iterator<Item = SeriesRows> + 'a>,
 }
 
@@ -46,7 +46,7 @@ impl From<PartitionRows> for PartitionStream<'_> {
     }
 }
 
-/// [`PartitionStream::used_stacks`] to begin with.
+/// Returns the initial value of [`PartitionStream::used_stacks`], with no stack marked.
 pub fn no_stacks(symbols: &dyn SymbolSource) -> Vec<bool> {
     vec![false; (symbols.stack_count() as usize).max(1)]
 }

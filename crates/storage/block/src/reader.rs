@@ -1,7 +1,7 @@
-//! Block files to rows.
+//! Reads rows from the files of a block.
 //!
-//! Nothing is read before it is asked for, and every byte is checked against `block.json`. Kept once decoded: footers, series and profiles of a
-//! partition, its symbols, and its stacks and values if they are small. A damaged file is an error that names it, never a panic.
+//! Reading is lazy, and every byte is verified against `block.json`. The reader caches footers and each partition's series, profiles and
+//! symbols. It also caches stacks and values if they are small. A damaged file causes an error that names the file, never a panic.
 
 mod file;
 mod table_reader;
@@ -9,7 +9,7 @@ mod windows;
 mod symbols;
 mod index;
 mod samples;
-mod kept_samples;
+mod cached_samples;
 mod piece_cache;
 mod rollups;
 mod summed;
@@ -28,22 +28,22 @@ use flamelake_symbols::{SymbolDetail, SymbolSource};
 use tokio::sync::OnceCell;
 
 pub use self::ahead::{AHEAD_BYTES_MAX, Needs, ReadAhead, SampleNeeds};
+use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
-use self::kept_samples::KeptSamples;
 use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
-use self::samples::{Piece, Samples, batches, column_names, pieces, places};
+use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
 pub use self::samples_ahead::SamplePlan;
-use self::symbols::{BlockSymbols, Places, Trees};
+use self::symbols::{BlockSymbols, LocationTable, Trees};
 use self::table_reader::TableReader;
 use crate::meta::{BlockMeta, FileMeta, META_FILE, PartitionMeta, RowRange, Ulid};
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
-/// Decoded samples of complete profile types that one reader keeps at most, all partitions together.
+/// Maximum memory that one reader uses to cache the decoded samples of complete profile types, over all partitions.
 const KEPT_SAMPLE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Samples decoded at once when they are not kept.
+/// Maximum number of uncached samples that are decoded at once.
 const BATCH_SAMPLES_MAX: u64 = 1024 * 1024;
 /// Columns of `frames`.
 const FRAME_COLUMNS: [&str; 11] = [
@@ -63,25 +63,25 @@ const FRAME_COLUMNS: [&str; 11] = [
 /// A block that cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The store did not give the bytes.
+    /// The object store failed to return the bytes.
     #[error("read {file} of block {block}")]
     Storage {
-        /// Which file.
+        /// Name of the file.
         file: String,
-        /// Which block.
+        /// Id of the block.
         block: Ulid,
-        /// Why.
+        /// The object store's error.
         #[source]
         source: flamelake_object_storage::StorageError,
     },
-    /// The bytes are not what the format says: damage.
+    /// The file's content does not match its checksum or the format.
     #[error("{file} of block {block} is damaged: {reason}")]
     Damaged {
-        /// Which file.
+        /// Name of the file.
         file: String,
-        /// Which block.
+        /// Id of the block.
         block: Ulid,
-        /// What is wrong.
+        /// What is wrong with the file.
         reason: String,
     },
 }
@@ -95,35 +95,35 @@ impl Coded for ReadError {
     }
 }
 
-/// An open block: its meta and decoded parts that are kept. Shared by queries.
+/// An open block, with its metadata and a cache of decoded data. Queries share one reader.
 #[derive(Debug)]
 pub struct BlockReader {
     meta: BlockMeta,
-    /// Those of [`TABLES`], and of [`OPTIONAL_TABLES`] if it has them.
+    /// All of [`TABLES`], and those of [`OPTIONAL_TABLES`] that the block has.
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
-    /// In order of `part`.
-    partitions: Vec<Kept>,
-    /// Memory of all that is kept, and of kept samples alone.
+    /// Indexed by `part`.
+    partitions: Vec<PartitionCache>,
+    /// Memory of all cached data except `pieces`. The next field counts only the samples in it.
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
-    /// Above this, symbols are decoded for each use and not kept.
+    /// Above this amount of memory, symbols are decoded for each use instead of being cached.
     kept_bytes_max: usize,
     pieces: PieceCache,
 }
 
-/// Decoded parts of one partition.
+/// The cached, decoded data of one partition.
 #[derive(Debug, Default)]
-struct Kept {
+struct PartitionCache {
     series: OnceCell<SeriesIndex>,
     profiles: OnceCell<ProfileIndex>,
     trees: OnceCell<Arc<Trees>>,
     functions: OnceCell<Arc<BlockSymbols>>,
     locations: OnceCell<Arc<BlockSymbols>>,
-    samples: KeptSamples,
+    samples: SampleCache,
     rollups: OnceCell<Rollups>,
     /// Stacks and values of rollups.
-    sums: KeptSamples,
+    sums: SampleCache,
 }
 
 impl BlockReader {
@@ -149,7 +149,7 @@ impl BlockReader {
         }
         let optional = OPTIONAL_TABLES.into_iter().filter_map(|table| Some((table, meta.file(&table.file_name())?)));
         tables.extend(optional.map(|(table, meta)| open(table, meta)));
-        let partitions = meta.partitions.iter().map(|_| Kept::default()).collect();
+        let partitions = meta.partitions.iter().map(|_| PartitionCache::default()).collect();
         let kept_bytes = AtomicUsize::new(bytes.len() * 2);
         let (kept_sample_bytes, kept_sample_bytes_max) = (AtomicUsize::new(0), KEPT_SAMPLE_BYTES_MAX);
         let pieces = PieceCache::default();
@@ -173,24 +173,24 @@ impl BlockReader {
         Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
     }
 
-    /// Stops keeping symbols once the reader holds this much. A block of many services can decode to more than the whole cache.
+    /// Stops caching symbols once the reader uses this much memory. A block with many services can decode to more than the whole cache.
     #[must_use]
     pub fn keeping_symbols_up_to(self, kept_bytes_max: usize) -> Self {
         Self { kept_bytes_max, ..self }
     }
 
-    /// What `block.json` says.
+    /// Returns the content of `block.json`.
     pub fn meta(&self) -> &BlockMeta {
         &self.meta
     }
 
-    /// Series of a partition in order of labels; decoded once and kept.
+    /// Returns the series of a partition, sorted by labels. They are decoded once and cached.
     pub async fn series(&self, part: u16) -> Result<Arc<[SeriesEntry]>, ReadError> {
         Ok(Arc::clone(&self.series_index(part).await?.entries))
     }
 
-    /// Profiles of some series within `[from, to]` ns: calls `sink(series, rows)` per series; sample ranges are the block's own row
-    /// numbers, not meaningful to the caller.
+    /// Calls `sink(series, rows)` with the profiles of each series within `[from, to]`. The sample ranges in the rows are internal to the
+    /// block and meaningless to the caller.
     pub async fn profiles(
         &self,
         part: u16,
@@ -209,7 +209,7 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Samples of some series within `[from, to]` ns, in batches. Each batch holds exactly the samples of its profiles.
+    /// Passes the samples of some series within `[from, to]` to `sink`, in batches. Each batch holds exactly the samples of its profiles.
     pub async fn samples(
         &self,
         part: u16,
@@ -233,7 +233,7 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Whether samples of a partition may have spans or traces.
+    /// Whether the samples of a partition may have span or trace ids.
     pub async fn has_ids(&self, part: u16) -> Result<bool, ReadError> {
         let rows = self.rows(part, Table::Samples)?;
         if rows.is_empty() {
@@ -243,7 +243,7 @@ impl BlockReader {
         Ok(["span_id", "trace_id"].iter().any(|column| table.has_values(column, std::slice::from_ref(&rows))))
     }
 
-    /// Symbols of a partition; decoded once per detail and kept, unless the reader is full.
+    /// Returns the symbols of a partition. Each level of detail is decoded once and cached, unless the reader's cache is full.
     pub async fn symbols(&self, part: u16, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(part)?;
         if let Some(more) = kept.locations.get() {
@@ -260,7 +260,8 @@ impl BlockReader {
         Ok(Arc::clone(symbols) as Arc<dyn SymbolSource>)
     }
 
-    /// Name and source file of each function of a partition, in order of names. Reads two columns of one table, and keeps nothing.
+    /// Calls `sink` with the name and source file of each function of a partition, sorted by name. Reads two columns of one table and does
+    /// not cache them.
     pub async fn functions(
         &self,
         part: u16,
@@ -271,25 +272,29 @@ impl BlockReader {
         symbols::each_function(&columns, sink)
     }
 
-    /// Memory that the kept decoded parts hold, for a cache's weigher. Changes with use.
+    /// Returns the memory of the cached data, which changes as the reader is used. A cache of readers uses it as the weight.
     pub fn memory_bytes(&self) -> usize {
         self.kept_bytes.load(Ordering::Relaxed) + self.pieces.memory_bytes()
     }
 
-    /// Lets go of what is kept of one partition, for a caller that goes through a block once.
+    /// Drops the cached data of one partition. Meant for callers that scan a block once.
     pub fn forget(&mut self, part: u16) {
         let Some(kept) = self.partitions.get_mut(part as usize).map(std::mem::take) else { return };
         let samples = kept.samples.memory_bytes() + kept.sums.memory_bytes();
-        let places = kept.locations.get().and_then(|symbols| symbols.places.as_ref()).map_or(0, Places::memory_bytes);
+        let location_table = kept
+            .locations
+            .get()
+            .and_then(|symbols| symbols.location_table.as_ref())
+            .map_or(0, LocationTable::memory_bytes);
         let trees = kept.trees.get().map_or(0, |trees| trees.memory_bytes());
         let index = kept.series.get().map_or(0, SeriesIndex::memory_bytes)
             + kept.profiles.get().map_or(0, ProfileIndex::memory_bytes)
             + kept.rollups.get().map_or(0, Rollups::memory_bytes);
         *self.kept_sample_bytes.get_mut() -= samples;
-        *self.kept_bytes.get_mut() -= samples + places + trees + index;
+        *self.kept_bytes.get_mut() -= samples + location_table + trees + index;
     }
 
-    fn keep(&self, bytes: usize) {
+    fn count_cached(&self, bytes: usize) {
         self.kept_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
@@ -297,7 +302,7 @@ impl BlockReader {
         ReadError::Damaged { file: META_FILE.to_owned(), block: self.meta.ulid, reason }
     }
 
-    fn kept(&self, part: u16) -> Result<&Kept, ReadError> {
+    fn kept(&self, part: u16) -> Result<&PartitionCache, ReadError> {
         self.partitions.get(part as usize).ok_or_else(|| self.damaged_meta(format!("no partition {part}")))
     }
 
@@ -323,7 +328,7 @@ impl BlockReader {
         let (file, cell) = self.file(table)?;
         let open = || async {
             let reader = TableReader::open(Arc::clone(file)).await?;
-            self.keep(reader.memory_bytes());
+            self.count_cached(reader.memory_bytes());
             Ok(reader)
         };
         cell.get_or_try_init(open).await
@@ -335,7 +340,7 @@ impl BlockReader {
             let columns = self.table(Table::Series).await?.read(&SERIES_COLUMNS, &rows).await?;
             let profiles = self.rows(part, Table::Profiles)?;
             let series = SeriesIndex::decode(&columns, profiles.end - profiles.start)?;
-            self.keep(series.memory_bytes());
+            self.count_cached(series.memory_bytes());
             Ok(series)
         };
         self.kept(part)?.series.get_or_try_init(read).await
@@ -347,7 +352,7 @@ impl BlockReader {
             let read = async { self.table(Table::Profiles).await?.read(&PROFILE_COLUMNS, &rows).await };
             let (series, columns) = tokio::try_join!(self.series_index(part), read)?;
             let profiles = ProfileIndex::decode(&columns, series, self.rows(part, Table::Samples)?)?;
-            self.keep(profiles.memory_bytes());
+            self.count_cached(profiles.memory_bytes());
             Ok(profiles)
         };
         self.kept(part)?.profiles.get_or_try_init(read).await
@@ -366,7 +371,7 @@ impl BlockReader {
         let rows = [self.rows(part, Table::Rollups)?];
         let columns = self.table(Table::Rollups).await?.read(&ROLLUP_COLUMNS, &rows).await?;
         let rollups = Rollups::decode(&columns, self.rows(part, Table::RollupSamples)?)?;
-        self.keep(rollups.memory_bytes());
+        self.count_cached(rollups.memory_bytes());
         Ok(rollups)
     }
 
@@ -378,19 +383,20 @@ impl BlockReader {
         self.kept(part)?.trees.get_or_try_init(|| self.read_trees(part)).await
     }
 
-    /// Keeps nothing.
+    /// Decodes symbols without caching them.
     async fn decode_symbols(&self, part: u16, detail: SymbolDetail) -> Result<BlockSymbols, ReadError> {
         let trees = match self.kept(part)?.trees.get() {
             Some(trees) => Arc::clone(trees),
             None => Arc::new(self.decode_trees(part).await?),
         };
-        let places = if detail == SymbolDetail::Locations { Some(self.decode_places(part).await?) } else { None };
-        Ok(BlockSymbols { trees, places })
+        let location_table =
+            if detail == SymbolDetail::Locations { Some(self.decode_location_table(part).await?) } else { None };
+        Ok(BlockSymbols { trees, location_table })
     }
 
     async fn read_trees(&self, part: u16) -> Result<Arc<Trees>, ReadError> {
         let trees = self.decode_trees(part).await?;
-        self.keep(trees.memory_bytes());
+        self.count_cached(trees.memory_bytes());
         Ok(Arc::new(trees))
     }
 
@@ -412,17 +418,17 @@ impl BlockReader {
     }
 
     async fn read_functions(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
-        Ok(Arc::new(BlockSymbols { trees: Arc::clone(self.trees(part).await?), places: None }))
+        Ok(Arc::new(BlockSymbols { trees: Arc::clone(self.trees(part).await?), location_table: None }))
     }
 
     async fn read_locations(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
         let trees = Arc::clone(self.trees(part).await?);
-        let places = self.decode_places(part).await?;
-        self.keep(places.memory_bytes());
-        Ok(Arc::new(BlockSymbols { trees, places: Some(places) }))
+        let location_table = self.decode_location_table(part).await?;
+        self.count_cached(location_table.memory_bytes());
+        Ok(Arc::new(BlockSymbols { trees, location_table: Some(location_table) }))
     }
 
-    async fn decode_places(&self, part: u16) -> Result<Places, ReadError> {
+    async fn decode_location_table(&self, part: u16) -> Result<LocationTable, ReadError> {
         let tables =
             tokio::try_join!(self.table(Table::Stacks), self.table(Table::Frames), self.table(Table::Functions))?;
         let rows = [self.rows(part, Table::Stacks)?];
@@ -433,20 +439,20 @@ impl BlockReader {
             tables.1.read(&FRAME_COLUMNS, &frame_rows),
             tables.2.read(&["system_name", "filename", "start_line"], &function_rows),
         )?;
-        Places::decode(&stacks, &frames, &functions)
+        LocationTable::decode(&stacks, &frames, &functions)
     }
 
-    fn keep_samples(&self, samples: &Samples) {
-        self.keep(samples.memory_bytes());
+    fn count_cached_samples(&self, samples: &Samples) {
+        self.count_cached(samples.memory_bytes());
         self.kept_sample_bytes.fetch_add(samples.memory_bytes(), Ordering::Relaxed);
     }
 
-    /// Bytes of samples that can still be kept.
+    /// Returns how many more bytes of samples can be cached.
     fn sample_room(&self) -> usize {
         self.kept_sample_bytes_max.saturating_sub(self.kept_sample_bytes.load(Ordering::Relaxed))
     }
 
-    async fn read_of(
+    async fn read_samples(
         &self,
         part: u16,
         table: Table,
@@ -456,12 +462,12 @@ impl BlockReader {
         let stacks = self.rows(part, Table::Stacks)?;
         let stack_count = u32::try_from(stacks.end - stacks.start).unwrap_or(u32::MAX);
         let table = self.table(table).await?;
-        let columns = table.present(columns, rows);
+        let columns = table.present_columns(columns, rows);
         let read = table.read(&column_names(columns), rows).await?;
         Samples::decode(&read, columns, stack_count)
     }
 
-    /// Reads some pieces and hands them on. Returns their samples.
+    /// Reads some pieces, passes them to `sink`, and returns their samples.
     async fn read_batch(
         &self,
         part: u16,
@@ -474,9 +480,9 @@ impl BlockReader {
         let first = self.rows(part, table)?.start;
         let in_file = |piece: &Piece<'_>| first + piece.rows().start..first + piece.rows().end;
         let rows: Vec<Range<u64>> = batch.iter().map(in_file).collect();
-        let mut samples = self.read_of(part, table, &rows, columns).await?;
+        let mut samples = self.read_samples(part, table, &rows, columns).await?;
         let mut since_pause = 0;
-        for (piece, rows) in places(batch) {
+        for (piece, rows) in piece_positions(batch) {
             since_pause += rows.len();
             samples.multiply(rows.clone(), index.scale(piece.series));
             samples.emit(piece.series, piece.profiles, rows, sink);
@@ -489,7 +495,7 @@ impl BlockReader {
     }
 }
 
-/// What the rest relies on; the checksum has told that the text is as it was written.
+/// Checks the invariants that the reader relies on. The checksum shows only that the file has not changed since it was written.
 fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), String> {
     if meta.ulid != ulid || meta.tenant != tenant.as_str() {
         return Err(format!("it is of block {} of tenant {:?}", meta.ulid, meta.tenant));

@@ -1,4 +1,4 @@
-//! The seven tables and two that a block may have: names, columns, types and how each column is coded. One list for the writer and the reader.
+//! The schema that writer and reader share: names, columns, types and encodings of the seven required and two optional tables.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use arrow_schema::{DataType, Field, Fields, Schema, SchemaRef};
 
 use crate::meta::{PartitionTables, RowRange};
 
-/// One table, one file.
+/// A table of a block. Each table is one Parquet file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Table {
     Series,
@@ -20,18 +20,18 @@ pub(crate) enum Table {
     RollupSamples,
 }
 
-/// How the writer codes a column; readers need not know.
+/// How the writer encodes a column. Readers do not depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Coding {
     /// Few distinct values, or long runs.
     Dictionary,
-    /// Integers that mostly rise by small steps.
+    /// Integers that mostly increase in small steps.
     Delta,
-    /// Texts in order.
+    /// Sorted strings.
     DeltaText,
     /// Random bytes.
     Plain,
-    /// Integers of which only a trial tells.
+    /// Integers for which the writer tries several encodings and picks the smallest.
     Measured,
 }
 
@@ -45,7 +45,7 @@ pub(crate) const TABLES: [Table; 7] = [
     Table::Series,
 ];
 
-/// Only merged blocks have them, and older ones have not.
+/// The rollup tables. Only merged blocks have them, and blocks from older releases do not.
 pub(crate) const OPTIONAL_TABLES: [Table; 2] = [Table::RollupSamples, Table::Rollups];
 
 /// Lengths of rollups in seconds, the longest first.
@@ -70,7 +70,7 @@ impl Table {
         format!("{}.parquet", self.name())
     }
 
-    /// A partition's rows of this table.
+    /// Returns a partition's rows in this table.
     pub(crate) fn rows(self, tables: &PartitionTables) -> RowRange {
         match self {
             Self::Series => tables.series,
@@ -85,7 +85,7 @@ impl Table {
         }
     }
 
-    /// Sets a partition's rows of this table.
+    /// Sets a partition's rows in this table.
     pub(crate) fn set_rows(self, tables: &mut PartitionTables, rows: RowRange) {
         match self {
             Self::Series => tables.series = rows,
@@ -105,7 +105,7 @@ impl Table {
         Arc::new(Schema::new(fields))
     }
 
-    /// Columns in order with their coding.
+    /// Returns the columns in order, each with its encoding.
     pub(crate) fn columns(self) -> Vec<(Field, Coding)> {
         use Coding::{Delta, DeltaText, Dictionary, Measured, Plain};
         use DataType::{Boolean, Int64, UInt8, UInt16, UInt32, UInt64, Utf8};
@@ -203,7 +203,7 @@ impl Table {
     }
 }
 
-/// Names inside the map of labels: those of the Parquet specification.
+/// Field names inside the map of labels, as the Parquet specification prescribes them.
 pub(crate) const MAP_NAMES: [&str; 3] = ["key_value", "key", "value"];
 
 fn labels_type() -> DataType {

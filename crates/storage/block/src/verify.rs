@@ -1,4 +1,4 @@
-//! Reads every byte of a block and compares it with what `block.json` says: for operators, never on the way of a query.
+//! Verifies every byte of a block against `block.json`. This is a tool for operators; queries never use it.
 
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -8,10 +8,10 @@ use crate::meta::{BlockMeta, FileMeta};
 use crate::reader::{BlockReader, ReadError};
 use crate::writer::block_folder;
 
-/// Faults of a block, each in words; none = it is whole.
+/// Returns a description of each fault in a block. The list is empty if the block is intact.
 ///
 /// # Errors
-/// The block is not there, its `block.json` cannot be read, or the store does not answer.
+/// Fails if the block does not exist, its `block.json` cannot be read, or the object store is unavailable.
 pub async fn verify_block(
     bucket: &Bucket,
     tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! Rows to block files, one partition at a time.
+//! Writes rows to the files of a block, one partition at a time.
 
 mod column;
 mod exact;
@@ -27,50 +27,50 @@ use crate::meta::{BlockMeta, LogRange, META_FILE, PartitionMeta, PartitionTables
 use crate::partition::PartitionStream;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 
-/// What a block is besides its rows.
+/// The metadata of a block that cannot be derived from its rows.
 #[derive(Clone, Debug)]
 pub struct BlockIdentity {
-    /// Its id.
+    /// Id of the block.
     pub ulid: Ulid,
-    /// Its tenant.
+    /// The tenant that owns the block.
     pub tenant: TenantId,
     /// Compaction level.
     pub level: u32,
-    /// Log rows covered.
+    /// The ranges of write-ahead logs that the block covers.
     pub log_ranges: Vec<LogRange>,
-    /// Blocks merged.
+    /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
 }
 
-/// A finished block: files in memory (`block.json` last) and its meta.
+/// A finished block: its files in memory, with `block.json` last, and its metadata.
 #[derive(Debug)]
 pub struct FinishedBlock {
-    /// What `block.json` says.
+    /// The content of `block.json`.
     pub meta: BlockMeta,
-    /// (file name, bytes), in upload order; of a file whose parts were [taken](BlockWriter::take_parts) the rest.
+    /// Name and content of each file, in upload order. Parts that were already [taken](BlockWriter::take_parts) are not included.
     pub files: Vec<(String, Bytes)>,
 }
 
 /// A block that cannot be written.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// The Parquet library refused.
+    /// The Parquet library returned an error.
     #[error("write table {table} of block {block}")]
     Table {
-        /// Which table.
+        /// Name of the table.
         table: &'static str,
-        /// Which block.
+        /// Id of the block.
         block: Ulid,
-        /// Why.
+        /// The library's error.
         #[source]
         source: parquet::errors::ParquetError,
     },
-    /// More partitions or rows than the format can number: cut the block in two.
+    /// The block has more partitions or rows than the format allows. The caller should split it.
     #[error("block {block} is too large: {what}")]
     TooLarge {
-        /// Which block.
+        /// Id of the block.
         block: Ulid,
-        /// What is too many.
+        /// The limit that was exceeded.
         what: &'static str,
     },
 }
@@ -84,11 +84,11 @@ impl Coded for WriteError {
     }
 }
 
-/// Partitions in a block: they are numbered in 16 bits.
+/// Maximum number of partitions in a block. Partition numbers have 16 bits.
 pub const PARTITIONS_MAX: usize = 65_535;
 
-/// Encodes a block. CPU-bound: call it off the async threads. Partitions are taken one at a time, so that the caller can build
-/// them lazily. At most [`PARTITIONS_MAX`], and 2³² samples in each.
+/// Encodes a block. This is CPU-bound, so do not call it on an async thread. Partitions are consumed one at a time, so the caller can build
+/// them lazily. A block has at most [`PARTITIONS_MAX`] partitions, with fewer than 2³² samples each.
 pub fn write_block<'a>(
     identity: BlockIdentity,
     partitions: impl Iterator<Item = impl Into<PartitionStream<'a>>>,
@@ -100,13 +100,13 @@ pub fn write_block<'a>(
     writer.finish(identity)
 }
 
-/// `tenants/<tenant>/blocks/<ulid>/`: the folder of a block in the bucket.
+/// Returns the folder of a block in the bucket: `tenants/<tenant>/blocks/<ulid>/`.
 pub fn block_folder(tenant: &TenantId, ulid: Ulid) -> String {
     format!("tenants/{tenant}/blocks/{ulid}/")
 }
 
-/// A block being written, for callers whose partitions come one after the other: [`write_block`] in steps. Holds in memory what is encoded
-/// and not taken. After an error it is of no use.
+/// The incremental form of [`write_block`], for callers that produce partitions one after another. It holds the encoded bytes in memory
+/// until they are taken. Do not use it after an error.
 pub struct BlockWriter {
     block: Ulid,
     /// In order of [`TABLES`], then [`OPTIONAL_TABLES`] if there are rollups.
@@ -123,14 +123,14 @@ impl std::fmt::Debug for BlockWriter {
 }
 
 impl BlockWriter {
-    /// A block without partitions so far.
+    /// Starts an empty block.
     pub fn new(block: Ulid) -> Result<Self, WriteError> {
         let mut writer = Self { block, tables: Vec::new(), with_rollups: false, partitions: Vec::new() };
         writer.open(&TABLES)?;
         Ok(writer)
     }
 
-    /// The same; its series get rollups. Call it before anything is written.
+    /// Makes the writer compute rollups. Call it before anything is written.
     pub fn with_rollups(mut self) -> Result<Self, WriteError> {
         self.open(&OPTIONAL_TABLES)?;
         self.with_rollups = true;
@@ -158,7 +158,7 @@ impl BlockWriter {
         act(self.table(table)).map_err(|source| WriteError::Table { table: table.name(), block, source })
     }
 
-    /// Adds a partition. CPU-bound: call it off the async threads.
+    /// Adds a partition. This is CPU-bound, so do not call it on an async thread.
     pub fn write_partition<'a>(&mut self, partition: impl Into<PartitionStream<'a>>) -> Result<(), WriteError> {
         let PartitionStream { service_name, symbols, used_stacks, samples, series } = partition.into();
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
@@ -243,7 +243,7 @@ impl BlockWriter {
         })
     }
 
-    /// What can be stored already: (file name, the next [`PART_BYTES`] of it).
+    /// Takes the parts that are ready for upload. Each is a file name and the next [`PART_BYTES`] of that file.
     pub fn take_parts(&mut self) -> Vec<(String, Bytes)> {
         let of_table = |writer: &mut TableWriter| {
             let name = writer.table().file_name();
@@ -252,7 +252,7 @@ impl BlockWriter {
         self.tables.iter_mut().flat_map(of_table).collect()
     }
 
-    /// The files. `identity` must bear the id that the writer began with.
+    /// Finishes all files. `identity` must have the id that was passed to [`new`](Self::new).
     pub fn finish(self, identity: BlockIdentity) -> Result<FinishedBlock, WriteError> {
         let block = self.block;
         let mut files = Vec::new();
@@ -263,7 +263,7 @@ impl BlockWriter {
             files.push((meta.name.clone(), bytes));
             metas.push(meta);
         }
-        // A partition without profiles has no time.
+        // A partition without profiles has no time range.
         let timed = || self.partitions.iter().filter(|partition| partition.profiles > 0);
         let meta = BlockMeta {
             version: VERSION,

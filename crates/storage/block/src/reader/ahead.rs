@@ -1,6 +1,7 @@
-//! Few rounds to a store that is far away: what a query reads of all its partitions is fetched together, one request for a small file.
+//! Read-ahead, which keeps the number of round trips to the object store low. What a query needs of all its partitions is fetched together,
+//! and a small file takes a single request.
 //!
-//! Reading ahead changes no answer. What was not fetched ahead, or not kept, is fetched when it is read.
+//! Reading ahead never changes a result. Anything that is neither prefetched nor cached is fetched on demand.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use flamelake_runtime::pause;
 use flamelake_symbols::SymbolDetail;
 use futures::future::try_join_all;
 
-use super::file::Ahead;
+use super::file::Prefetch;
 use super::index::{PROFILE_COLUMNS, SERIES_COLUMNS};
 use super::rollups::ROLLUP_COLUMNS;
 use super::samples::sample_bytes;
@@ -19,42 +20,43 @@ use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::PartitionMeta;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 
-/// What a query reads of each partition that it touches, besides series.
+/// What a query reads of each partition that it touches. Series are always read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
-    /// Profiles.
+    /// Whether the query reads profiles.
     pub profiles: bool,
-    /// Symbols.
+    /// The level of detail at which the query reads symbols, if it does.
     pub symbols: Option<SymbolDetail>,
-    /// Names and files of functions, as [`BlockReader::functions`] lists them.
+    /// Whether the query reads the names and files of functions, with [`BlockReader::functions`].
     pub functions: bool,
-    /// Samples.
+    /// How the query reads samples, if it does.
     pub samples: Option<SampleNeeds>,
 }
 
 /// How a query reads samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SampleNeeds {
-    /// By [`BlockReader::summed`].
+    /// With [`BlockReader::summed`], which can use rollups.
     Summed,
-    /// By [`BlockReader::samples`].
+    /// Profile by profile, with [`BlockReader::samples`].
     Each(SampleColumns),
 }
 
-/// Bytes that are fetched ahead at once, small files aside: what the limit on blocks that are read at the same time counts for each.
+/// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads assumes this much
+/// memory per block.
 pub const AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-/// About what a series takes in memory: a dozen labels.
+/// Approximate memory of a series with a dozen labels.
 const SERIES_BYTES: usize = 1024;
-/// About what a profile takes in its table: half of it is its id.
+/// Approximate size of a profile in its table. Half of it is the id.
 const PROFILE_BYTES: u64 = 32;
 
-/// Bytes of a block that were fetched ahead. They are at hand as long as this lives.
+/// A guard that keeps prefetched bytes of a block in memory until it is dropped.
 #[derive(Debug, Default)]
 #[must_use]
 #[expect(dead_code, reason = "holding them is their use")]
 pub struct ReadAhead {
-    bytes: Vec<Arc<Ahead>>,
+    bytes: Vec<Arc<Prefetch>>,
     windows: Vec<Arc<Windows>>,
 }
 
@@ -62,17 +64,17 @@ pub struct ReadAhead {
 pub(super) struct TableRows {
     pub(super) table: Table,
     pub(super) columns: Vec<&'static str>,
-    /// Ascending, apart from each other.
+    /// Ascending and disjoint.
     pub(super) rows: Vec<Range<u64>>,
 }
 
 impl Needs {
-    /// Spans or traces, which are never kept.
+    /// Whether the query reads span or trace ids, which are never cached.
     fn has_ids(&self) -> bool {
         matches!(self.samples, Some(SampleNeeds::Each(columns)) if columns != SampleColumns::default())
     }
 
-    /// The columns of a table; none = it is not read.
+    /// Returns the columns that the query reads of a table. The list is empty if it does not read the table.
     fn columns(&self, table: Table) -> Vec<&'static str> {
         let has_symbols = self.symbols.is_some();
         let has_locations = self.symbols == Some(SymbolDetail::Locations);
@@ -99,7 +101,7 @@ impl Needs {
 }
 
 impl BlockReader {
-    /// Cuts partitions into runs, each of which is small enough to be fetched ahead at once. Mostly there is one.
+    /// Splits partitions into runs that are small enough to be prefetched at once. Usually there is only one run.
     pub fn runs_to_read_ahead<'p>(&self, parts: &'p [u16], needs: Needs) -> Result<Vec<&'p [u16]>, ReadError> {
         let mut runs = Vec::new();
         let (mut start, mut bytes) = (0, 0_u64);
@@ -115,14 +117,14 @@ impl BlockReader {
         Ok(runs)
     }
 
-    /// About how much of the larger files is read for a partition.
+    /// Estimates how many bytes of the larger files are read for a partition.
     pub fn bytes_ahead(&self, part: u16, needs: Needs) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
             let has_sums = *table == Table::Samples && needs.samples == Some(SampleNeeds::Summed);
             if needs.columns(*table).is_empty()
                 || (has_sums && self.has_rollups(part)?)
-                || self.keeps(part, *table, needs)?
+                || self.is_cached(part, *table, needs)?
             {
                 continue;
             }
@@ -134,14 +136,14 @@ impl BlockReader {
         Ok(bytes)
     }
 
-    /// Fetches what `block.json` alone tells of some partitions (ascending), all tables at once: series and what else is needed. Which
-    /// samples a time range needs is known afterwards: see [`plan_samples`](Self::plan_samples).
+    /// Prefetches the rows of `parts` (ascending) that can be located from `block.json` alone, from all needed tables at once. The samples
+    /// of a time range can be located only afterwards: see [`plan_samples`](Self::plan_samples).
     pub async fn read_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
         self.fetch_all_ahead(self.table_rows(parts, needs)?).await
     }
 
-    /// Is it known which samples series and times have? Then [`read_ahead`](Self::read_ahead) leaves samples to
-    /// [`plan_samples`](Self::plan_samples).
+    /// Whether the series, profiles and rollups of these partitions are cached, so that samples can be located by series and time. If so,
+    /// [`read_ahead`](Self::read_ahead) leaves the samples to [`plan_samples`](Self::plan_samples).
     pub fn has_index(&self, parts: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
@@ -153,14 +155,14 @@ impl BlockReader {
         parts.iter().all(has)
     }
 
-    /// What [`read_ahead`](Self::read_ahead) fetches.
+    /// Returns the rows that [`read_ahead`](Self::read_ahead) fetches.
     fn table_rows(&self, parts: &[u16], needs: Needs) -> Result<Vec<TableRows>, ReadError> {
         let mut room = self.sample_room();
         let mut wanted = Vec::new();
         let has_index = self.has_index(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
-            // Which samples are kept, and which are worth it, is better known with series and profiles at hand.
+            // With the index cached, `plan_samples` knows better which samples are cached and which are worth fetching.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);
             if columns.is_empty() || !self.has_table(table) || (is_by_series && has_index) {
                 continue;
@@ -169,15 +171,15 @@ impl BlockReader {
             let mut is_needed = false;
             for &part in parts {
                 let range = self.rows(part, table)?;
-                if range.is_empty() || self.keeps(part, table, needs)? {
+                if range.is_empty() || self.is_cached(part, table, needs)? {
                     continue;
                 }
                 is_needed = true;
-                if self.is_read_whole(part, table, needs, &mut room)? {
+                if self.reads_all_rows(part, table, needs, &mut room)? {
                     push(&mut rows, range);
                 }
             }
-            // Of a table without rows yet, the footer or the whole small file will be wanted.
+            // Even if the rows are not known yet, the footer will be needed, or the whole file if it is small.
             if is_needed {
                 wanted.push(TableRows { table, columns, rows });
             }
@@ -185,7 +187,7 @@ impl BlockReader {
         Ok(wanted)
     }
 
-    /// Memory that [`load_index`](Self::load_index) will take, about.
+    /// Estimates the memory that [`load_index`](Self::load_index) will use.
     pub fn index_bytes(&self) -> usize {
         let count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         let of = |partition: &PartitionMeta| {
@@ -195,7 +197,7 @@ impl BlockReader {
         self.meta().partitions.iter().map(of).fold(0, usize::saturating_add)
     }
 
-    /// Reads series and profiles of all partitions, which are kept: queries then begin with what they sum.
+    /// Reads and caches the series and profiles of all partitions, so that later queries can start with the samples.
     pub async fn load_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
         let needs = Needs { profiles: true, ..Needs::default() };
@@ -209,11 +211,11 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Fetches what tells which partitions and samples are needed, where labels decide: series, and profiles and rollups unless these are so
-    /// many that it is better to know the series first.
+    /// Prefetches the index for a query whose labels decide which partitions and samples it needs. The index consists of series, profiles
+    /// and rollups. If there are very many profiles, only the series are fetched, because they narrow down the profiles.
     pub async fn read_index_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
         let index = Needs { symbols: None, functions: false, ..needs };
-        // Where series are kept, they tell which profiles are worth a request.
+        // Skip partitions whose series are cached: the series already show which profiles are worth fetching.
         let is_unknown = |part: &u16| self.kept(*part).is_ok_and(|kept| kept.series.get().is_none());
         let parts: Vec<u16> = parts.iter().copied().filter(is_unknown).collect();
         let mut bytes = 0_u64;
@@ -226,7 +228,7 @@ impl BlockReader {
         self.fetch_all_ahead(wanted).await
     }
 
-    /// What [`fetch_all_ahead`](Self::fetch_all_ahead) would hold of the larger files.
+    /// Returns how many bytes of the larger files [`fetch_all_ahead`](Self::fetch_all_ahead) would hold in memory.
     pub(super) async fn bytes_to_fetch(&self, wanted: &[TableRows]) -> Result<u64, ReadError> {
         let sizes = wanted.iter().map(|rows| async move {
             match self.file(rows.table)?.0.is_small() {
@@ -243,7 +245,7 @@ impl BlockReader {
         Ok(ReadAhead { bytes: bytes.into_iter().flatten().collect(), windows })
     }
 
-    async fn fetch_table_ahead(&self, wanted: &TableRows) -> Result<(Vec<Arc<Ahead>>, Arc<Windows>), ReadError> {
+    async fn fetch_table_ahead(&self, wanted: &TableRows) -> Result<(Vec<Arc<Prefetch>>, Arc<Windows>), ReadError> {
         let (file, opened) = self.file(wanted.table)?;
         let mut held = Vec::new();
         if file.is_small() && opened.get().is_none() {
@@ -254,8 +256,8 @@ impl BlockReader {
         Ok((held, table.hold_windows(&wanted.columns, &wanted.rows)))
     }
 
-    /// Is what a query would read of a table decoded already?
-    pub(super) fn keeps(&self, part: u16, table: Table, needs: Needs) -> Result<bool, ReadError> {
+    /// Whether everything that a query would read of a table is already decoded and cached.
+    pub(super) fn is_cached(&self, part: u16, table: Table, needs: Needs) -> Result<bool, ReadError> {
         let kept = self.kept(part)?;
         let has_symbols = match needs.symbols {
             None => true,
@@ -273,27 +275,28 @@ impl BlockReader {
         })
     }
 
-    /// Is all of a partition read whatever the series and times are? `room`: bytes of samples that can still be kept.
-    fn is_read_whole(&self, part: u16, table: Table, needs: Needs, room: &mut usize) -> Result<bool, ReadError> {
+    /// Whether all rows of a partition are read, regardless of the query's series and time range. `room` is the number of sample bytes that
+    /// can still be cached.
+    fn reads_all_rows(&self, part: u16, table: Table, needs: Needs, room: &mut usize) -> Result<bool, ReadError> {
         let by_time = match table {
             Table::Samples => {
                 needs.has_ids() || (needs.samples == Some(SampleNeeds::Summed) && self.has_rollups(part)?)
             }
-            Table::RollupSamples => !Self::may_keep_sums(&self.rows(part, table)?),
+            Table::RollupSamples => !Self::may_cache_sums(&self.rows(part, table)?),
             _ => return Ok(true),
         };
-        Ok(!by_time && take_room(room, &self.rows(part, table)?))
+        Ok(!by_time && try_reserve(room, &self.rows(part, table)?))
     }
 }
 
-/// Whether the samples of these rows can be kept.
-pub(super) fn take_room(room: &mut usize, rows: &Range<u64>) -> bool {
+/// Subtracts the memory of these sample rows from `room`. Returns false, and leaves `room` unchanged, if they do not fit.
+pub(super) fn try_reserve(room: &mut usize, rows: &Range<u64>) -> bool {
     let rest = room.checked_sub(sample_bytes(rows));
     *room = rest.unwrap_or(*room);
     rest.is_some()
 }
 
-/// Adds a range that lies behind the others.
+/// Appends a range that starts after all others, and merges it with the last one if they touch.
 pub(super) fn push(rows: &mut Vec<Range<u64>>, range: Range<u64>) {
     match rows.last_mut() {
         Some(last) if last.end == range.start => last.end = range.end,

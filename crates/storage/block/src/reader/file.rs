@@ -1,7 +1,7 @@
-//! One file of a block: byte ranges are fetched in whole checksum chunks and checked before anybody looks at them.
+//! One file of a block. Byte ranges are fetched in whole checksum chunks and verified before use.
 //!
-//! What a query will need of a file can be fetched *ahead*, in one go for all partitions: reads of these ranges then find them at hand for as
-//! long as the [`Ahead`] is held, and queries that come meanwhile share it.
+//! The ranges that a query needs can be prefetched for all partitions at once. As long as the [`Prefetch`] is held, reads of these ranges are
+//! served from memory, and concurrent queries share it.
 
 use std::io;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use super::ReadError;
 use crate::checksum::{verify, widen};
 use crate::meta::{FileMeta, Ulid, WHOLE_FILE_BYTES_MAX};
 
-/// Where a file lies and what its bytes must be.
+/// The location of a file in the bucket, and the metadata to verify its bytes.
 #[derive(Debug)]
 pub(super) struct BlockFile {
     bucket: Bucket,
@@ -26,17 +26,17 @@ pub(super) struct BlockFile {
     /// Folder of the block, with a slash at the end.
     folder: String,
     pub(super) meta: FileMeta,
-    /// From `footer_start` to the end, if `block.json` has it.
+    /// The bytes from `footer_start` to the end, if they are embedded in `block.json`.
     footer: Option<Bytes>,
-    ahead: Mutex<Vec<Weak<Ahead>>>,
+    ahead: Mutex<Vec<Weak<Prefetch>>>,
 }
 
-/// Ranges of a file that somebody will read soon.
+/// Ranges of a file that are prefetched because a query will read them soon.
 #[derive(Debug)]
-pub(super) struct Ahead {
-    /// As [`merge`] makes them.
+pub(super) struct Prefetch {
+    /// Sorted and disjoint, see [`merge`].
     ranges: Vec<Range<u64>>,
-    /// Whoever needs them first fetches them; if he gives up or fails, the next one does.
+    /// The first reader that needs the bytes fetches them. If it fails or is cancelled, the next reader does.
     bytes: OnceCell<FetchedBytes>,
 }
 
@@ -45,12 +45,12 @@ impl BlockFile {
         Self { bucket, block, folder, meta, footer, ahead: Mutex::default() }
     }
 
-    /// Is it fetched whole or not at all when it is fetched ahead?
+    /// Whether the file is small enough to be prefetched whole.
     pub(super) fn is_small(&self) -> bool {
         self.meta.bytes <= WHOLE_FILE_BYTES_MAX
     }
 
-    /// Page indexes and footer.
+    /// Returns the page indexes and the footer.
     pub(super) async fn footer(&self) -> Result<FetchedBytes, ReadError> {
         match &self.footer {
             Some(footer) => Ok(FetchedBytes::new(vec![(self.meta.footer_start, footer.clone())], self.meta.bytes)),
@@ -58,21 +58,21 @@ impl BlockFile {
         }
     }
 
-    /// The bytes of some ranges (in any order, they may touch), checked.
+    /// Returns the verified bytes of some ranges, which may be unordered and adjacent.
     pub(super) async fn fetch(&self, ranges: impl IntoIterator<Item = Range<u64>>) -> Result<FetchedBytes, ReadError> {
         let wanted = self.chunks(ranges)?;
-        let at_hand = self.ahead.lock().iter().filter_map(Weak::upgrade).find(|ahead| ahead.covers(&wanted));
-        match at_hand {
+        let prefetched = self.ahead.lock().iter().filter_map(Weak::upgrade).find(|ahead| ahead.covers(&wanted));
+        match prefetched {
             Some(ahead) => self.bytes_of(&ahead).await,
             None => self.fetch_chunks(&wanted).await,
         }
     }
 
-    /// Fetches what will be asked for while the answer is held; `None` if that is nothing.
+    /// Prefetches ranges, which stay in memory while the result is held. Returns `None` if there is nothing to fetch.
     pub(super) async fn fetch_ahead(
         &self,
         ranges: impl IntoIterator<Item = Range<u64>>,
-    ) -> Result<Option<Arc<Ahead>>, ReadError> {
+    ) -> Result<Option<Arc<Prefetch>>, ReadError> {
         let mut wanted = self.chunks(ranges)?;
         if wanted.is_empty() {
             return Ok(None);
@@ -80,33 +80,33 @@ impl BlockFile {
         if self.is_small() {
             wanted = self.chunks([0..self.meta.bytes])?;
         }
-        let ahead = self.announce(wanted);
+        let ahead = self.register_prefetch(wanted);
         self.bytes_of(&ahead).await?;
         Ok(Some(ahead))
     }
 
-    /// The bytes that are transferred for some ranges.
+    /// Returns how many bytes are transferred to fetch these ranges.
     pub(super) fn bytes_to_fetch(&self, ranges: Vec<Range<u64>>) -> Result<u64, ReadError> {
         Ok(self.bucket.bytes_to_get(&self.chunks(ranges)?))
     }
 
-    /// The ranges in somebody's hands already, or in ours from now on.
-    fn announce(&self, wanted: Vec<Range<u64>>) -> Arc<Ahead> {
+    /// Returns an existing prefetch that covers the ranges, or registers a new one that other queries can share.
+    fn register_prefetch(&self, wanted: Vec<Range<u64>>) -> Arc<Prefetch> {
         let mut announced = self.ahead.lock();
         announced.retain(|ahead| ahead.strong_count() > 0);
         if let Some(known) = announced.iter().filter_map(Weak::upgrade).find(|ahead| ahead.covers(&wanted)) {
             return known;
         }
-        let ahead = Arc::new(Ahead { ranges: wanted, bytes: OnceCell::new() });
+        let ahead = Arc::new(Prefetch { ranges: wanted, bytes: OnceCell::new() });
         announced.push(Arc::downgrade(&ahead));
         ahead
     }
 
-    async fn bytes_of(&self, ahead: &Ahead) -> Result<FetchedBytes, ReadError> {
+    async fn bytes_of(&self, ahead: &Prefetch) -> Result<FetchedBytes, ReadError> {
         ahead.bytes.get_or_try_init(|| self.fetch_chunks(&ahead.ranges)).await.cloned()
     }
 
-    /// The whole chunks that hold some ranges.
+    /// Widens ranges to whole checksum chunks and merges them.
     fn chunks(&self, ranges: impl IntoIterator<Item = Range<u64>>) -> Result<Vec<Range<u64>>, ReadError> {
         let mut wanted = Vec::new();
         for range in ranges.into_iter().filter(|range| !range.is_empty()) {
@@ -121,7 +121,7 @@ impl BlockFile {
     async fn fetch_chunks(&self, wanted: &[Range<u64>]) -> Result<FetchedBytes, ReadError> {
         let key = format!("{}{}", self.folder, self.meta.name);
         match self.fetch_checked(&key, wanted).await {
-            // What lies on a disk of this machine may be damaged where the block is not.
+            // The copy in the local disk cache may be damaged while the block is intact. Evict it and try once more.
             Err(ReadError::Damaged { .. }) if self.bucket.forget_cached(&key, self.meta.bytes).await => {
                 self.fetch_checked(&key, wanted).await
             }
@@ -133,7 +133,7 @@ impl BlockFile {
         let chunk = self.meta.checksum_chunk_bytes;
         let parts = match self.bucket.get_immutable_ranges(key, self.meta.bytes, wanted).await {
             Ok(parts) => parts,
-            Err(source) => return Err(self.explain(key, source).await),
+            Err(source) => return Err(self.classify_failure(key, source).await),
         };
         let mut segments = Vec::with_capacity(parts.len());
         for (range, bytes) in wanted.iter().zip(parts) {
@@ -152,8 +152,8 @@ impl BlockFile {
         ReadError::Damaged { file: self.meta.name.clone(), block: self.block, reason }
     }
 
-    /// A file of another size is not what was written; then the store is not to blame, and asking again will not help.
-    async fn explain(&self, key: &str, source: StorageError) -> ReadError {
+    /// Classifies a failed read. A file of the wrong size is damaged: the object store is not at fault, and a retry will not help.
+    async fn classify_failure(&self, key: &str, source: StorageError) -> ReadError {
         match self.bucket.head(key).await {
             Ok(Some(found)) if found.bytes != self.meta.bytes => {
                 self.damaged(format!("it is {} bytes long, block.json promises {}", found.bytes, self.meta.bytes))
@@ -163,7 +163,7 @@ impl BlockFile {
     }
 }
 
-impl Ahead {
+impl Prefetch {
     fn covers(&self, wanted: &[Range<u64>]) -> bool {
         wanted.iter().all(|range| {
             let after = self.ranges.partition_point(|known| known.start <= range.start);
@@ -172,7 +172,7 @@ impl Ahead {
     }
 }
 
-/// Sorted, without overlaps; neighbours become one.
+/// Sorts ranges and merges those that overlap or touch.
 fn merge(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
     ranges.sort_by_key(|range| range.start);
     let mut out: Vec<Range<u64>> = Vec::new();
@@ -185,10 +185,10 @@ fn merge(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
     out
 }
 
-/// Parts of a file, as the Parquet library reads them.
+/// The fetched parts of a file, in a form that the Parquet library can read.
 #[derive(Clone, Debug)]
 pub(super) struct FetchedBytes {
-    /// (offset, bytes), ascending, apart from each other.
+    /// Pairs of offset and bytes, ascending and disjoint.
     segments: Arc<[(u64, Bytes)]>,
     file_bytes: u64,
 }
@@ -202,7 +202,7 @@ impl FetchedBytes {
         self.segments.iter().map(|(_, bytes)| bytes.len()).sum()
     }
 
-    /// From `start` to the end of its segment.
+    /// Returns the bytes from `start` to the end of the segment that contains it.
     fn from(&self, start: u64) -> Result<Bytes, ParquetError> {
         let after = self.segments.partition_point(|(offset, _)| *offset <= start);
         let found = after.checked_sub(1).map(|at| &self.segments[at]);

@@ -1,4 +1,4 @@
-//! Series and profiles of a partition, decoded and checked: which sample rows belong to which series and time.
+//! The decoded and validated series and profiles of a partition. They map a series and a time range to sample rows.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,24 +18,25 @@ pub(super) const SERIES_COLUMNS: [&str; 6] =
 pub(super) const PROFILE_COLUMNS: [&str; 7] =
     ["time_ns", "profile_id", "duration_ns", "period", "total", "first_sample", "samples"];
 
-/// Beyond it, all series of a partition are one run.
+/// With more runs than this, all series of a partition are treated as one run.
 const RUNS_MAX: usize = 64;
 
-/// The series of a partition. Questions about labels need nothing else.
+/// The series of a partition. Label queries need nothing else.
 #[derive(Debug)]
 pub(super) struct SeriesIndex {
     pub(super) entries: Arc<[SeriesEntry]>,
-    /// What each series' stored values are multiplied by.
+    /// For each series, the factor by which its stored values are multiplied.
     scales: Vec<i64>,
-    /// Profiles of each series: together all of the partition, in order.
+    /// The profiles of each series. The ranges are in order and cover the whole partition.
     ranges: Vec<Range<u32>>,
-    /// Where each run of series begins that have one profile type: together all of the partition, in order.
+    /// The first series of each run, in order. A run is a sequence of series with the same profile type. The runs cover the whole
+    /// partition.
     runs: Vec<u32>,
     label_bytes: usize,
 }
 
 impl SeriesIndex {
-    /// `profiles`: how many the partition has.
+    /// `profiles` is the number of profiles in the partition.
     pub(super) fn decode(series: &Columns<'_>, profiles: u64) -> Result<Self, ReadError> {
         let labels = decode_labels(series)?;
         let label_bytes =
@@ -60,12 +61,12 @@ impl SeriesIndex {
     }
 }
 
-/// The profiles of a partition; sample ranges count from its first sample.
+/// The profiles of a partition. Their sample ranges are relative to the partition's first sample.
 #[derive(Debug)]
 pub(super) struct ProfileIndex(Vec<ProfileRow>);
 
 impl ProfileIndex {
-    /// `samples`: the partition's rows in the samples file.
+    /// `samples` is the partition's range of rows in the samples file.
     pub(super) fn decode(profiles: &Columns<'_>, series: &SeriesIndex, samples: Range<u64>) -> Result<Self, ReadError> {
         let rows = decode_profiles(profiles, samples)?;
         let of_series = |range: &Range<u32>| rows.get(range.start as usize..range.end as usize);
@@ -81,7 +82,7 @@ impl ProfileIndex {
     }
 }
 
-/// See the module.
+/// The series and profiles of a partition, borrowed together to locate samples.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PartitionIndex<'a> {
     pub(super) series: &'a SeriesIndex,
@@ -89,7 +90,7 @@ pub(super) struct PartitionIndex<'a> {
 }
 
 impl<'a> PartitionIndex<'a> {
-    /// Profiles of a series within `[from, to]`; none of an unknown series.
+    /// Returns the profiles of a series within `[from, to]`. An unknown series has no profiles.
     pub(super) fn profiles(self, series: u32, from: TimestampNs, to: TimestampNs) -> &'a [ProfileRow] {
         let rows = self.all_profiles(series as usize);
         let start = rows.partition_point(|row| row.time_ns < from.0);
@@ -97,24 +98,24 @@ impl<'a> PartitionIndex<'a> {
         rows.get(start..end).unwrap_or_default()
     }
 
-    /// How many runs of series there are that have one profile type.
+    /// Returns the number of runs. A run is a sequence of series with the same profile type.
     pub(super) fn runs(self) -> usize {
         self.series.runs.len()
     }
 
-    /// The run of a series.
+    /// Returns the run that contains a series.
     pub(super) fn run_of(self, series: u32) -> usize {
         self.series.runs.partition_point(|start| *start <= series).saturating_sub(1)
     }
 
-    /// The series of a run.
+    /// Returns the series in a run.
     pub(super) fn series_of(self, run: usize) -> Range<u32> {
         let end = self.series.ranges.len() as u32;
         let at = |run: usize| self.series.runs.get(run).copied().unwrap_or(end);
         at(run)..at(run + 1)
     }
 
-    /// All samples of neighbouring series, counted from the partition's first.
+    /// Returns the sample rows of consecutive series, relative to the partition's first sample.
     pub(super) fn samples_of(self, series: Range<u32>) -> Range<u64> {
         let mut rows = series.map(|series| self.all_profiles(series as usize)).filter(|rows| !rows.is_empty());
         let Some(first) = rows.next() else { return 0..0 };
@@ -122,7 +123,7 @@ impl<'a> PartitionIndex<'a> {
         u64::from(first[0].samples_start)..last.last().map_or(0, |row| u64::from(row.samples_end))
     }
 
-    /// What the stored values of a series are multiplied by.
+    /// Returns the factor by which the stored values of a series are multiplied.
     pub(super) fn scale(self, series: u32) -> i64 {
         self.series.scales.get(series as usize).copied().unwrap_or(1)
     }
@@ -133,7 +134,8 @@ impl<'a> PartitionIndex<'a> {
     }
 }
 
-/// Series are in order of labels, which begin with the type unless users have labels in capitals. Many short runs are not worth it.
+/// Finds where the profile type changes. Series are sorted by labels, and `__profile_type__` sorts early, so equal types are adjacent
+/// unless users have label names in capitals. Many short runs are not worth caching separately.
 fn runs_of_types(labels: &[Labels]) -> Vec<u32> {
     let mut starts = Vec::new();
     let mut last = None;
@@ -215,7 +217,7 @@ fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
     Ok(out)
 }
 
-/// Each series' profiles; together they are all profiles, in order.
+/// Returns the profiles of each series, and checks that the ranges are in order and cover all profiles.
 fn profile_ranges(columns: &Columns<'_>, profiles: u64) -> Result<Vec<Range<u32>>, ReadError> {
     let firsts = columns.numbers::<UInt32Type>("first_profile")?;
     let counts = columns.numbers::<UInt32Type>("profiles")?;

@@ -14,17 +14,17 @@ use parking_lot::Mutex;
 
 use super::samples::{Piece, Samples, sample_bytes};
 
-/// Memory of an entry without its samples: its place in the map, and three allocations.
+/// Memory of an entry without its samples: its slot in the map, and three allocations.
 const ENTRY_BYTES: usize = 256;
 
-/// The rows to which a piece belongs, with the number of their partition.
+/// The table that a piece comes from, with the number of its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Origin {
+pub(super) enum PieceOrigin {
     Profiles(u16),
     Rollups(u16),
 }
 
-/// See the module. The default has no room.
+/// An LRU cache of decoded pieces, limited in bytes. The default value has no capacity.
 #[derive(Debug, Default)]
 pub(super) struct PieceCache {
     bytes_max: usize,
@@ -33,10 +33,10 @@ pub(super) struct PieceCache {
 
 #[derive(Debug, Default)]
 struct State {
-    /// By first row. Entries consist of complete profiles and do not overlap.
-    entries: BTreeMap<(Origin, u64), Entry>,
+    /// Keyed by first row. Entries consist of complete profiles and do not overlap.
+    entries: BTreeMap<(PieceOrigin, u64), Entry>,
     bytes: usize,
-    /// Counts lookups.
+    /// A logical clock for the LRU order. It advances with each lookup.
     now: u64,
 }
 
@@ -49,7 +49,7 @@ struct Entry {
 /// Samples of consecutive profiles of one series.
 #[derive(Debug)]
 pub(super) struct CachedRows {
-    /// Counted from the partition's first.
+    /// Relative to the partition's first row.
     pub(super) rows: Range<u64>,
     pub(super) samples: Samples,
 }
@@ -61,7 +61,7 @@ pub(super) struct Lookup<'a> {
     pub(super) missing: Vec<Piece<'a>>,
 }
 
-/// Memory that these rows take in the cache.
+/// Returns the memory that these rows take in the cache.
 pub(super) fn entry_bytes(rows: &Range<u64>) -> usize {
     if rows.is_empty() { 0 } else { sample_bytes(rows).saturating_add(ENTRY_BYTES) }
 }
@@ -76,7 +76,7 @@ impl PieceCache {
     }
 
     /// Splits pieces into what is cached and what is not, in the same order.
-    pub(super) fn look_up<'a>(&self, origin: Origin, pieces: &[Piece<'a>]) -> Lookup<'a> {
+    pub(super) fn look_up<'a>(&self, origin: PieceOrigin, pieces: &[Piece<'a>]) -> Lookup<'a> {
         let mut lookup = Lookup::default();
         let mut state = self.state.lock();
         state.now += 1;
@@ -97,8 +97,8 @@ impl PieceCache {
         lookup
     }
 
-    /// Copies the samples of a piece, if there is room and no other query was faster.
-    pub(super) fn insert(&self, origin: Origin, rows: Range<u64>, stacks: &[u32], values: &[i64]) {
+    /// Copies the samples of a piece into the cache, unless there is no room or another query has already cached some of these rows.
+    pub(super) fn insert(&self, origin: PieceOrigin, rows: Range<u64>, stacks: &[u32], values: &[i64]) {
         let bytes = entry_bytes(&rows);
         let mut state = self.state.lock();
         let overlaps = state.touch(origin, rows.start).is_some() || state.next_start(origin, rows.start) < rows.end;
@@ -134,7 +134,7 @@ impl PieceCache {
 
 impl State {
     /// Finds the entry that contains a row, and marks it as used.
-    fn touch(&mut self, origin: Origin, row: u64) -> Option<Arc<CachedRows>> {
+    fn touch(&mut self, origin: PieceOrigin, row: u64) -> Option<Arc<CachedRows>> {
         let (_, entry) = self.entries.range_mut((origin, 0)..=(origin, row)).next_back()?;
         entry.cached.rows.contains(&row).then(|| {
             entry.used_at = self.now;
@@ -142,8 +142,8 @@ impl State {
         })
     }
 
-    /// Where the first entry from this row on begins.
-    fn next_start(&self, origin: Origin, row: u64) -> u64 {
+    /// Returns the first row of the next entry at or after `row`.
+    fn next_start(&self, origin: PieceOrigin, row: u64) -> u64 {
         self.entries.range((origin, row)..=(origin, u64::MAX)).next().map_or(u64::MAX, |((_, start), _)| *start)
     }
 }
@@ -155,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    const ORIGIN: Origin = Origin::Profiles(1);
+    const ORIGIN: PieceOrigin = PieceOrigin::Profiles(1);
 
     fn insert(cache: &PieceCache, rows: Range<u64>) {
         let count = rows.clone().count();
@@ -163,7 +163,7 @@ mod tests {
     }
 
     /// Looks up profiles of 10 samples. Returns the entries that were found, and the missing rows.
-    fn look_up(cache: &PieceCache, origin: Origin, rows: Range<u32>) -> (Vec<Arc<CachedRows>>, Vec<Range<u64>>) {
+    fn look_up(cache: &PieceCache, origin: PieceOrigin, rows: Range<u32>) -> (Vec<Arc<CachedRows>>, Vec<Range<u64>>) {
         let profile = |samples_start| ProfileRow {
             time_ns: 0,
             id: ProfileId([0; 16]),
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(cache.memory_bytes(), entry_bytes(&(20..50)) + entry_bytes(&(70..80)), "overlaps are refused");
         assert_eq!(look_up(&cache, ORIGIN, 0..100).1, [0..20, 50..70, 80..100]);
         assert_eq!(look_up(&cache, ORIGIN, 30..40).1, []);
-        for other in [Origin::Profiles(0), Origin::Profiles(2), Origin::Rollups(1)] {
+        for other in [PieceOrigin::Profiles(0), PieceOrigin::Profiles(2), PieceOrigin::Rollups(1)] {
             assert_eq!(look_up(&cache, other, 0..100).1, [0..100]);
         }
     }

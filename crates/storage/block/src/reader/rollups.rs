@@ -1,4 +1,4 @@
-//! Which rollups answer for a range, and what is left to single profiles.
+//! Splits a time range into the rollups that cover it and the remainder, which is read from single profiles.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use flamelake_model::{ProfileId, TimestampNs};
 
 use super::ReadError;
 use super::index::PartitionIndex;
-use super::samples::{Piece, in_order};
+use super::samples::{Piece, sorted_distinct};
 use super::table_reader::Columns;
 use crate::table::ROLLUP_STEPS_S;
 
@@ -19,39 +19,39 @@ const SECOND_NS: i64 = 1_000_000_000;
 /// The rollups of a partition.
 #[derive(Debug)]
 pub(super) struct Rollups {
-    /// By series, then the longest step first, then time.
+    /// Sorted by series, then by step (longest first), then by time.
     rows: Vec<Rollup>,
 }
 
-/// The sum of some profiles of one series: all those in `[time_ns, end_ns]`.
+/// The sum of all profiles of one series in `[time_ns, end_ns]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rollup {
     series: u32,
     step_s: u32,
     pub(super) time_ns: i64,
     end_ns: i64,
-    /// Its samples, counted from the partition's first rollup sample.
+    /// The first sample row, relative to the partition's first rollup sample.
     first: u32,
     count: u32,
 }
 
 impl Rollup {
-    /// Its samples.
+    /// Returns the rollup's rows in `rollup_samples`, relative to the partition's first row.
     pub(super) fn samples(&self) -> Range<u64> {
         u64::from(self.first)..u64::from(self.first) + u64::from(self.count)
     }
 }
 
-/// What a range is made of.
+/// A time range, split into rollups and the gaps between them.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Cover {
     pub(super) rollups: Vec<Rollup>,
-    /// Ranges (both ends included) of which single profiles are read, in order of time.
+    /// The gaps (both ends inclusive), in order of time. They are read from single profiles.
     pub(super) rest: Vec<(i64, i64)>,
 }
 
 impl Rollups {
-    /// `samples`: the partition's rows of `rollup_samples`.
+    /// `samples` is the partition's range of rows in `rollup_samples`.
     pub(super) fn decode(columns: &Columns<'_>, samples: Range<u64>) -> Result<Self, ReadError> {
         let series = columns.numbers::<UInt32Type>("series")?;
         let steps = columns.numbers::<UInt32Type>("step_s")?;
@@ -81,7 +81,7 @@ impl Rollups {
         Ok(Self { rows })
     }
 
-    /// The longest rollups that lie in `[from, to]` whole, and what lies between them.
+    /// Returns the longest rollups that are completely within `[from, to]`, and the gaps between them.
     pub(super) fn cover(&self, series: u32, from: i64, to: i64) -> Cover {
         let mut cover = Cover { rollups: Vec::new(), rest: vec![(from, to)] };
         for step_s in ROLLUP_STEPS_S {
@@ -93,12 +93,12 @@ impl Rollups {
         cover
     }
 
-    /// Those of neighbouring series, in order of rows.
+    /// Returns the rollups of consecutive series, in row order.
     pub(super) fn of_series(&self, series: &Range<u32>) -> impl Iterator<Item = (u32, &Rollup)> {
         self.rows_of(series).iter().map(|rollup| (rollup.series, rollup))
     }
 
-    /// All samples of neighbouring series, counted from the partition's first rollup sample.
+    /// Returns the sample rows of consecutive series, relative to the partition's first rollup sample.
     pub(super) fn samples_of(&self, series: &Range<u32>) -> Range<u64> {
         match self.rows_of(series) {
             [] => 0..0,
@@ -125,15 +125,15 @@ impl Rollups {
     }
 }
 
-/// What a question for sums is answered from.
-pub(super) struct Covered<'a> {
+/// The rollups and single profiles from which a query for sums is answered.
+pub(super) struct SumSources<'a> {
     /// Rollups with their series, in order of their rows.
     pub(super) sums: Vec<(u32, Rollup)>,
     /// Single profiles, in order of their rows.
     pub(super) rest: Vec<Piece<'a>>,
 }
 
-impl<'a> Covered<'a> {
+impl<'a> SumSources<'a> {
     pub(super) fn new(
         index: PartitionIndex<'a>,
         rollups: &Rollups,
@@ -142,7 +142,7 @@ impl<'a> Covered<'a> {
         to: TimestampNs,
     ) -> Self {
         let (mut sums, mut rest) = (Vec::new(), Vec::new());
-        for series in in_order(series) {
+        for series in sorted_distinct(series) {
             let cover = rollups.cover(series, from.0, to.0);
             sums.extend(cover.rollups.into_iter().map(|rollup| (series, rollup)));
             let single =
@@ -154,7 +154,7 @@ impl<'a> Covered<'a> {
     }
 }
 
-/// A rollup is handed on like one profile at the start of its time.
+/// Presents each rollup as one profile at the start of its period.
 pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
     let profile = |rollup: &Rollup| ProfileRow {
         time_ns: rollup.time_ns,
@@ -178,7 +178,7 @@ fn fill(rows: &[Rollup], from: i64, to: i64, cover: &mut Cover) {
     let inside = rows[rows.partition_point(|row| row.time_ns < from)..].iter().take_while(|row| row.end_ns <= to);
     for row in inside {
         let Some(at) = next else { break };
-        // Damaged data may overlap: then the profiles are asked.
+        // Rollups overlap only in damaged data. Skip this one, so that the single profiles are read instead.
         if row.time_ns < at {
             continue;
         }
@@ -205,7 +205,7 @@ mod tests {
         Rollup { series: 1, step_s, time_ns, end_ns, first: 0, count: 1 }
     }
 
-    /// Starts of the rollups in seconds, and the rest with both ends in seconds, the last one not included.
+    /// Returns the start of each rollup and the half-open gaps, all in seconds.
     fn cover(from_s: i64, to_s: i64) -> (Vec<i64>, Vec<(i64, i64)>) {
         let mut rows: Vec<Rollup> = [3600, 7200].map(|start| rollup(3600, start)).into();
         rows.extend((0..12).chain(30..36).map(|at| rollup(300, at * 300)));

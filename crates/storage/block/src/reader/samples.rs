@@ -1,4 +1,4 @@
-//! Sample columns of a partition: kept decoded if small, else read by row ranges in bounded batches.
+//! The sample columns of a partition. Small ones are cached in decoded form; large ones are read by row range, in batches of limited size.
 
 use std::ops::Range;
 
@@ -18,13 +18,13 @@ pub(super) struct Samples {
     pub(super) stacks: Vec<u32>,
     /// Multiplied by the series' scale.
     pub(super) values: Vec<i64>,
-    /// Empty: none.
+    /// Empty if there are no span ids.
     pub(super) spans: Vec<u64>,
-    /// Empty: none.
+    /// Empty if there are no trace ids.
     pub(super) traces: Vec<[u8; 16]>,
 }
 
-/// Names of the columns to read.
+/// Returns the names of the columns to read.
 pub(super) fn column_names(columns: SampleColumns) -> Vec<&'static str> {
     let mut names = vec!["stack", "value"];
     names.extend(columns.spans.then_some("span_id"));
@@ -33,10 +33,10 @@ pub(super) fn column_names(columns: SampleColumns) -> Vec<&'static str> {
 }
 
 impl Samples {
-    /// Values are still to be multiplied. Every stack is below `stack_count`.
+    /// Decodes samples and checks that every stack is below `stack_count`. The caller must still multiply the values by the scale.
     pub(super) fn decode(columns: &Columns<'_>, wanted: SampleColumns, stack_count: u32) -> Result<Self, ReadError> {
         let stacks = columns.numbers::<UInt32Type>("stack")?;
-        // One pass without branches; a scan that stops early is slower.
+        // Taking the maximum is one pass without branches, which is faster than a scan that stops early.
         if stacks.iter().copied().max().is_some_and(|stack| stack >= stack_count) {
             return Err(columns.damaged("a sample has an unknown stack"));
         }
@@ -54,7 +54,7 @@ impl Samples {
         }
     }
 
-    /// Hands on the profiles of one series, whose samples are the rows `rows` here; their sample ranges count from `first`.
+    /// Passes profiles of one series to `sink`. `rows` selects their samples in `self`, and their sample ranges are rebased to start at 0.
     pub(super) fn emit(
         &self,
         series: u32,
@@ -81,7 +81,7 @@ impl Samples {
         });
     }
 
-    /// Hands on a piece, and returns the number of its samples. `first`: the row of the partition at which these samples begin.
+    /// Passes a piece to `sink` and returns the number of its samples. `first` is the partition row at which `self` begins.
     pub(super) fn emit_piece(
         &self,
         first: u64,
@@ -111,7 +111,7 @@ fn traces(columns: &Columns<'_>) -> Result<Vec<[u8; 16]>, ReadError> {
     ids.ok_or_else(|| columns.damaged("a trace id is not 16 bytes"))
 }
 
-/// Some profiles of one series, to be read together.
+/// Consecutive profiles of one series, which are read together.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Piece<'a> {
     pub(super) series: u32,
@@ -119,7 +119,7 @@ pub(super) struct Piece<'a> {
 }
 
 impl Piece<'_> {
-    /// Its samples, counted from the partition's first.
+    /// Returns the piece's sample rows, relative to the partition's first sample.
     pub(super) fn rows(&self) -> Range<u64> {
         match (self.profiles.first(), self.profiles.last()) {
             (Some(first), Some(last)) => u64::from(first.samples_start)..u64::from(last.samples_end),
@@ -128,7 +128,7 @@ impl Piece<'_> {
     }
 }
 
-/// Cuts the wanted profiles into batches of at most `rows_max` samples (one profile may have more), in order of rows.
+/// Splits the wanted profiles into batches of at most `rows_max` samples, in row order. A larger profile gets a batch of its own.
 pub(super) fn batches<'a>(wanted: &[Piece<'a>], rows_max: u64) -> Vec<Vec<Piece<'a>>> {
     let mut out: Vec<Vec<Piece<'a>>> = Vec::new();
     let mut room = 0_u64;
@@ -157,8 +157,8 @@ pub(super) fn batches<'a>(wanted: &[Piece<'a>], rows_max: u64) -> Vec<Vec<Piece<
     out
 }
 
-/// Where each piece is among the decoded samples of its batch.
-pub(super) fn places<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>, Range<usize>)> + Send {
+/// Returns the position of each piece in the decoded samples of its batch.
+pub(super) fn piece_positions<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>, Range<usize>)> + Send {
     let mut end = 0;
     batch.iter().map(move |piece| {
         let start = end;
@@ -167,7 +167,7 @@ pub(super) fn places<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>
     })
 }
 
-/// The profiles of some series in a range, in order of rows.
+/// Returns the profiles of some series in a time range, in row order.
 pub(super) fn pieces<'a>(
     index: PartitionIndex<'a>,
     series: &[u32],
@@ -175,30 +175,30 @@ pub(super) fn pieces<'a>(
     to: TimestampNs,
 ) -> Vec<Piece<'a>> {
     let piece = |series| Piece { series, profiles: index.profiles(series, from, to) };
-    in_order(series).into_iter().map(piece).filter(|piece| !piece.profiles.is_empty()).collect()
+    sorted_distinct(series).into_iter().map(piece).filter(|piece| !piece.profiles.is_empty()).collect()
 }
 
-/// Each once. Series lie in order of their numbers, so this is also the order of rows.
-pub(super) fn in_order(series: &[u32]) -> Vec<u32> {
+/// Sorts series and removes duplicates. Series are stored by number, so the result is also in row order.
+pub(super) fn sorted_distinct(series: &[u32]) -> Vec<u32> {
     let mut series = series.to_vec();
     series.sort_unstable();
     series.dedup();
     series
 }
 
-/// The same rows of what is decoded.
+/// Converts row numbers to indexes into decoded columns.
 pub(super) fn in_memory(rows: &Range<u64>) -> Range<usize> {
     rows.start as usize..rows.end as usize
 }
 
-/// Memory of the stacks and values of some rows.
+/// Returns the memory that the stacks and values of these rows take.
 pub(super) fn sample_bytes(rows: &Range<u64>) -> usize {
     let rows = usize::try_from(rows.end - rows.start).unwrap_or(usize::MAX);
     rows.saturating_mul(size_of::<u32>() + size_of::<i64>())
 }
 
-/// Hands on some profiles whose samples are kept from the row `first` of the partition on.
-pub(super) async fn emit_kept(
+/// Passes profiles to `sink` from cached samples, which begin at row `first` of the partition.
+pub(super) async fn emit_cached(
     kept: &Samples,
     first: u64,
     wanted: &[Piece<'_>],

@@ -1,4 +1,4 @@
-//! The last round of reading ahead: the samples of some series and times, which are known only from profiles and rollups.
+//! The last round of read-ahead: the samples of some series and times, which can be located only with the profiles and rollups.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,28 +6,28 @@ use std::sync::Arc;
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::SampleColumns;
 
-use super::ahead::{Needs, ReadAhead, SampleNeeds, TableRows, push, take_room};
-use super::kept_samples::by_run;
-use super::piece_cache::{CachedRows, Origin, entry_bytes};
-use super::rollups::{Covered, as_pieces, as_profiles};
+use super::ahead::{Needs, ReadAhead, SampleNeeds, TableRows, push, try_reserve};
+use super::cached_samples::by_run;
+use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
+use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};
 use crate::table::Table;
 
-/// The samples that a query has to fetch of some partitions. What it found in the cache stays there as long as this lives.
+/// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
 #[derive(Debug, Default)]
 pub struct SamplePlan {
     columns: SampleColumns,
     /// Only partitions that lack samples, ascending.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
-    /// Bytes that can still be kept for complete profile types.
+    /// Bytes that are still available for caching complete profile types.
     room: usize,
-    /// Bytes that the query will offer to the cache of pieces.
+    /// Bytes that the query will try to add to the piece cache.
     piece_bytes: usize,
 }
 
-/// Rows of `samples` and of `rollup_samples`, in order, counted from the partition's first.
+/// Rows of `samples` and of `rollup_samples`, in order and relative to the partition's first row.
 #[derive(Debug)]
 struct MissingRows {
     part: u16,
@@ -36,8 +36,8 @@ struct MissingRows {
 }
 
 impl SamplePlan {
-    /// Notes what is cached of some pieces, and returns the other rows.
-    fn missing(&mut self, reader: &BlockReader, origin: Origin, pieces: &[Piece<'_>]) -> Vec<Range<u64>> {
+    /// Pins the cached parts of some pieces, and returns the rows that are not cached.
+    fn missing(&mut self, reader: &BlockReader, origin: PieceOrigin, pieces: &[Piece<'_>]) -> Vec<Range<u64>> {
         let lookup = reader.pieces.look_up(origin, pieces);
         self.cached.extend(lookup.found.into_iter().map(|(_, cached)| cached));
         let rows: Vec<_> = lookup.missing.iter().map(Piece::rows).collect();
@@ -45,14 +45,14 @@ impl SamplePlan {
         rows
     }
 
-    /// The first of `parts` (ascending) whose samples can be fetched together within `bytes_max`. There is at least one.
+    /// Returns the longest prefix of `parts` (ascending) whose samples can be fetched within `bytes_max`, but at least one partition.
     pub async fn fitting<'p>(
         &self,
         reader: &BlockReader,
         parts: &'p [u16],
         bytes_max: u64,
     ) -> Result<&'p [u16], ReadError> {
-        // A binary search that begins with all of them, because they usually fit.
+        // A binary search that tries all partitions first, because they usually fit.
         let (mut least, mut most, mut count) = (parts.len().min(1), parts.len(), parts.len());
         while least < most {
             match reader.bytes_to_fetch(&self.table_rows(reader, &parts[..count]).await?).await? <= bytes_max {
@@ -64,7 +64,7 @@ impl SamplePlan {
         Ok(&parts[..least])
     }
 
-    /// Fetches the samples of some of its partitions (ascending).
+    /// Fetches the missing samples of `parts` (ascending).
     pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAhead, ReadError> {
         reader.fetch_all_ahead(self.table_rows(reader, parts).await?).await
     }
@@ -81,7 +81,7 @@ impl SamplePlan {
         }
         let mut columns = self.columns;
         if columns != SampleColumns::default() && !samples.is_empty() {
-            columns = reader.table(Table::Samples).await?.present(columns, &samples);
+            columns = reader.table(Table::Samples).await?.present_columns(columns, &samples);
         }
         let of = |table, columns, rows: Vec<Range<u64>>| {
             (!rows.is_empty()).then(|| TableRows { table, columns: column_names(columns), rows })
@@ -92,12 +92,12 @@ impl SamplePlan {
 }
 
 impl BlockReader {
-    /// Whether a query reads samples of these partitions that are not kept.
+    /// Whether a query needs samples of these partitions that are not cached.
     pub fn lacks_samples(&self, parts: &[u16], needs: SampleNeeds) -> Result<bool, ReadError> {
         let needs = Needs { samples: Some(needs), ..Needs::default() };
         for &part in parts {
             let is_empty = self.rows(part, Table::Samples)?.is_empty();
-            if !is_empty && !self.keeps(part, Table::Samples, needs)? {
+            if !is_empty && !self.is_cached(part, Table::Samples, needs)? {
                 return Ok(true);
             }
         }
@@ -127,7 +127,7 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// The rows that [`samples`](Self::samples) and [`summed`](Self::summed) will read.
+    /// Returns the rows that [`samples`](Self::samples) and [`summed`](Self::summed) will have to fetch.
     async fn missing_rows(
         &self,
         part: u16,
@@ -141,13 +141,15 @@ impl BlockReader {
         let (mut samples, mut sums) = (Vec::new(), Vec::new());
         let (singles, keep) = if needs == SampleNeeds::Summed && self.has_rollups(part)? {
             let rollups = self.rollups(part).await?;
-            let cover = Covered::new(index, rollups, series, from, to);
+            let cover = SumSources::new(index, rollups, series, from, to);
             let runs = by_run(index, &cover.sums, |(series, _)| *series);
             for (run, some) in runs.filter(|(run, _)| !kept.sums.has(*run)) {
                 let whole = rollups.samples_of(&index.series_of(run));
-                match Self::may_keep_sums(&whole) && take_room(&mut plan.room, &whole) {
+                match Self::may_cache_sums(&whole) && try_reserve(&mut plan.room, &whole) {
                     true => sums.push(whole),
-                    false => sums.extend(plan.missing(self, Origin::Rollups(part), &as_pieces(&as_profiles(some)))),
+                    false => {
+                        sums.extend(plan.missing(self, PieceOrigin::Rollups(part), &as_pieces(&as_profiles(some))))
+                    }
                 }
             }
             (cover.rest, cover.sums.is_empty())
@@ -161,8 +163,8 @@ impl BlockReader {
         for (run, pieces) in runs.filter(|(run, _)| !kept.samples.has(*run)) {
             let whole = index.samples_of(index.series_of(run));
             match needs {
-                _ if keep && take_room(&mut plan.room, &whole) => samples.push(whole),
-                SampleNeeds::Summed => samples.extend(plan.missing(self, Origin::Profiles(part), pieces)),
+                _ if keep && try_reserve(&mut plan.room, &whole) => samples.push(whole),
+                SampleNeeds::Summed => samples.extend(plan.missing(self, PieceOrigin::Profiles(part), pieces)),
                 SampleNeeds::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
             }
         }

@@ -1,4 +1,4 @@
-//! Decoded symbols of a partition: plain arrays, checked once so that lookups need not be.
+//! The decoded symbols of a partition, as plain arrays. They are validated once, so that lookups need no checks.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::ReadError;
 use super::table_reader::Columns;
 use crate::table::mapping_flag;
 
-/// Both trees and the names: enough for flame graphs.
+/// The stack tree, the function tree and the function names. A flame graph needs nothing else.
 #[derive(Debug)]
 pub(super) struct Trees {
     stack_parents: Vec<u32>,
@@ -18,13 +18,13 @@ pub(super) struct Trees {
     node_parents: Vec<u32>,
     node_names: Vec<u32>,
     names: Texts,
-    /// Name of each function.
+    /// For each function, the index of its name.
     function_names: Vec<u32>,
 }
 
-/// Locations, functions, mappings.
+/// The locations, functions and mappings of a partition.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct LocationTable {
     stack_locations: Vec<u32>,
     locations: Vec<Location>,
     lines: Vec<LineView>,
@@ -43,7 +43,7 @@ struct Location {
 
 #[derive(Debug)]
 struct Function {
-    /// `None`: the same as the name.
+    /// `None` if it equals the name.
     system_name: Option<u32>,
     filename: u32,
     start_line: i64,
@@ -59,7 +59,7 @@ struct Mapping {
     flags: u8,
 }
 
-/// Texts back to back; ids are dense.
+/// Strings concatenated in one buffer, with consecutive ids.
 #[derive(Debug, Default)]
 struct Texts {
     text: String,
@@ -76,7 +76,7 @@ impl Texts {
         self.ends.len().checked_sub(1).map(|id| self.get(id as u32))
     }
 
-    /// `None` when there is too much text.
+    /// Appends a string and returns its id, or `None` if the buffer would exceed 4 GiB.
     fn push(&mut self, text: &str) -> Option<u32> {
         self.text.push_str(text);
         self.ends.push(u32::try_from(self.text.len()).ok()?);
@@ -88,7 +88,7 @@ impl Texts {
     }
 }
 
-/// Interns texts that repeat.
+/// Builds [`Texts`] in which each distinct string is stored once.
 #[derive(Default)]
 struct TextSet {
     texts: Texts,
@@ -97,7 +97,7 @@ struct TextSet {
 
 impl TextSet {
     fn intern(&mut self, text: &str) -> Option<u32> {
-        // Neighbouring rows mostly have the same file.
+        // Consecutive rows usually have the same file name, so try the last string before hashing.
         if self.texts.last() == Some(text) {
             return Some(self.texts.ends.len() as u32 - 1);
         }
@@ -113,7 +113,7 @@ impl TextSet {
 const TOO_MUCH_TEXT: &str = "more than 4 GiB of text";
 
 impl Trees {
-    /// From `stacks(up, fnstack)`, `fnstacks(up, function)`, `functions(name)`.
+    /// Decodes the columns `stacks(up, fnstack)`, `fnstacks(up, function)` and `functions(name)`.
     pub(super) fn decode(
         stacks: &Columns<'_>,
         nodes: &Columns<'_>,
@@ -127,7 +127,7 @@ impl Trees {
                 .get(*name as usize)
                 .ok_or_else(|| nodes.damaged(format!("node {node} has the unknown function {name}")))?;
         }
-        // The root has no name; 0 is what it shows.
+        // The root has no name, so its stored value is meaningless. Use 0.
         if let Some(root) = node_names.first_mut() {
             *root = 0;
         }
@@ -149,7 +149,7 @@ impl Trees {
     }
 }
 
-/// Distinct names in order, and the name of each function. Functions are sorted by name, so equal names are neighbours.
+/// Returns the distinct names in order, and the index of each function's name. Functions are sorted by name, so equal names are adjacent.
 fn names(functions: &Columns<'_>) -> Result<(Texts, Vec<u32>), ReadError> {
     let mut names = Texts::default();
     let mut of_functions = Vec::with_capacity(functions.rows());
@@ -166,7 +166,7 @@ fn names(functions: &Columns<'_>) -> Result<(Texts, Vec<u32>), ReadError> {
     Ok((names, of_functions))
 }
 
-/// Name and source file of each function.
+/// Calls `sink` with the name and source file of each function.
 pub(super) fn each_function(
     functions: &Columns<'_>,
     sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
@@ -177,7 +177,7 @@ pub(super) fn each_function(
     Ok(())
 }
 
-/// Parents from column `up`; the root is its own.
+/// Computes each node's parent from the column `up`. The root is its own parent.
 fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
     let mut parents = columns.numbers::<UInt32Type>("up")?;
     for (node, up) in parents.iter_mut().enumerate() {
@@ -193,8 +193,8 @@ fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
     Ok(parents)
 }
 
-impl Places {
-    /// From `stacks(location)`, `frames(all)`, `functions(system_name, filename, start_line)`.
+impl LocationTable {
+    /// Decodes the columns `stacks(location)` and `functions(system_name, filename, start_line)`, and the table `frames`.
     pub(super) fn decode(
         stacks: &Columns<'_>,
         frames: &Columns<'_>,
@@ -309,16 +309,17 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
     Ok((0..frames.rows()).map(row).collect())
 }
 
-/// Symbols of one partition of a block. Without places `stack_location`, `location`, `function` and `mapping` panic, as the detail that was asked for says.
+/// The symbols of one partition. The methods `stack_location`, `location`, `function` and `mapping` panic unless the symbols were read with
+/// `SymbolDetail::Locations`.
 #[derive(Debug)]
 pub(super) struct BlockSymbols {
     pub(super) trees: Arc<Trees>,
-    pub(super) places: Option<Places>,
+    pub(super) location_table: Option<LocationTable>,
 }
 
 impl BlockSymbols {
-    fn places(&self) -> &Places {
-        self.places.as_ref().expect("ask for SymbolDetail::Locations")
+    fn location_table(&self) -> &LocationTable {
+        self.location_table.as_ref().expect("ask for SymbolDetail::Locations")
     }
 }
 
@@ -332,7 +333,7 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn stack_location(&self, stack: u32) -> u32 {
-        self.places().stack_locations[stack as usize]
+        self.location_table().stack_locations[stack as usize]
     }
 
     fn function_node(&self, stack: u32) -> u32 {
@@ -360,36 +361,36 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn location(&self, location: u32) -> LocationView<'_> {
-        let places = self.places();
+        let location_table = self.location_table();
         let at = location as usize;
-        let start = if at == 0 { 0 } else { places.locations[at - 1].lines_end as usize };
-        let row = &places.locations[at];
-        let lines = &places.lines[start..row.lines_end as usize];
+        let start = if at == 0 { 0 } else { location_table.locations[at - 1].lines_end as usize };
+        let row = &location_table.locations[at];
+        let lines = &location_table.lines[start..row.lines_end as usize];
         LocationView { mapping: row.mapping, address: row.address, is_folded: row.is_folded, lines }
     }
 
     fn function(&self, function: u32) -> FunctionView<'_> {
-        let places = self.places();
-        let row = &places.functions[function as usize];
+        let location_table = self.location_table();
+        let row = &location_table.functions[function as usize];
         let name = self.trees.names.get(self.trees.function_names[function as usize]);
         FunctionView {
             name,
-            system_name: row.system_name.map_or(name, |id| places.texts.get(id)),
-            filename: places.texts.get(row.filename),
+            system_name: row.system_name.map_or(name, |id| location_table.texts.get(id)),
+            filename: location_table.texts.get(row.filename),
             start_line: row.start_line,
         }
     }
 
     fn mapping(&self, mapping: u32) -> MappingView<'_> {
-        let places = self.places();
-        let row = &places.mappings[mapping as usize];
+        let location_table = self.location_table();
+        let row = &location_table.mappings[mapping as usize];
         let has = |bit: u8| row.flags & bit != 0;
         MappingView {
             memory_start: row.memory_start,
             memory_limit: row.memory_limit,
             file_offset: row.file_offset,
-            filename: places.texts.get(row.filename),
-            build_id: places.texts.get(row.build_id),
+            filename: location_table.texts.get(row.filename),
+            build_id: location_table.texts.get(row.build_id),
             has_functions: has(mapping_flag::FUNCTIONS),
             has_filenames: has(mapping_flag::FILENAMES),
             has_line_numbers: has(mapping_flag::LINE_NUMBERS),

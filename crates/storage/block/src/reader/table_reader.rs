@@ -1,4 +1,4 @@
-//! Rows of one table by row number: which bytes they need, and the columns that come out.
+//! Reads rows of one table by row number: finds the bytes that hold them, and decodes the requested columns.
 
 use std::any::Any;
 use std::ops::Range;
@@ -16,14 +16,14 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaDataReader};
 
 use super::ReadError;
-use super::file::{Ahead, BlockFile, FetchedBytes};
+use super::file::{BlockFile, FetchedBytes, Prefetch};
 use super::windows::{Window, Windows};
 
-/// A file up to this size is read whole, once, and kept.
+/// A file up to this size is read whole, once, and stays in memory.
 const KEPT_FILE_BYTES_MAX: u64 = 256 * 1024;
 /// Rows decoded at once.
 const BATCH_ROWS: usize = 64 * 1024;
-/// Decoding fewer rows stays on the caller's thread.
+/// Up to this many rows are decoded on the caller's thread. More go to the blocking pool.
 const INLINE_ROWS_MAX: u64 = 128 * 1024;
 
 /// A table whose footer has been read.
@@ -31,14 +31,14 @@ const INLINE_ROWS_MAX: u64 = 128 * 1024;
 pub(super) struct TableReader {
     file: Arc<BlockFile>,
     metadata: ArrowReaderMetadata,
-    /// Row number at which each row group begins, and the end.
+    /// The first row of each row group, followed by the total number of rows.
     group_starts: Vec<u64>,
     whole: Option<FetchedBytes>,
-    /// Of rows that were fetched ahead.
+    /// The decoding windows of prefetched rows.
     windows: Mutex<Vec<Weak<Windows>>>,
 }
 
-/// Rows of the groups that a read touches.
+/// The row groups, rows, columns and byte ranges that a read touches.
 struct Plan {
     groups: Vec<usize>,
     selection: RowSelection,
@@ -51,7 +51,7 @@ impl TableReader {
     pub(super) async fn open(file: Arc<BlockFile>) -> Result<Self, ReadError> {
         let is_kept = file.meta.bytes <= KEPT_FILE_BYTES_MAX;
         let fetched = if is_kept { file.fetch([0..file.meta.bytes]).await? } else { file.footer().await? };
-        let metadata = guard(|| parse_footer(&fetched)).map_err(|reason| file.damaged(reason))?;
+        let metadata = catch_panic(|| parse_footer(&fetched)).map_err(|reason| file.damaged(reason))?;
         let mut group_starts = vec![0_u64];
         for group in metadata.metadata().row_groups() {
             let rows =
@@ -76,26 +76,26 @@ impl TableReader {
         self.file.damaged(reason.into())
     }
 
-    /// Fetches the bytes that [`read`](Self::read) will want for these rows or some of them.
+    /// Prefetches the bytes that [`read`](Self::read) needs for these rows or any subset of them.
     pub(super) async fn fetch_ahead(
         &self,
         columns: &[&str],
         rows: &[Range<u64>],
-    ) -> Result<Option<Arc<Ahead>>, ReadError> {
+    ) -> Result<Option<Arc<Prefetch>>, ReadError> {
         if self.whole.is_some() || rows.is_empty() {
             return Ok(None);
         }
-        let plan = guard(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
+        let plan = catch_panic(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
         self.file.fetch_ahead(plan.bytes).await
     }
 
-    /// What [`fetch_ahead`](Self::fetch_ahead) would hold of a large file.
+    /// Returns how many bytes of a large file [`fetch_ahead`](Self::fetch_ahead) would hold in memory.
     pub(super) fn bytes_to_fetch(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<u64, ReadError> {
-        let plan = guard(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
+        let plan = catch_panic(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
         self.file.bytes_to_fetch(plan.bytes)
     }
 
-    /// As long as the answer is held, reads of few of these rows decode those behind them too. They were fetched ahead.
+    /// Enables windows for prefetched rows. While the result is held, a read of a few of these rows also decodes the following ones.
     pub(super) fn hold_windows(&self, columns: &[&'static str], rows: &[Range<u64>]) -> Arc<Windows> {
         let windows = Arc::new(Windows::new(columns.to_vec(), rows.to_vec()));
         let mut known = self.windows.lock();
@@ -104,7 +104,7 @@ impl TableReader {
         windows
     }
 
-    /// Some columns of some rows (ascending ranges that do not overlap), in order. There are exactly as many rows as asked for.
+    /// Reads some columns of some rows, given as ascending, disjoint ranges. The result has exactly the requested rows, in order.
     pub(super) async fn read(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<Columns<'_>, ReadError> {
         let names: Vec<String> = columns.iter().map(|name| (*name).to_owned()).collect();
         let wanted: u64 = rows.iter().map(|range| range.end - range.start).sum();
@@ -118,7 +118,7 @@ impl TableReader {
         let batches = match batches {
             Some(batches) => batches,
             None => {
-                let plan = guard(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
+                let plan = catch_panic(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
                 self.run(plan).await?
             }
         };
@@ -129,7 +129,7 @@ impl TableReader {
         Ok(Columns { reader: self, names, batches })
     }
 
-    /// `None` unless these rows were fetched ahead with others.
+    /// Reads rows through a window. Returns `None` unless they are a small part of a prefetched range.
     async fn read_in_window(
         &self,
         columns: &[&str],
@@ -137,14 +137,14 @@ impl TableReader {
         rows: &Range<u64>,
     ) -> Result<Option<Vec<RecordBatch>>, ReadError> {
         let known: Vec<Arc<Windows>> = self.windows.lock().iter().filter_map(Weak::upgrade).collect();
-        let of_rows = |windows: Arc<Windows>| Some((windows.stretch(columns, rows)?, windows));
-        let Some((stretch, windows)) = known.into_iter().find_map(of_rows) else { return Ok(None) };
+        let of_rows = |windows: Arc<Windows>| Some((windows.window_for(columns, rows)?, windows));
+        let Some((window_rows, windows)) = known.into_iter().find_map(of_rows) else { return Ok(None) };
         if let Some(found) = windows.get(names, rows) {
             return Ok(Some(found));
         }
-        let plan = guard(|| self.plan(columns, std::slice::from_ref(&stretch)));
+        let plan = catch_panic(|| self.plan(columns, std::slice::from_ref(&window_rows)));
         let batches = self.run(plan.map_err(|reason| self.damaged(reason))?).await?;
-        let window = Window { columns: names.to_vec(), rows: stretch, batches };
+        let window = Window { columns: names.to_vec(), rows: window_rows, batches };
         let found = window.slice(rows);
         windows.put(window);
         Ok(Some(found))
@@ -157,23 +157,23 @@ impl TableReader {
         };
         let metadata = self.metadata.clone();
         let batches = if plan.rows <= INLINE_ROWS_MAX {
-            guard(|| decode(bytes, metadata, plan))
+            catch_panic(|| decode(bytes, metadata, plan))
         } else {
-            let decoding = flamelake_runtime::spawn_blocking(move || guard(|| decode(bytes, metadata, plan)));
+            let decoding = flamelake_runtime::spawn_blocking(move || catch_panic(|| decode(bytes, metadata, plan)));
             decoding.await.map_err(|_| self.damaged("the decoder was stopped"))?
         };
         batches.map_err(|reason| self.damaged(reason))
     }
 
-    /// Those of the optional columns of samples that may have values in these rows.
-    pub(super) fn present(&self, columns: SampleColumns, rows: &[Range<u64>]) -> SampleColumns {
+    /// Narrows the optional sample columns to those that may have values in these rows.
+    pub(super) fn present_columns(&self, columns: SampleColumns, rows: &[Range<u64>]) -> SampleColumns {
         SampleColumns {
             spans: columns.spans && self.has_values("span_id", rows),
             traces: columns.traces && self.has_values("trace_id", rows),
         }
     }
 
-    /// Whether the footer leaves room for a value of this column in these rows.
+    /// Whether the column may have a non-null value in these rows, according to the statistics in the footer.
     pub(super) fn has_values(&self, column: &str, rows: &[Range<u64>]) -> bool {
         let metadata = self.metadata.metadata();
         let touched = |group: &usize| {
@@ -229,7 +229,7 @@ impl TableReader {
         Ok(plan)
     }
 
-    /// Pages that hold selected rows, and dictionaries.
+    /// Adds the byte ranges of the dictionaries, and of the pages that hold selected rows, to the plan.
     fn plan_bytes(&self, group: usize, selection: &RowSelection, plan: &mut Plan) {
         let metadata = self.metadata.metadata();
         let mask = &plan.mask;
@@ -262,15 +262,15 @@ fn decode(bytes: FetchedBytes, metadata: ArrowReaderMetadata, plan: Plan) -> Res
         .with_row_groups(plan.groups)
         .with_projection(plan.mask)
         .with_row_selection(plan.selection)
-        // A mask would decode what it then throws away.
+        // The mask policy would decode the skipped rows and then discard them.
         .with_row_selection_policy(RowSelectionPolicy::Selectors)
         .with_batch_size(BATCH_ROWS.min(plan.rows as usize))
         .build()?;
     reader.map(|batch| batch.map_err(ParquetError::from)).collect()
 }
 
-/// The library is not proven against every footer: a panic in it is damage too.
-fn guard<T>(act: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, String> {
+/// Runs Parquet code and turns a panic into an error. The library can panic on a malformed footer, which counts as damage too.
+fn catch_panic<T>(act: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(act)) {
         Ok(result) => result.map_err(|error| error.to_string()),
         Err(panic) => Err(format!("the decoder panicked: {}", panic_text(&*panic))),
@@ -285,7 +285,7 @@ fn panic_text(panic: &(dyn Any + Send)) -> &str {
         .unwrap_or("no text")
 }
 
-/// What a read gave.
+/// The decoded columns that a read returns.
 pub(super) struct Columns<'a> {
     reader: &'a TableReader,
     names: Vec<String>,
@@ -293,12 +293,12 @@ pub(super) struct Columns<'a> {
 }
 
 impl Columns<'_> {
-    /// Rows in all.
+    /// Returns the total number of rows.
     pub(super) fn rows(&self) -> usize {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
 
-    /// The parts of one column, which must have the type `A`.
+    /// Returns the arrays of one column, one per batch. Fails unless the column has the type `A`.
     pub(super) fn parts<A: Array + 'static>(&self, name: &str) -> Result<Vec<&A>, ReadError> {
         debug_assert!(self.names.iter().any(|each| each == name), "{name} was not asked for");
         let part = |batch| -> Option<&A> { RecordBatch::column_by_name(batch, name)?.as_any().downcast_ref() };
@@ -306,7 +306,7 @@ impl Columns<'_> {
         parts.ok_or_else(|| self.reader.damaged(format!("column {name} has another type")))
     }
 
-    /// A column of numbers in one piece; nulls are refused.
+    /// Returns a numeric column as one vector. Fails if it contains nulls.
     pub(super) fn numbers<P: arrow_array::ArrowPrimitiveType>(&self, name: &str) -> Result<Vec<P::Native>, ReadError> {
         let parts = self.parts::<arrow_array::PrimitiveArray<P>>(name)?;
         let mut out = Vec::with_capacity(self.rows());
@@ -319,7 +319,7 @@ impl Columns<'_> {
         Ok(out)
     }
 
-    /// A column of numbers in one piece with nulls as `none`; empty if all are null.
+    /// Returns a numeric column as one vector, with nulls replaced by `none`. The vector is empty if all values are null.
     pub(super) fn numbers_or<P: arrow_array::ArrowPrimitiveType>(
         &self,
         name: &str,

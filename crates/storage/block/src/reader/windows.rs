@@ -1,8 +1,8 @@
-//! Rows of small partitions, decoded a stretch at a time.
+//! Decodes the rows of small partitions in windows that span several partitions.
 //!
-//! Partitions of a few rows lie in one page. Decoding each alone would unpack that page again and again, so that a block with many small services
-//! took time by their square. Of rows that were fetched ahead, a read of few decodes those behind them as well, and the next reads find theirs. No
-//! answer changes, and nothing more is fetched.
+//! Many small partitions share one page. Decoding each partition separately would decompress that page again and again, which takes
+//! quadratic time in a block with many small services. A small read of prefetched rows therefore also decodes the following rows, and the
+//! next reads reuse them. This changes no result and fetches no additional bytes.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,16 +12,17 @@ use parking_lot::Mutex;
 
 /// Rows decoded at once.
 const WINDOW_ROWS: u64 = 4096;
-/// A read of more rows is worth a decoder of its own.
+/// A read of more rows than this is decoded directly, without a window.
 const NARROW_ROWS_MAX: u64 = 512;
-/// Windows of one table that are kept for each core. Each core reads other partitions, and must not evict the window of another.
+/// Number of windows that are cached per table and core. Each core reads different partitions, and must not evict the window of another
+/// core.
 const WINDOWS_PER_CORE: usize = 2;
 
-/// What was fetched ahead of one table, and the windows of it.
+/// The prefetched rows of one table, and the windows that have been decoded from them.
 #[derive(Debug)]
 pub(super) struct Windows {
     columns: Vec<&'static str>,
-    /// Ascending, apart from each other.
+    /// Ascending and disjoint.
     rows: Vec<Range<u64>>,
     decoded: Mutex<VecDeque<Window>>,
 }
@@ -39,8 +40,9 @@ impl Windows {
         Self { columns, rows, decoded: Mutex::default() }
     }
 
-    /// The rows to decode for a read of these; `None` if it is not worth it, or more would have to be fetched.
-    pub(super) fn stretch(&self, columns: &[&str], rows: &Range<u64>) -> Option<Range<u64>> {
+    /// Returns the window to decode for a read of `rows`. Returns `None` if the read is too large to benefit, or needs data that was not
+    /// prefetched.
+    pub(super) fn window_for(&self, columns: &[&str], rows: &Range<u64>) -> Option<Range<u64>> {
         let after = self.rows.partition_point(|fetched| fetched.start <= rows.start);
         let fetched = after.checked_sub(1).map(|at| &self.rows[at]).filter(|fetched| rows.end <= fetched.end)?;
         let is_narrow = rows.end - rows.start <= NARROW_ROWS_MAX;
@@ -48,7 +50,7 @@ impl Windows {
         (is_narrow && has_columns).then(|| rows.start..fetched.end.min(rows.start + WINDOW_ROWS))
     }
 
-    /// These rows, if they are decoded.
+    /// Returns the rows if a cached window contains them.
     pub(super) fn get(&self, columns: &[String], rows: &Range<u64>) -> Option<Vec<RecordBatch>> {
         let windows = self.decoded.lock();
         let holds = |window: &&Window| {
@@ -57,7 +59,7 @@ impl Windows {
         windows.iter().find(holds).map(|window| window.slice(rows))
     }
 
-    /// Keeps a window instead of the oldest one.
+    /// Caches a window, and evicts the oldest one if the cache is full.
     pub(super) fn put(&self, window: Window) {
         let mut windows = self.decoded.lock();
         if windows.len() == WINDOWS_PER_CORE * flamelake_runtime::cores() {
@@ -68,7 +70,7 @@ impl Windows {
 }
 
 impl Window {
-    /// Some of its rows. Nothing is copied.
+    /// Returns some of the window's rows without copying them.
     pub(super) fn slice(&self, rows: &Range<u64>) -> Vec<RecordBatch> {
         let (mut skip, mut rest) = ((rows.start - self.rows.start) as usize, (rows.end - rows.start) as usize);
         let mut found = Vec::new();

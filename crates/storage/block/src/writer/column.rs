@@ -1,4 +1,4 @@
-//! Columns as the writer takes them: arrays, or runs of equal values, which cost nothing a row.
+//! The writer's input columns: either arrays, or runs of equal values, which have no cost per row.
 
 use std::sync::Arc;
 
@@ -8,11 +8,11 @@ use arrow_schema::{DataType, Field};
 /// Some rows of one column.
 #[derive(Debug)]
 pub(super) enum Column {
-    /// One value a row.
+    /// One value per row.
     Values(ArrayRef),
-    /// Equal neighbours, of a column of `UInt16` or `UInt32`.
+    /// Runs of equal values, for a `UInt16` or `UInt32` column.
     Runs(Vec<Run>),
-    /// So many rows without a value.
+    /// This number of null rows.
     Nulls(usize),
 }
 
@@ -23,17 +23,17 @@ pub(super) struct Run {
     pub(super) rows: u32,
 }
 
-/// One value a row.
+/// Builds a column with one value per row.
 pub(super) fn values(array: impl Array + 'static) -> Column {
     Column::Values(Arc::new(array))
 }
 
-/// The same value in all rows.
+/// Builds a column with the same value in all rows.
 pub(super) fn repeated(value: u32, rows: usize) -> Column {
     Column::Runs(vec![Run { value, rows: rows as u32 }])
 }
 
-/// Number of the partition, on every row of every table.
+/// Builds the column `part`, which every table has.
 pub(super) fn part_column(part: u16, rows: usize) -> Column {
     repeated(u32::from(part), rows)
 }
@@ -47,8 +47,8 @@ impl Column {
         }
     }
 
-    /// Whether the schema takes it.
-    pub(super) fn is_of(&self, field: &Field) -> bool {
+    /// Whether the column is valid for this field of the schema.
+    pub(super) fn matches_field(&self, field: &Field) -> bool {
         match self {
             Self::Values(array) => array.data_type() == field.data_type(),
             Self::Runs(_) => matches!(field.data_type(), DataType::UInt16 | DataType::UInt32),
@@ -56,7 +56,7 @@ impl Column {
         }
     }
 
-    /// One value a row.
+    /// Expands the column to one value per row.
     pub(super) fn to_array(&self, kind: &DataType) -> ArrayRef {
         match self {
             Self::Values(array) => Arc::clone(array),
@@ -72,7 +72,7 @@ impl Column {
     }
 }
 
-/// Adds rows to the last run or begins one.
+/// Extends the last run if it has the same value, and otherwise starts a new run.
 pub(super) fn push_run(runs: &mut Vec<Run>, value: u32, rows: usize) {
     match runs.last_mut() {
         Some(last) if last.value == value => last.rows += rows as u32,

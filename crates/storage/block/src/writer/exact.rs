@@ -1,8 +1,9 @@
-//! Division of multiples: a shift and a multiplication instead of a division, which costs ten times as much a sample.
+//! Exact division by a shift and a multiplication. A real division would cost ten times as much per sample.
 
-/// Divides what is a multiple of it, and tells what is.
+/// A divisor that is prepared for fast exact division and divisibility tests.
 ///
-/// An odd number has an inverse modulo 2⁶⁴, and multiplying a multiple by it is the exact quotient (Warren, *Hacker's Delight*, 10-16 and 10-17).
+/// An odd number has an inverse modulo 2⁶⁴, and multiplying a multiple by it gives the exact quotient (Warren, *Hacker's Delight*, 10-16
+/// and 10-17).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExactDivisor {
     divisor: i64,
@@ -11,11 +12,11 @@ pub(super) struct ExactDivisor {
 }
 
 impl ExactDivisor {
-    /// Of a number above 0.
+    /// `divisor` must be positive.
     pub(super) fn new(divisor: i64) -> Self {
         let shift = divisor.trailing_zeros();
         let odd = divisor >> shift;
-        // Newton: each step doubles the bits that are right, from the three that every odd number has of itself.
+        // Newton's method: an odd number is its own inverse in the lowest three bits, and each step doubles the number of correct bits.
         let mut inverse = odd;
         for _ in 0..5 {
             inverse = inverse.wrapping_mul(2_i64.wrapping_sub(odd.wrapping_mul(inverse)));
@@ -27,12 +28,12 @@ impl ExactDivisor {
         self.divisor
     }
 
-    /// The quotient of a multiple; of anything else something.
+    /// Returns the quotient. The result is meaningless unless `multiple` is a multiple of the divisor.
     pub(super) fn divide(self, multiple: i64) -> i64 {
         (multiple >> self.shift).wrapping_mul(self.inverse)
     }
 
-    /// Whether it is a multiple.
+    /// Whether `value` is a multiple of the divisor.
     pub(super) fn divides(self, value: i64) -> bool {
         let low = value & ((1_i64 << self.shift) - 1);
         low == 0 && self.divide(value).checked_mul(self.divisor) == Some(value)

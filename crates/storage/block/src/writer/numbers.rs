@@ -1,5 +1,5 @@
-//! A column chunk of integers of which none is missing: straight to the library's column writer. Its way for any Arrow array would first
-//! copy the values that are there.
+//! Encodes non-nullable integer columns with the Parquet library's low-level column writer. Its general path for Arrow arrays would first
+//! copy the non-null values.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use parquet::schema::types::ColumnDescPtr;
 
 use super::pages::PageChunk;
 
-/// Whether [`encode_numbers`] takes the column.
+/// Whether [`encode_numbers`] supports the column.
 pub(super) fn is_plain_number(field: &Field) -> bool {
     !field.is_nullable() && matches!(field.data_type(), DataType::UInt32 | DataType::UInt64 | DataType::Int64)
 }
 
-/// A chunk of such a column, coded as the properties say.
+/// Encodes one column chunk with the encoding that `properties` specifies.
 pub(super) fn encode_numbers(
     column: &ColumnDescPtr,
     properties: &WriterPropertiesPtr,
@@ -51,7 +51,7 @@ pub(super) fn encode_numbers(
     Ok(PageChunk { bytes: sink.into_inner()?.into(), close })
 }
 
-/// The same bits: Parquet has no unsigned integers, only columns that say they are.
+/// Reinterprets the values as signed without copying. Parquet stores unsigned integers as signed ones, with an annotation on the column.
 fn as_signed<From: ArrowPrimitiveType, To: ArrowNativeType>(array: &ArrayRef) -> Result<ScalarBuffer<To>> {
     let numbers = array.as_primitive_opt::<From>();
     let numbers = numbers.ok_or_else(|| ParquetError::General(format!("an array of {}", array.data_type())))?;

@@ -1,4 +1,4 @@
-//! Pages that we encode ourselves, one after the other, and what the footer is to say of them.
+//! Builds column chunks from pages that we encode ourselves, together with their footer metadata.
 
 use std::sync::Arc;
 
@@ -18,12 +18,13 @@ pub(super) struct PageChunk {
     pub(super) close: ColumnCloseResult,
 }
 
-/// Collects the pages of one column chunk, which are not compressed, as there is nothing to find: the dictionary if there is one, then for each page its values for the index and its body.
+/// Collects the pages of one column chunk. Write the dictionary first, if there is one. Then, for each page, add its index entry and write
+/// its body. The pages are not compressed, because they have no redundancy left.
 pub(super) struct ChunkWriter {
     sink: TrackedWrite<Vec<u8>>,
     column_index: ColumnIndexBuilder,
     offset_index: OffsetIndexBuilder,
-    /// Of the page before the data pages.
+    /// Size of the dictionary page, which precedes the data pages.
     dictionary_bytes: Option<u64>,
     rows: u64,
     bytes: u64,
@@ -41,7 +42,7 @@ impl ChunkWriter {
         }
     }
 
-    /// The first page: distinct values as they are.
+    /// Writes the dictionary page, with the distinct values in plain encoding. It must be the first page.
     pub(super) fn write_dictionary(&mut self, values: Vec<u8>, count: u32) -> Result<()> {
         let page = |buf| Page::DictionaryPage { buf, num_values: count, encoding: Encoding::PLAIN, is_sorted: false };
         self.write(values, page)?;
@@ -49,12 +50,12 @@ impl ChunkWriter {
         Ok(())
     }
 
-    /// Least and greatest value of the next page.
+    /// Records the minimum and maximum of the next page in the column index.
     pub(super) fn index_values<const N: usize>(&mut self, low: [u8; N], high: [u8; N]) {
         self.column_index.append(false, low.to_vec(), high.to_vec(), 0, None);
     }
 
-    /// The next page has no value.
+    /// Records in the column index that the next page has only nulls.
     pub(super) fn index_nulls(&mut self, rows: u32) {
         self.column_index.append(true, Vec::new(), Vec::new(), i64::from(rows), None);
     }
@@ -63,7 +64,7 @@ impl ChunkWriter {
         self.column_index.set_boundary_order(order);
     }
 
-    /// A page of values.
+    /// Writes a data page.
     pub(super) fn write_data(&mut self, body: Vec<u8>, rows: u32, encoding: Encoding) -> Result<()> {
         let start = self.bytes;
         let page = |buf| Page::DataPage {
@@ -113,12 +114,12 @@ impl ChunkWriter {
     }
 }
 
-/// Bits that number so many entries of a dictionary.
+/// Returns the number of bits that an index into a dictionary of this size needs.
 pub(super) fn width_of(entries: usize) -> u32 {
     usize::BITS - entries.saturating_sub(1).leading_zeros()
 }
 
-/// One run of the hybrid: its length and a zero bit as a varint, then the value in as many whole bytes as its width needs.
+/// Appends one run in Parquet's RLE/bit-packing hybrid: a varint of the length and a zero bit, then the value, padded to whole bytes.
 pub(super) fn put_run(out: &mut Vec<u8>, rows: u32, value: u32, width: u32) {
     put_varint(out, u64::from(rows) << 1);
     out.extend_from_slice(&value.to_le_bytes()[..width.div_ceil(8) as usize]);

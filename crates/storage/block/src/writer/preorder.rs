@@ -1,18 +1,18 @@
-//! Renumbers a tree in preorder and drops what nobody uses: neighbours in the tree become neighbours on disk, and a subtree is a
-//! range of ids.
+//! Renumbers a tree in preorder and drops unused nodes. Related nodes then end up close together on disk, and each subtree is a range of
+//! ids.
 
-/// Marks a node that is not kept.
+/// The new id of a node that was dropped.
 pub(super) const DROPPED: u32 = u32::MAX;
 
-/// A tree by new ids.
+/// A renumbered tree, with the mapping between old and new ids.
 pub(super) struct Preorder {
     /// New id of each old node, or [`DROPPED`].
     pub(super) new_of_old: Vec<u32>,
     /// Old id of each new node.
     pub(super) old_of_new: Vec<u32>,
-    /// Nodes of each new node's subtree, itself included.
+    /// Size of each new node's subtree, including the node itself.
     pub(super) size: Vec<u32>,
-    /// New parent of each new node; the root's is itself.
+    /// New parent of each new node. The root is its own parent.
     pub(super) parent: Vec<u32>,
 }
 
@@ -44,7 +44,7 @@ impl Preorder {
             size: vec![0; count],
             parent: vec![0; count],
         };
-        // Where the next child of an old node goes.
+        // For each old node, the new id that its next child gets.
         let mut next = vec![0_u32; kept.len()];
         for old in (0..kept.len()).filter(|old| kept[*old]) {
             let slot = &mut next[parents[old] as usize];
@@ -61,7 +61,7 @@ impl Preorder {
         out
     }
 
-    /// Distance of each new node to its parent; 0 for the root.
+    /// Returns each new node's id minus its parent's id, which is 0 for the root.
     pub(super) fn up(&self) -> Vec<u32> {
         self.parent.iter().enumerate().map(|(node, parent)| node as u32 - parent).collect()
     }

@@ -1,29 +1,29 @@
-//! Sums of a series over 5 minutes and over an hour, for questions that take whole buckets (docs/formats/block.md, *rollups*).
+//! Computes rollups: the sums of a series over 5 minutes and over an hour, for queries that cover whole periods
+//! (docs/formats/block.md, *rollups*).
 
 use arrow_array::{Int64Array, UInt32Array, UInt64Array};
 
 use super::column::{Column, part_column, values};
 use crate::table::ROLLUP_STEPS_S;
 
-/// The lengths: hours are sums of their twelfths.
+/// The two rollup lengths. An hour is computed from its twelve 5-minute sums.
 const HOUR_S: u32 = ROLLUP_STEPS_S[0];
 const FIVE_MINUTES_S: u32 = ROLLUP_STEPS_S[1];
-/// A bucket is worth a row if it has at most one sample for so many of what it sums.
-const SAVES_AT_LEAST: usize = 4;
-/// Nanoseconds of a second.
+/// A rollup is written only if it reduces the number of sample rows by at least this factor.
+const REDUCTION_MIN: usize = 4;
 const SECOND_NS: i64 = 1_000_000_000;
 
-/// Collects the rollups of a partition: profiles come series by series, in order of time.
+/// Collects the rollups of a partition. Profiles must be added series by series, in order of time.
 #[derive(Default)]
 pub(super) struct RollupWriter {
     /// Row number in the file of the partition's first rollup sample.
     first_sample: u64,
-    /// Those of the series so far, and of the current one the hours.
+    /// The rollups of all finished series, and the hourly rollups of the current one.
     done: Rows,
-    /// The shorter steps of the current series, which follow its hours.
-    fine: Rows,
-    hour: Bucket,
-    five: Bucket,
+    /// The 5-minute rollups of the current series, which are stored after its hourly ones.
+    five_minute_rows: Rows,
+    hour: PeriodSums,
+    five_minutes: PeriodSums,
 }
 
 /// Rollups and their samples.
@@ -33,25 +33,25 @@ struct Rows {
     step_s: Vec<u32>,
     time_ns: Vec<i64>,
     profiles: Vec<u32>,
-    /// Of the samples below.
+    /// Number of samples in each rollup.
     count: Vec<u32>,
     stacks: Vec<u32>,
     values: Vec<i64>,
 }
 
-/// The bucket of one length that is being summed.
+/// The running sums of one period.
 #[derive(Default)]
-struct Bucket {
-    /// Number of the bucket: time over length.
+struct PeriodSums {
+    /// The period's start time divided by its length.
     number: i64,
     profiles: u32,
-    /// Of the profiles summed.
+    /// Total number of samples in the summed profiles.
     samples: usize,
-    /// Sums by stack, dense, and which are not 0.
+    /// The sums, indexed by stack. `touched` lists the stacks whose sum is not 0.
     dense: Vec<i64>,
     touched: Vec<u32>,
-    /// A value that is not above 0, or a sum that does not fit: readers would count such a bucket differently.
-    is_odd: bool,
+    /// Set if a value is not positive or a sum overflows. Readers would then get different results from the rollup and from the samples.
+    is_inexact: bool,
 }
 
 impl RollupWriter {
@@ -59,47 +59,47 @@ impl RollupWriter {
         Self { first_sample, ..Self::default() }
     }
 
-    /// The next profile of the current series; samples as they are stored: divided by `scale`.
+    /// Adds the next profile of the current series. The values are the stored ones, already divided by `scale`.
     pub(super) fn add(&mut self, time_ns: i64, scale: i64, stacks: &[u32], values: &[i64]) {
         let number = time_ns.div_euclid(step_ns(FIVE_MINUTES_S));
-        if self.five.profiles > 0 && number != self.five.number {
-            self.end_five(scale);
+        if self.five_minutes.profiles > 0 && number != self.five_minutes.number {
+            self.end_five_minutes(scale);
         }
-        self.five.number = number;
-        self.five.profiles += 1;
-        self.five.samples += stacks.len();
-        self.five.add(stacks.iter().copied().zip(values.iter().copied()));
+        self.five_minutes.number = number;
+        self.five_minutes.profiles += 1;
+        self.five_minutes.samples += stacks.len();
+        self.five_minutes.add(stacks.iter().copied().zip(values.iter().copied()));
     }
 
-    /// No more profiles of this series.
+    /// Finishes the current series.
     pub(super) fn end_series(&mut self, series: u32, scale: i64) {
-        self.end_five(scale);
+        self.end_five_minutes(scale);
         self.end_hour(scale);
-        self.done.append(&mut self.fine);
+        self.done.append(&mut self.five_minute_rows);
         self.done.series.resize(self.done.step_s.len(), series);
     }
 
-    /// What the five minutes summed is part of their hour.
-    fn end_five(&mut self, scale: i64) {
-        let five = &mut self.five;
-        let hour = five.number.div_euclid(i64::from(HOUR_S / FIVE_MINUTES_S));
+    /// Finishes the current 5-minute period and adds its sums to its hour.
+    fn end_five_minutes(&mut self, scale: i64) {
+        let five_minutes = &mut self.five_minutes;
+        let hour = five_minutes.number.div_euclid(i64::from(HOUR_S / FIVE_MINUTES_S));
         if self.hour.profiles > 0 && hour != self.hour.number {
             self.end_hour(scale);
         }
-        let five = &mut self.five;
+        let five_minutes = &mut self.five_minutes;
         self.hour.number = hour;
-        self.hour.profiles += five.profiles;
-        self.hour.samples += five.samples;
-        self.hour.is_odd |= five.is_odd;
-        self.hour.add(five.touched.iter().map(|stack| (*stack, five.dense[*stack as usize])));
-        five.end(FIVE_MINUTES_S, scale, &mut self.fine);
+        self.hour.profiles += five_minutes.profiles;
+        self.hour.samples += five_minutes.samples;
+        self.hour.is_inexact |= five_minutes.is_inexact;
+        self.hour.add(five_minutes.touched.iter().map(|stack| (*stack, five_minutes.dense[*stack as usize])));
+        five_minutes.end(FIVE_MINUTES_S, scale, &mut self.five_minute_rows);
     }
 
     fn end_hour(&mut self, scale: i64) {
         self.hour.end(HOUR_S, scale, &mut self.done);
     }
 
-    /// Columns of `rollups` and of `rollup_samples`.
+    /// Returns the columns of `rollups` and of `rollup_samples`.
     pub(super) fn finish(self, part: u16) -> (Vec<Column>, Vec<Column>) {
         let rows = self.done;
         let first = rows.count.iter().scan(self.first_sample, |next, count| {
@@ -141,7 +141,7 @@ impl Rows {
     }
 }
 
-impl Bucket {
+impl PeriodSums {
     fn add(&mut self, samples: impl Iterator<Item = (u32, i64)>) {
         for (stack, value) in samples {
             let at = stack as usize;
@@ -154,12 +154,12 @@ impl Bucket {
             }
             match sum.checked_add(value) {
                 Some(next) if value > 0 => *sum = next,
-                _ => self.is_odd = true,
+                _ => self.is_inexact = true,
             }
         }
     }
 
-    /// Writes it down if that is worth it; the next one begins.
+    /// Appends the rollup to `out` if it is worth storing, and resets the sums for the next period.
     fn end(&mut self, step_s: u32, scale: i64, out: &mut Rows) {
         if let Some(start) = self.start(step_s).filter(|_| self.is_worth_it(scale)) {
             self.touched.sort_unstable();
@@ -173,10 +173,10 @@ impl Bucket {
         for stack in self.touched.drain(..) {
             self.dense[stack as usize] = 0;
         }
-        (self.profiles, self.samples, self.is_odd) = (0, 0, false);
+        (self.profiles, self.samples, self.is_inexact) = (0, 0, false);
     }
 
-    /// In nanoseconds; `None` at the ends of all time, where buckets reach beyond it.
+    /// Returns the period's start in nanoseconds, or `None` if the period extends beyond the range of `i64`.
     fn start(&self, step_s: u32) -> Option<i64> {
         let start = self.number.checked_mul(step_ns(step_s))?;
         start.checked_add(step_ns(step_s)).map(|_| start)
@@ -184,8 +184,8 @@ impl Bucket {
 
     fn is_worth_it(&self, scale: i64) -> bool {
         let fits = |stack: &u32| self.dense[*stack as usize].checked_mul(scale).is_some();
-        let saves = !self.touched.is_empty() && self.touched.len() * SAVES_AT_LEAST <= self.samples;
-        self.profiles > 1 && saves && !self.is_odd && self.touched.iter().all(fits)
+        let saves = !self.touched.is_empty() && self.touched.len() * REDUCTION_MIN <= self.samples;
+        self.profiles > 1 && saves && !self.is_inexact && self.touched.iter().all(fits)
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
     /// One rollup: step, start in minutes, profiles, samples.
     type Rollup = (u32, i64, u32, Vec<(u32, i64)>);
 
-    /// The rollups of one series: profiles at these minutes with these samples.
+    /// Returns the rollups of one series whose profiles are given as pairs of minute and samples.
     fn rollups(profiles: &[(i64, &[(u32, i64)])]) -> Vec<Rollup> {
         scaled(profiles, 1)
     }
@@ -220,7 +220,7 @@ mod tests {
             .collect()
     }
 
-    /// The same samples once a minute, so many times.
+    /// Returns `count` profiles with the same samples, one per minute.
     fn each_minute(from: i64, count: i64, samples: &[(u32, i64)]) -> Vec<(i64, &[(u32, i64)])> {
         (from..from + count).map(|minute| (minute, samples)).collect()
     }

@@ -1,4 +1,4 @@
-//! A partition's series, profiles and samples as columns.
+//! Converts a partition's series, profiles and samples to columns.
 
 use arrow_array::builder::{FixedSizeBinaryBuilder, MapBuilder, MapFieldNames, StringBuilder};
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
@@ -11,10 +11,10 @@ use super::rollups::RollupWriter;
 use super::symbols::UsedSymbols;
 use crate::table::MAP_NAMES;
 
-/// Samples handed on at once.
+/// Number of samples that are buffered before they are passed on.
 const BATCH_ROWS: usize = 64 * 1024;
 
-/// Collects profiles and series, hands samples on in batches.
+/// Collects profiles and series, and passes samples on in batches.
 pub(super) struct SeriesWriter {
     part: u16,
     /// Row number in the file of the partition's first sample.
@@ -24,7 +24,8 @@ pub(super) struct SeriesWriter {
     profiles: Profiles,
     series: Series,
     service_name: String,
-    /// (new stack, index) of one profile's samples, for sorting.
+    /// Scratch space for sorting one profile's samples. Each key has the new stack id in its high half and the sample's index in its low
+    /// half.
     order: Vec<u64>,
     rollups: Option<RollupWriter>,
 }
@@ -35,9 +36,9 @@ struct Samples {
     profile: Vec<Run>,
     stack: Vec<u32>,
     value: Vec<i64>,
-    /// 0 = none; empty if none so far.
+    /// 0 means no span. Stays empty until a series has spans.
     span: Vec<u64>,
-    /// Zeros = none; empty if none so far.
+    /// All zeros means no trace. Stays empty until a series has traces.
     trace: Vec<[u8; 16]>,
 }
 
@@ -60,7 +61,7 @@ struct Series {
     scale: Vec<i64>,
 }
 
-/// The columns of `profiles` and what the partition's meta says of them.
+/// The columns of `profiles`, and the totals for the partition's metadata.
 pub(super) struct FinishedProfiles {
     pub(super) columns: Vec<Column>,
     pub(super) count: u64,
@@ -91,7 +92,7 @@ impl SeriesWriter {
         }
     }
 
-    /// Adds a series; `sink` takes columns of `samples` when enough have collected.
+    /// Adds a series. `sink` receives columns of `samples` whenever a batch is full.
     pub(super) fn write(&mut self, mut rows: SeriesRows, used: &UsedSymbols<'_>, sink: &mut dyn FnMut(Vec<Column>)) {
         rows.profiles.sort_by_key(|row| (row.time_ns, row.id));
         let scale = scale(&rows.values);
@@ -107,7 +108,7 @@ impl SeriesWriter {
         }
     }
 
-    /// The rollups of all series so far.
+    /// Takes the rollups of all series so far.
     pub(super) fn take_rollups(&mut self) -> Option<RollupWriter> {
         self.rollups.take()
     }
@@ -130,7 +131,7 @@ impl SeriesWriter {
         let profile = self.profiles.rows.len() as u32;
         self.order.clear();
         self.order.extend(range.clone().map(|at| u64::from(used.new_stack(rows.stacks[at])) << 32 | at as u64));
-        // Mostly they are in order: numbers change only where symbols came from elsewhere.
+        // The samples are usually sorted already. Renumbering changes the order only if the symbols came from another source.
         if !self.order.is_sorted() {
             self.order.sort_unstable();
         }
@@ -150,7 +151,7 @@ impl SeriesWriter {
         self.samples_done += range.len() as u64;
     }
 
-    /// The last samples, the profiles, the series.
+    /// Returns the remaining samples, the profiles and the series.
     pub(super) fn finish(mut self) -> (Vec<Column>, FinishedProfiles, FinishedSeries) {
         let samples = self.samples.take_columns(self.part);
         let profiles = self.profiles.finish(self.part, self.samples_done);
@@ -164,7 +165,7 @@ impl Samples {
         Self { stack: Vec::with_capacity(rows), value: Vec::with_capacity(rows), ..Self::default() }
     }
 
-    /// Called before the stacks of the same samples are added.
+    /// Must be called before the stacks of the same samples are added.
     fn add_spans(&mut self, order: &[u64], rows: &SeriesRows) {
         let before = self.stack.len();
         if !rows.spans.is_empty() || !self.span.is_empty() {
@@ -280,7 +281,7 @@ fn labels_column(series: &[Labels]) -> Column {
     values(builder.finish())
 }
 
-/// Greatest common divisor of all values, at least 1: stored values are that much smaller. Exact by definition.
+/// Returns the greatest common divisor of all values, at least 1. Values are stored divided by it, which makes them smaller without loss.
 fn scale(values: &[i64]) -> ExactDivisor {
     let mut scale = ExactDivisor::new(1);
     let mut values = values.iter().filter(|value| **value != 0);

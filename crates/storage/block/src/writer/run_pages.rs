@@ -1,6 +1,5 @@
-//! A column chunk of long runs, or of nothing, as Parquet pages, without touching each row: a dictionary and runs of its entries by the
-//! hybrid of run lengths and bit packing that the format calls RLE (Parquet format, *Encodings*). The library's own writer would hash or
-//! pack every row.
+//! Encodes a column of long runs, or of nulls only, as Parquet pages without touching each row. A chunk consists of a dictionary and runs
+//! of its indexes in the RLE/bit-packing hybrid (Parquet format, *Encodings*). The library's own writer would hash or pack every row.
 
 use std::collections::HashMap;
 
@@ -12,10 +11,10 @@ use parquet::schema::types::ColumnDescPtr;
 use super::column::Run;
 use super::pages::{ChunkWriter, PageChunk, put_run, width_of};
 
-/// Rows of a page: skipping within it costs nothing.
+/// Maximum number of rows per page. Pages can be large, because skipping rows within a run is free.
 const PAGE_ROWS_MAX: u32 = 128 * 1024;
 
-/// A chunk of 32-bit (or narrower) unsigned integers, none of them missing.
+/// Encodes a chunk of non-null unsigned integers of up to 32 bits.
 pub(super) fn encode_runs(column: &ColumnDescPtr, runs: impl Iterator<Item = Run> + Clone) -> Result<PageChunk> {
     let mut entries: HashMap<u32, u32> = HashMap::new();
     let mut dictionary = Vec::new();
@@ -51,14 +50,14 @@ pub(super) fn encode_runs(column: &ColumnDescPtr, runs: impl Iterator<Item = Run
     chunk.close(column, statistics)
 }
 
-/// A chunk of an optional column in which every row is null.
+/// Encodes a chunk of an optional column in which every row is null.
 pub(super) fn encode_nulls(column: &ColumnDescPtr, rows: u64) -> Result<PageChunk> {
     let mut chunk = ChunkWriter::new(column.physical_type());
     let mut left = rows;
     while left > 0 {
         let now = left.min(u64::from(PAGE_ROWS_MAX)) as u32;
         left -= u64::from(now);
-        // Definition levels alone: one run of zeros, one bit wide, behind its length.
+        // The page has only definition levels: their length in bytes, then one run of zeros with a bit width of 1.
         let mut levels = Vec::new();
         put_run(&mut levels, now, 0, 1);
         let mut body = (levels.len() as u32).to_le_bytes().to_vec();
@@ -79,7 +78,7 @@ fn rows_of(page: &[Run]) -> u32 {
     page.iter().map(|run| run.rows).sum()
 }
 
-/// The same runs, cut where a page ends.
+/// Groups runs into pages, and splits a run that crosses a page boundary.
 fn pages(runs: impl Iterator<Item = Run>) -> impl Iterator<Item = Vec<Run>> {
     let mut runs = runs.filter(|run| run.rows > 0);
     let mut rest: Option<Run> = None;

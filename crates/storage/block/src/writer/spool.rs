@@ -1,4 +1,4 @@
-//! Where an encoded file grows: in parts of one size, so that a caller can store them while the rest is being encoded.
+//! Buffers an encoded file in parts of equal size, so that the caller can upload finished parts while the rest is being encoded.
 
 use std::io::{self, Write};
 
@@ -6,28 +6,28 @@ use bytes::Bytes;
 
 use crate::checksum::{CHUNK_BYTES, chunk_checksums};
 
-/// Bytes of a part: the least that object stores take for a part that is not the last, and whole chunks of checksums.
+/// Size of a part. It is the minimum that object stores accept in a multipart upload, and a multiple of the checksum chunk size.
 pub const PART_BYTES: usize = 5 * 1024 * 1024;
 
 const _: () = assert!((PART_BYTES as u64).is_multiple_of(CHUNK_BYTES), "checksums do not cross parts");
 
-/// Full parts, and the one that grows.
+/// The finished parts of a file, and the part that is being filled.
 #[derive(Default)]
 pub(super) struct Spool {
     full: Vec<Bytes>,
     current: Vec<u8>,
-    /// Of all full parts, those that were taken too.
+    /// Checksums of all finished parts, including those that were already taken.
     checksums: String,
     full_bytes: u64,
 }
 
 impl Spool {
-    /// Full parts since the last call, in order.
+    /// Takes the parts that were finished since the last call, in order.
     pub(super) fn take_full(&mut self) -> Vec<Bytes> {
         std::mem::take(&mut self.full)
     }
 
-    /// Size and checksums of the whole file, and those bytes of it that nobody took.
+    /// Returns the size and checksums of the whole file, and the bytes that have not been taken yet.
     pub(super) fn finish(mut self) -> (u64, String, Bytes) {
         let bytes = self.full_bytes + self.current.len() as u64;
         self.checksums.push_str(&chunk_checksums(&self.current, CHUNK_BYTES));

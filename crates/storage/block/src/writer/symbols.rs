@@ -1,4 +1,4 @@
-//! The symbols that a partition's samples use, renumbered, as rows of `functions`, `frames`, `fnstacks` and `stacks`.
+//! Renumbers the symbols that a partition's samples use, and converts them to rows of `functions`, `frames`, `fnstacks` and `stacks`.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,29 +11,29 @@ use super::column::{Column, part_column, values};
 use super::preorder::{DROPPED, Preorder};
 use crate::table::mapping_flag;
 
-/// Old ids to new ones, in the order of the tables.
+/// Maps the ids of the used symbols to their row numbers in the tables.
 pub(super) struct UsedSymbols<'a> {
     source: &'a dyn SymbolSource,
     pub(super) stacks: Preorder,
     nodes: Preorder,
-    /// New location ids by old ones.
+    /// Maps old location ids to new ones.
     locations: HashMap<u32, u32>,
-    /// Old location ids by new ones: in order of first use in preorder.
+    /// The old id of each new location. Locations are numbered by their first use in a preorder walk of the stacks.
     location_order: Vec<u32>,
     functions: Functions<'a>,
 }
 
-/// Function rows in order; several functions may share a name.
+/// The sorted rows of `functions`. Several functions may share a name.
 struct Functions<'a> {
     rows: Vec<FunctionView<'a>>,
-    /// New function ids by old ones.
+    /// Maps old function ids to new ones.
     new_of_old: HashMap<u32, u32>,
     /// First row of each name.
     by_name: HashMap<&'a str, u32>,
 }
 
 impl<'a> UsedSymbols<'a> {
-    /// `used[stack]` marks the stacks of samples.
+    /// `used[stack]` is true for the stacks that samples refer to.
     pub(super) fn new(source: &'a dyn SymbolSource, used: Vec<bool>) -> Self {
         let stacks = Preorder::new(used, |stack| source.stack_parent(stack));
         let mut nodes_used = vec![false; source.function_node_count() as usize];
@@ -106,7 +106,7 @@ impl<'a> UsedSymbols<'a> {
         ]
     }
 
-    /// Build ids of locations without lines, sorted.
+    /// Returns the sorted build ids of the locations that have no lines.
     pub(super) fn native_build_ids(&self) -> Vec<String> {
         let build_id = |old: &u32| {
             let location = self.source.location(*old);
@@ -117,7 +117,7 @@ impl<'a> UsedSymbols<'a> {
         found.into_iter().take(NATIVE_BUILD_IDS_MAX).map(str::to_owned).collect()
     }
 
-    /// One row a line of a location, or one without function for a location without lines.
+    /// Returns one row per line of each location. A location without lines gets one row with a null function.
     pub(super) fn frame_columns(&self, part: u16) -> Vec<Column> {
         let (mut ids, mut inline_indexes) = (Vec::new(), Vec::new());
         let (mut functions, mut lines) = (UInt32Builder::new(), Int64Builder::new());
@@ -183,7 +183,7 @@ impl<'a> Functions<'a> {
         let mut rows: Vec<(FunctionView<'a>, Option<u32>)> =
             old_ids.into_iter().map(|old| (source.function(old), Some(old))).collect();
         let named: std::collections::HashSet<&str> = rows.iter().map(|(row, _)| row.name).collect();
-        // A source may name nodes without a function that bears the name; the tables need a row to name them by.
+        // A node can have a name that no function has. `fnstacks` refers to names through `functions`, so add a row for each such name.
         let mut bare: Vec<&'a str> = nodes.old_of_new[1..]
             .iter()
             .map(|node| source.name(source.function_node_name(*node)))

@@ -1,4 +1,4 @@
-//! One Parquet file in memory: batches collect into row groups, and each row group gets the coding that suits it.
+//! Writes one Parquet file in memory. Batches are collected into row groups, and the encodings are chosen for each row group.
 
 use std::io;
 use std::sync::Arc;
@@ -25,15 +25,15 @@ use crate::table::{Coding, Table};
 
 /// A partition with fewer rows shares its row group with its neighbours, so that footers stay small.
 const GROUP_ROWS_MIN: u64 = 64 * 1024;
-/// Rows of one row group; also what the writer holds uncompressed.
+/// Number of rows at which a row group is written. It also limits how much uncompressed data the writer holds.
 const GROUP_ROWS_MAX: u64 = 1024 * 1024;
-/// Small enough that a series can be read without its neighbours, large enough for good packing.
+/// Small enough to read a series without its neighbours, and large enough to compress well.
 const PAGE_ROWS_MAX: usize = 8192;
-/// Shorter runs, on the average, are packed like other numbers.
+/// A column whose runs are shorter than this on average is encoded like any other integer column.
 const RUN_ROWS_MIN: usize = 16;
-/// Rows on which codings are tried.
+/// Number of rows on which the candidate encodings are tried.
 const TRIAL_ROWS: usize = 8192;
-/// What a measured column can become.
+/// The encodings to try for a [`Coding::Measured`] column. `None` means dictionary encoding.
 const CANDIDATES: [Option<Encoding>; 4] =
     [Some(Encoding::DELTA_BINARY_PACKED), Some(Encoding::BYTE_STREAM_SPLIT), Some(Encoding::PLAIN), None];
 
@@ -43,7 +43,7 @@ pub(super) struct TableWriter {
     columns: Vec<(String, Coding)>,
     parquet_schema: TypePtr,
     file: SerializedFileWriter<Spool>,
-    /// Batches of columns.
+    /// The batches of the current row group. Each batch has all columns.
     pending: Vec<Vec<Column>>,
     pending_rows: u64,
     rows: u64,
@@ -68,16 +68,16 @@ impl TableWriter {
         self.rows
     }
 
-    /// A partition of this many rows comes next: a big one gets row groups of its own.
+    /// Announces a partition with this many rows. A large partition gets row groups of its own.
     pub(super) fn start_partition(&mut self, rows: u64) -> Result<()> {
         if rows >= GROUP_ROWS_MIN { self.flush() } else { Ok(()) }
     }
 
-    /// Adds rows: the columns of the schema, all equally long.
+    /// Appends rows. The columns must match the schema and have equal lengths.
     pub(super) fn append(&mut self, columns: Vec<Column>) -> Result<()> {
         let rows = columns.first().map_or(0, Column::rows);
         let fields = self.schema.fields();
-        let fit = |(column, field): (&Column, &Arc<Field>)| column.rows() == rows && column.is_of(field);
+        let fit = |(column, field): (&Column, &Arc<Field>)| column.rows() == rows && column.matches_field(field);
         if columns.len() != fields.len() || !columns.iter().zip(fields).all(fit) {
             return Err(ParquetError::General("columns that the table has not".to_owned()));
         }
@@ -104,7 +104,7 @@ impl TableWriter {
         Ok((meta, rest))
     }
 
-    /// Parts of the file that are full, in order; see [`Spool`].
+    /// Takes the finished parts of the file, in order. See [`Spool`].
     pub(super) fn take_parts(&mut self) -> Vec<Bytes> {
         self.file.inner_mut().take_full()
     }
@@ -131,16 +131,16 @@ impl TableWriter {
         Ok(())
     }
 
-    /// The encoding of a column; `None` = dictionary.
-    fn choose(&self, at: usize, pieces: &[ArrayRef]) -> Result<Option<Encoding>> {
+    /// Chooses the encoding of a column. `None` means dictionary encoding.
+    fn choose_encoding(&self, at: usize, pieces: &[ArrayRef]) -> Result<Option<Encoding>> {
         let (name, coding) = &self.columns[at];
         if *coding != Coding::Measured {
             return Ok(fixed_encoding(*coding));
         }
-        let sample = middle(pieces);
+        let sample = middle_rows(pieces);
         let (mut chosen, mut best) = (None, usize::MAX);
         for candidate in CANDIDATES {
-            let size = self.try_one(at, name, candidate, &sample)?;
+            let size = self.trial_size(at, name, candidate, &sample)?;
             if size < best {
                 (chosen, best) = (candidate, size);
             }
@@ -148,8 +148,8 @@ impl TableWriter {
         Ok(chosen)
     }
 
-    /// Bytes of one column of a sample.
-    fn try_one(&self, at: usize, name: &str, encoding: Option<Encoding>, sample: &ArrayRef) -> Result<usize> {
+    /// Returns the compressed size of some rows of one column in the given encoding.
+    fn trial_size(&self, at: usize, name: &str, encoding: Option<Encoding>, sample: &ArrayRef) -> Result<usize> {
         let field = Arc::new(self.schema.field(at).clone());
         let schema: SchemaRef = Arc::new(arrow_schema::Schema::new(vec![field]));
         let parquet_schema = ArrowSchemaConverter::new().convert(&schema)?.root_schema_ptr();
@@ -174,14 +174,15 @@ impl TableWriter {
             let pieces = Pieces::new(pieces, field.data_type());
             if let Pieces::Arrays(arrays) = &pieces {
                 let (name, coding) = &self.columns[at];
-                let encoding = self.choose(at, arrays)?;
+                let encoding = self.choose_encoding(at, arrays)?;
                 if *coding != Coding::Dictionary {
                     properties = with_encoding(properties, name, encoding);
                 }
             }
             prepared.push(pieces);
         }
-        // The factory takes its properties from a file; each row group has its own, so this one is never written.
+        // The factory takes its properties from a file writer. Each row group needs its own properties, so use a dummy file that is never
+        // written.
         let properties = Arc::new(properties.build());
         let file = SerializedFileWriter::new(io::sink(), Arc::clone(&self.parquet_schema), Arc::clone(&properties))?;
         let factory = ArrowRowGroupWriterFactory::new(&file, Arc::clone(&self.schema));
@@ -252,7 +253,7 @@ impl Pieces {
     }
 }
 
-/// Columns of which nobody asks where large or small values lie; the numbers cost as much as packing them.
+/// Columns that readers never filter by minimum or maximum. Computing their statistics would cost as much as encoding them.
 const WITHOUT_STATISTICS: [(Table, &str); 4] = [
     (Table::Samples, "stack"),
     (Table::Samples, "value"),
@@ -292,8 +293,8 @@ fn fixed_encoding(coding: Coding) -> Option<Encoding> {
     }
 }
 
-/// Rows from the middle of the largest piece: the first ones are the least typical.
-fn middle(pieces: &[ArrayRef]) -> ArrayRef {
+/// Returns rows from the middle of the largest piece, because the first rows are the least typical.
+fn middle_rows(pieces: &[ArrayRef]) -> ArrayRef {
     let largest = pieces.iter().max_by_key(|piece| piece.len()).expect("the caller has rows");
     let rows = largest.len().min(TRIAL_ROWS);
     largest.slice((largest.len() - rows) / 2, rows)

@@ -1,4 +1,4 @@
-//! Columns of long runs and of nothing, which the writer encodes itself, as any Parquet reader sees them.
+//! Checks that an ordinary Parquet reader can read the columns that the writer encodes itself: long runs, and nulls only.
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{UInt16Type, UInt32Type, UInt64Type};
@@ -19,7 +19,7 @@ fn file(block: &FinishedBlock, name: &str) -> Builder {
     Builder::try_new_with_options(bytes.clone(), options).unwrap()
 }
 
-/// All rows of some builder as one batch.
+/// Reads all rows as one batch.
 fn rows(builder: Builder) -> RecordBatch {
     let batches: Vec<RecordBatch> = builder.with_batch_size(1 << 22).build().unwrap().map(Result::unwrap).collect();
     assert_eq!(batches.len(), 1, "row groups and pages do not show");
@@ -39,7 +39,7 @@ fn numbers(batch: &RecordBatch, column: &str) -> Vec<u64> {
     }
 }
 
-/// `part`, `series` and `profile` of every sample, told from the table of profiles.
+/// Derives `part`, `series` and `profile` of every sample from the table of profiles.
 fn expected(profiles: &RecordBatch) -> Vec<[u64; 3]> {
     let [part, series, profile, samples] =
         ["part", "series", "profile", "samples"].map(|column| numbers(profiles, column));
@@ -58,7 +58,7 @@ fn check(shapes: &[Shape]) {
     let block = write(partitions.collect());
     let expected = expected(&rows(file(&block, "profiles.parquet")));
     assert_eq!(found(&rows(file(&block, "samples.parquet"))), expected, "{shapes:?}");
-    // Some rows in the middle: the offset index leads to them.
+    // Reading rows from the middle exercises the offset index.
     let (start, end) = (expected.len() / 3, expected.len() / 3 + expected.len() / 2);
     let some = RowSelection::from_consecutive_ranges(std::iter::once(start..end), expected.len());
     assert_eq!(found(&rows(file(&block, "samples.parquet").with_row_selection(some))), expected[start..end]);
@@ -70,7 +70,7 @@ fn runs_long_and_short_come_back() {
     check(&[shape(200, false)]);
     check(&[shape(2, false)]);
     check(&[shape(200, true), shape(3, false), shape(700, false), shape(50, false)]);
-    // More rows than a page of runs and than a row group.
+    // More rows than fit in a page of runs or in a row group.
     check(&[Shape { series: 3, profiles: 500, samples: 1_500, spans: false }]);
 }
 

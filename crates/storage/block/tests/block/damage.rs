@@ -1,4 +1,4 @@
-//! Whatever happens to the files: an error that names the file, or the same rows; never a panic.
+//! A damaged file must cause an error that names it, or leave the rows unchanged. It must never cause a panic.
 
 use std::time::Duration;
 

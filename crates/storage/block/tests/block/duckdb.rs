@@ -1,5 +1,5 @@
-//! DuckDB gets the same sums from the same files by the SQL of docs/formats/block.sql. Needs a Python with the package `duckdb`;
-//! without it the test says so and passes.
+//! Checks that DuckDB computes the same sums from a block, using the views in docs/formats/block.sql. Requires Python with the package
+//! `duckdb`, and is skipped otherwise.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -12,7 +12,7 @@ use flamelake_testkit::{package_dir, tools};
 
 use crate::support::{Shape, open, partition, store, write};
 
-/// (service, type, function name) → sum of the samples that end in it.
+/// Sums the samples by service, profile type and leaf function.
 async fn sums(reader: &BlockReader) -> BTreeMap<(String, String, String), i64> {
     let mut sums = BTreeMap::new();
     for partition in &reader.meta().partitions {

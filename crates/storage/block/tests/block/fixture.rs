@@ -1,4 +1,5 @@
-//! A block that version 1 wrote is read forever. `UPDATE_GOLDEN=1` writes it anew; do that only while no release has it.
+//! Blocks of version 1 must stay readable forever. `UPDATE_GOLDEN=1` rewrites the fixture; do that only for a version that has not been
+//! released.
 
 use std::fs;
 

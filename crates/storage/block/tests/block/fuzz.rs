@@ -1,6 +1,6 @@
-//! Blocks of which one file was mutated, as a disk does it and with checksums that were made to fit, as a bug or another writer
-//! could: an error or an answer, never a panic nor memory that the bytes do not account for.
-//! The test runner gives each test a process of its own, so that this can be measured.
+//! Fuzzes one file of a block at a time. The checksums are either left alone, as after disk corruption, or recomputed, as a buggy or
+//! foreign writer would do. The reader must return an error or a result. It must not panic or use memory out of proportion to the input.
+//! Memory can be measured because the test runner gives each test its own process.
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, META_FILE};
@@ -15,14 +15,14 @@ use flamelake_testkit::fuzz;
 
 use crate::support::{Shape, ULID, open, partition, store, tenant, write};
 
-/// How much the process may grow.
+/// Maximum growth of the process's peak memory during a test.
 const GROWTH_BYTES_MAX: usize = 512 << 20;
 
 fn small_block() -> FinishedBlock {
     let shape = Shape { series: 2, profiles: 3, samples: 6, spans: true };
     let mut writer = BlockWriter::new(ULID).unwrap().with_rollups().unwrap();
     for mut rows in [partition("a", 1, shape), partition("b", 2, Shape { spans: false, profiles: 40, ..shape })] {
-        // So few stacks that sums save rows.
+        // Use so few stacks that rollups save rows and are written.
         let stacks = rows.symbols.stack_count().min(2);
         for series in &mut rows.series {
             series.stacks.iter_mut().for_each(|stack| *stack %= stacks);
@@ -37,8 +37,8 @@ fn small_block() -> FinishedBlock {
     block
 }
 
-/// `block.json` with its checksum made to fit.
-fn stamped(json: &[u8]) -> Vec<u8> {
+/// Recomputes the checksum of `block.json`.
+fn with_valid_checksum(json: &[u8]) -> Vec<u8> {
     let mut json = json.to_vec();
     let digits = b"{\"crc32c\":\"".len();
     if json.len() > digits + 10 {
@@ -48,7 +48,7 @@ fn stamped(json: &[u8]) -> Vec<u8> {
     json
 }
 
-/// The meta with size and checksums of one file made to fit.
+/// Updates the size and checksums of one file in the metadata to match `bytes`.
 fn with_file(meta: &BlockMeta, name: &str, bytes: &[u8]) -> BlockMeta {
     let mut meta = meta.clone();
     for file in meta.files.iter_mut().filter(|file| file.name == name) {
@@ -61,8 +61,8 @@ fn with_file(meta: &BlockMeta, name: &str, bytes: &[u8]) -> BlockMeta {
     meta
 }
 
-/// All that any query could ask for, in words. Unlike `rows_read` it believes nothing.
-async fn everything(reader: &BlockReader) -> Result<Vec<String>, ReadError> {
+/// Reads everything that a query could request, as text. Unlike `rows_read`, it makes no assumptions about the content.
+async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError> {
     let mut out = Vec::new();
     let (from, to) = (TimestampNs(i64::MIN), TimestampNs(i64::MAX));
     for partition in &reader.meta().partitions {
@@ -81,7 +81,7 @@ async fn everything(reader: &BlockReader) -> Result<Vec<String>, ReadError> {
                     let rows = row.samples_start as usize..row.samples_end as usize;
                     out.push(format!("{:?} {:?}", &batch.values[rows.clone()], batch.spans.get(rows.clone())));
                     for stack in &batch.stacks[rows] {
-                        out.push(names(&*functions, *stack) + &places(&*locations, *stack));
+                        out.push(names(&*functions, *stack) + &locations_text(&*locations, *stack));
                     }
                 }
             };
@@ -108,7 +108,7 @@ fn names(symbols: &dyn SymbolSource, stack: u32) -> String {
     text
 }
 
-fn places(symbols: &dyn SymbolSource, mut stack: u32) -> String {
+fn locations_text(symbols: &dyn SymbolSource, mut stack: u32) -> String {
     let mut text = String::new();
     while stack != 0 {
         assert!(symbols.stack_parent(stack) < stack, "a walk up comes to an end");
@@ -123,10 +123,10 @@ fn places(symbols: &dyn SymbolSource, mut stack: u32) -> String {
 }
 
 async fn read(bucket: &Bucket) -> Result<Vec<String>, ReadError> {
-    everything(&open(bucket).await?).await
+    read_everything(&open(bucket).await?).await
 }
 
-/// Most memory that this process ever held; nothing where the kernel does not tell.
+/// Returns the peak memory of this process, or 0 if the kernel does not report it.
 fn peak_bytes() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -140,13 +140,13 @@ fn fuzz_block_json() {
         if let Ok(meta) = BlockMeta::from_json(bytes) {
             assert!(good.contains(&meta), "its checksum says that it was written");
         }
-        if let Ok(meta) = BlockMeta::from_json(&stamped(bytes)) {
+        if let Ok(meta) = BlockMeta::from_json(&with_valid_checksum(bytes)) {
             assert_eq!(BlockMeta::from_json(&meta.to_json()).unwrap(), meta);
         }
     });
 }
 
-/// An input is a file's number, how it is dressed, and its bytes.
+/// An input consists of a file's number, a byte that selects whether the checksums are recomputed, and the file's content.
 #[test]
 fn fuzz_block_files() {
     let block = small_block();
@@ -154,19 +154,21 @@ fn fuzz_block_files() {
     let bucket = runtime.block_on(store(&block.files));
     let good = runtime.block_on(read(&bucket)).unwrap();
     let key = |name: &str| format!("{}{name}", block_folder(&tenant(), ULID));
-    let input = |dress, (number, (_, bytes)): (usize, &(String, Bytes))| [&[number as u8, dress], &bytes[..]].concat();
+    let input = |checksum_mode, (number, (_, bytes)): (usize, &(String, Bytes))| {
+        [&[number as u8, checksum_mode], &bytes[..]].concat()
+    };
     let corpus: Vec<Vec<u8>> = [0, 1]
         .into_iter()
-        .flat_map(|dress| block.files.iter().enumerate().map(move |file| input(dress, file)))
+        .flat_map(|checksum_mode| block.files.iter().enumerate().map(move |file| input(checksum_mode, file)))
         .collect();
     let before = peak_bytes();
     fuzz::run("block files", &corpus, |bytes| {
-        let [number, dress, bytes @ ..] = bytes else { return };
+        let [number, checksum_mode, bytes @ ..] = bytes else { return };
         let (name, original) = &block.files[usize::from(*number) % block.files.len()];
-        let is_dressed = dress % 2 == 1;
+        let has_valid_checksums = checksum_mode % 2 == 1;
         let put = |name: &str, bytes: Vec<u8>| runtime.block_on(bucket.put(&key(name), Bytes::from(bytes))).unwrap();
-        match (is_dressed, name == META_FILE) {
-            (true, true) => put(name, stamped(bytes)),
+        match (has_valid_checksums, name == META_FILE) {
+            (true, true) => put(name, with_valid_checksum(bytes)),
             (true, false) => {
                 put(META_FILE, with_file(&block.meta, name, bytes).to_json());
                 put(name, bytes.to_vec());
@@ -174,7 +176,7 @@ fn fuzz_block_files() {
             (false, _) => put(name, bytes.to_vec()),
         }
         match runtime.block_on(read(&bucket)) {
-            Ok(rows) => assert!(is_dressed || rows == good, "{name}: other rows and no error"),
+            Ok(rows) => assert!(has_valid_checksums || rows == good, "{name}: other rows and no error"),
             Err(error) => assert!(!error.to_string().is_empty()),
         }
         put(name, original.to_vec());

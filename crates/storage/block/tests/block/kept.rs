@@ -1,4 +1,4 @@
-//! Decoded samples that stay in memory: by profile type, within a bound, and the same rows with or without them.
+//! The cache of decoded samples works per profile type, respects its limit, and does not change results.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ async fn a_type_is_kept_without_the_others() {
         assert!(!cpu.is_empty() && !memory.is_empty());
         let mut found = sums(&reader, &cpu, rolled).await;
         let with_cpu = reader.memory_bytes();
-        // One series of a type brings the others of it, which cost nothing afterwards.
+        // Reading one series caches its whole profile type, so the other series need no more memory.
         assert_eq!(
             sums(&reader, &cpu[1..2], rolled).await,
             found.clone().into_iter().filter(|((series, _), _)| *series == cpu[1]).collect()

@@ -1,4 +1,4 @@
-//! Blocks written and read again: same rows, damage, an old fixture, and another reader of the same files.
+//! Tests that write blocks and read them back: round trips, damage, an old fixture, and other Parquet readers.
 
 mod support;
 mod rollups;

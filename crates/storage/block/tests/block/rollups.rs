@@ -1,4 +1,4 @@
-//! With and without rollups every sum is the same, whatever the range.
+//! For any time range, sums are the same with and without rollups.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +20,14 @@ pub(crate) fn with_rollups(rows: Vec<PartitionRows>) -> FinishedBlock {
     writer.finish(BlockIdentity { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
 }
 
-/// Sums by series and stack, and how many rows they were made of.
+/// Returns the sums by series and stack, and the number of rows that were read.
 async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeMap<(u32, u32), i64>, usize) {
     let series: Vec<u32> = (0..reader.series(0).await.unwrap().len() as u32).collect();
     let (mut sums, mut rows): (BTreeMap<(u32, u32), i64>, usize) = Default::default();
     let mut sink = |batch: SampleBatch<'_>| {
         rows += batch.stacks.len();
         for (stack, value) in batch.stacks.iter().zip(batch.values) {
-            // As trees do it.
+            // Trees also ignore values that are not positive.
             if *value > 0 {
                 let sum = sums.entry((batch.series, *stack)).or_default();
                 *sum = sum.wrapping_add(*value);
@@ -48,7 +48,7 @@ fn rows(seed: u64, shape: Shape, odd: bool) -> PartitionRows {
     rows_times(seed, shape, odd, 1)
 }
 
-/// The same with all values so many times larger.
+/// Like `rows`, with all values scaled by `factor`.
 fn rows_times(seed: u64, shape: Shape, odd: bool, factor: i64) -> PartitionRows {
     let mut rows = partition("a", seed, shape);
     for series in &mut rows.series {
@@ -79,7 +79,7 @@ proptest! {
         runtime.block_on(async {
             let bucket = store(&block.files).await;
             for (from, length, shift) in ranges {
-                // A fresh reader has decoded nothing; the one that is asked twice has.
+                // Covers a fresh reader, and a reader that has already cached decoded data.
                 let (rolled, single) = (open(&bucket).await.unwrap(), open(&bucket).await.unwrap());
                 let (from, to) = (from * MINUTE - shift, (from + length) * MINUTE + shift - 1);
                 assert_eq!(sums(&rolled, from, to, true).await.0, sums(&single, from, to, false).await.0);
@@ -103,7 +103,7 @@ proptest! {
             let (cached, single) = (open(&bucket).await.unwrap().keeping(1 << cache_bits), open(&bucket).await.unwrap());
             for (from, length) in ranges {
                 let (from, to) = (from * MINUTE, (from + length) * MINUTE);
-                // Planning evicts.
+                // Entries are evicted only during planning.
                 cached.plan_samples(&[(0, &[0, 1, 2])], TimestampNs(from), TimestampNs(to), SampleNeeds::Summed).await.unwrap();
                 assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
             }

@@ -1,4 +1,4 @@
-//! What is written is read: by rows, by names, by time, by series.
+//! Round trips: what was written is read back, by rows, names, time and series.
 
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{SampleBatch, SampleColumns};

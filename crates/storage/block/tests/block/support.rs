@@ -1,4 +1,4 @@
-//! Random partitions, and rows as text so that what was written and what was read can be compared.
+//! Generates random partitions, and renders rows as text so that written and read rows can be compared.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(crate) fn tenant() -> TenantId {
     TenantId::parse("team-a").unwrap()
 }
 
-/// How much to make.
+/// The size of a generated partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
     pub(crate) series: usize,
@@ -40,7 +40,7 @@ pub(crate) fn partition(service: &str, seed: u64, shape: Shape) -> PartitionRows
     PartitionRows { service_name: service.to_owned(), symbols, series }
 }
 
-/// Symbols of every kind, and the stacks of one frame (the empty one among them).
+/// Returns symbols of every kind, and the stacks of one profile frame, including the empty stack.
 fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u32>) {
     let mut frame = FrameBuilder::cpu(service).group(&[]);
     for number in 0..random.random_range(1..120) {
@@ -69,7 +69,7 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
     let lines = frame.lines.len() as u32;
     for (at, location) in frame.locations.iter_mut().enumerate() {
         match at % 5 {
-            // Two inlined frames, none, an address of another mapping.
+            // Vary the locations: two inlined frames, an address without lines, or another mapping.
             1 if location.lines_end < lines => location.lines_end += 1,
             2 => (location.lines_end, location.address) = (location.lines_start, 0xffff_ffff_0000_0000 + at as u64),
             3 => (location.mapping, location.is_folded) = (1, true),
@@ -143,7 +143,7 @@ pub(crate) async fn store(files: &[(String, Bytes)]) -> Bucket {
     bucket
 }
 
-/// Root first, everything that a stack is.
+/// Renders everything about a stack: its function names from the root, then its locations.
 pub(crate) fn stack_text(symbols: &dyn SymbolSource, mut stack: u32) -> String {
     let mut node = symbols.function_node(stack);
     let mut names = Vec::new();
@@ -164,7 +164,7 @@ pub(crate) fn stack_text(symbols: &dyn SymbolSource, mut stack: u32) -> String {
     text
 }
 
-/// The rows of a partition within a time range, one text a profile and a sample, sorted.
+/// Renders the rows of a partition within a time range, sorted, with one string per profile and per sample.
 pub(crate) fn rows_written(partition: &PartitionRows, from: i64, to: i64) -> Vec<String> {
     let mut out = Vec::new();
     for series in &partition.series {
@@ -186,7 +186,7 @@ fn profile_text(labels: &Labels, row: &ProfileRow) -> String {
     format!("{} {labels} {} {} {} {}", row.id, row.time_ns, row.duration_ns, row.period, row.total)
 }
 
-/// The same of a block. Reads samples twice, with and without spans, and checks that both agree.
+/// Like `rows_written`, but reads from a block. Reads the samples twice, with and without spans, and checks that both agree.
 pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i64) -> Result<Vec<String>, ReadError> {
     let (from, to) = (TimestampNs(from), TimestampNs(to));
     let series = reader.series(part).await?;

@@ -1,4 +1,5 @@
-//! Decoded samples of a partition that stay in memory, each profile type for itself: a CPU query neither decodes nor holds the heap profiles beside.
+//! The cache of a partition's decoded samples. Each profile type is cached separately, so a CPU query neither decodes nor holds the heap
+//! profiles.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -7,25 +8,25 @@ use flamelake_model::rows::{SampleBatch, SampleColumns};
 use tokio::sync::OnceCell;
 
 use super::index::PartitionIndex;
-use super::samples::{Piece, Samples, batches, emit_kept, in_memory, sample_bytes};
+use super::samples::{Piece, Samples, batches, emit_cached, in_memory, sample_bytes};
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// Stacks and values of each run of series, as [`PartitionIndex`] counts them.
+/// The cached stacks and values of each run of series, indexed like the runs of [`PartitionIndex`].
 #[derive(Debug, Default)]
-pub(super) struct KeptSamples(OnceLock<Box<[OnceCell<Samples>]>>);
+pub(super) struct SampleCache(OnceLock<Box<[OnceCell<Samples>]>>);
 
-impl KeptSamples {
+impl SampleCache {
     pub(super) fn run(&self, index: PartitionIndex<'_>, run: usize) -> Option<&OnceCell<Samples>> {
         self.0.get_or_init(|| (0..index.runs()).map(|_| OnceCell::new()).collect()).get(run)
     }
 
-    /// Are all of a partition here?
+    /// Whether all runs of the partition are cached.
     pub(super) fn is_complete(&self) -> bool {
         self.0.get().is_some_and(|runs| runs.iter().all(OnceCell::initialized))
     }
 
-    /// Are those of a run here?
+    /// Whether a run is cached.
     pub(super) fn has(&self, run: usize) -> bool {
         self.0.get().and_then(|runs| runs.get(run)).is_some_and(OnceCell::initialized)
     }
@@ -36,7 +37,7 @@ impl KeptSamples {
     }
 }
 
-/// What lies in order of series, by the run that these belong to.
+/// Groups items that are sorted by series into the runs that their series belong to.
 pub(super) fn by_run<'p, T>(
     index: PartitionIndex<'p>,
     ordered: &'p [T],
@@ -48,7 +49,8 @@ pub(super) fn by_run<'p, T>(
 }
 
 impl BlockReader {
-    /// Hands on stacks and values of some profiles. What is not kept is read: all of its type, if there is room.
+    /// Passes the stacks and values of some profiles to `sink`. On a cache miss, the whole profile type is read and cached if there is
+    /// room.
     pub(super) async fn emit_samples(
         &self,
         part: u16,
@@ -58,8 +60,8 @@ impl BlockReader {
     ) -> Result<(), ReadError> {
         for (run, pieces) in by_run(index, wanted, |piece| piece.series) {
             let first = index.samples_of(index.series_of(run)).start;
-            match self.kept_samples(part, index, run, true).await? {
-                Some(kept) => emit_kept(kept, first, pieces, sink).await,
+            match self.cached_samples(part, index, run, true).await? {
+                Some(kept) => emit_cached(kept, first, pieces, sink).await,
                 None => {
                     for batch in batches(pieces, BATCH_SAMPLES_MAX) {
                         self.read_batch(part, Table::Samples, index, &batch, SampleColumns::default(), sink).await?;
@@ -70,8 +72,8 @@ impl BlockReader {
         Ok(())
     }
 
-    /// All stacks and values of a run. If they are not here, they are read with `keep`, unless they would be too many.
-    pub(super) async fn kept_samples(
+    /// Returns all stacks and values of a run from the cache. On a miss, they are read and cached if `keep` is set and they fit.
+    pub(super) async fn cached_samples(
         &self,
         part: u16,
         index: PartitionIndex<'_>,
@@ -87,11 +89,11 @@ impl BlockReader {
         }
         let rows = index.samples_of(index.series_of(run));
         let of_series = index.series_of(run).map(|series| (series, index.samples_of(series..series + 1)));
-        self.keep_rows(part, Table::Samples, index, cell, rows, of_series).await
+        self.cache_rows(part, Table::Samples, index, cell, rows, of_series).await
     }
 
-    /// Reads neighbouring rows of a partition into `cell`, unless they would be too many to keep. `of_series`: which of them are whose.
-    pub(super) async fn keep_rows<'c>(
+    /// Reads consecutive rows of a partition into `cell`, unless they do not fit in the cache. `of_series` gives the rows of each series.
+    pub(super) async fn cache_rows<'c>(
         &self,
         part: u16,
         table: Table,
@@ -100,18 +102,18 @@ impl BlockReader {
         rows: Range<u64>,
         of_series: impl Iterator<Item = (u32, Range<u64>)> + Send,
     ) -> Result<Option<&'c Samples>, ReadError> {
-        // Partitions that begin at once may all pass; then the bound is missed by what a query reads at a time.
+        // Concurrent reads may all pass this check. The limit is then exceeded by at most what a query reads at a time.
         if sample_bytes(&rows) > self.sample_room() {
             return Ok(None);
         }
         let first = self.rows(part, table)?.start;
         let read = async {
             let in_file = first + rows.start..first + rows.end;
-            let mut samples = self.read_of(part, table, &[in_file], SampleColumns::default()).await?;
+            let mut samples = self.read_samples(part, table, &[in_file], SampleColumns::default()).await?;
             for (series, own) in of_series.filter(|(_, own)| !own.is_empty()) {
                 samples.multiply(in_memory(&(own.start - rows.start..own.end - rows.start)), index.scale(series));
             }
-            self.keep_samples(&samples);
+            self.count_cached_samples(&samples);
             Ok(samples)
         };
         cell.get_or_try_init(|| read).await.map(Some)
