@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# Unit tests of the page. Its test in a browser is one of the integration tests, which start a server for it.
+# Runs the unit tests of the web UI. The integration tests (web_page.rs) run its browser tests.
 set -euo pipefail
 
 cd "$(dirname "$0")/../../web"
-if ! command -v npm >/dev/null || [ ! -d node_modules ]; then
-  echo 'skipped: unit tests of the page (needs Node and what make web installs)'
-  exit 0
-fi
+skip() { exec python3 ../scripts/lib/skips.py report "$1" scripts/check/test-web.sh "$2"; }
+command -v npm >/dev/null || skip machine 'no npm, so the packages of the web UI are not installed (make web)'
+[ -d node_modules ] || skip tool 'the packages of the web UI are not installed (make web)'
 npm test --silent

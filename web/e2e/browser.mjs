@@ -1,7 +1,7 @@
 // The system's Chromium by Playwright; null, with a line, where there is none.
 
 import { existsSync } from 'node:fs';
-import { chromium } from 'playwright-core';
+import { chromium } from '@playwright/test';
 
 /** The one without windows first: it opens a page in half the time. */
 const PLACES = [process.env.CHROMIUM, '/usr/bin/chromium-headless-shell', '/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];

@@ -1,13 +1,16 @@
-// A server of our own for what the first one cannot show: tenants and tokens. Null, with a line, where no binary is named (FLAMELAKE_BIN).
+// Starts the servers of the browser tests from the binary in FLAMELAKE_BIN.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
+import { STEP_TIMEOUT_MS } from './timeouts.mjs';
 
-const READY_MS = 60_000;
+/** How much of a server's output is kept for error messages. */
+const LOG_TAIL_CHARS = 8_000;
 
 /** Held by UDP until this process ends, below the ports that the kernel gives to connections: as the crate testkit does it (ports.rs). */
 export async function freePort() {
@@ -29,34 +32,45 @@ function takes(port) {
   return new Promise((done) => probe.once('error', () => done(false)).listen(port, '127.0.0.1', () => probe.close(() => done(true))));
 }
 
-/** Its address, a token for `tenants` that may push and query, and how to end it. */
-export async function startWithTokens(tenants) {
-  const binary = process.env.FLAMELAKE_BIN;
-  if (!binary) {
-    console.log('skipped: no server with tenants and tokens (FLAMELAKE_BIN)');
-    return null;
-  }
-  const folder = mkdtempSync(join(tmpdir(), 'flamelake-e2e-'));
-  const [token, line] = execFileSync(binary, ['token', '--for', tenants, '--right', 'push,query', '--name', 'e2e'], { encoding: 'utf8' }).trim().split('\n');
-  writeFileSync(join(folder, 'tokens'), `${line}\n`);
-  const { url, stop } = await start(binary, folder, await freePort(), ['--auth.multitenancy-enabled=true', `--auth.tokens-file=${join(folder, 'tokens')}`]);
-  return { url, token, stop };
+/** The path of the server's binary, which is also the command line client. */
+export function binary() {
+  if (!process.env.FLAMELAKE_BIN) throw new Error('set FLAMELAKE_BIN to the path of a flamelake binary');
+  return resolve(process.env.FLAMELAKE_BIN);
 }
 
-/** A process with its data in the folder, which goes with it. */
-export async function start(binary, folder, port, more) {
-  const flags = ['--target=all', '--server.http-listen-address=127.0.0.1', `--server.http-listen-port=${port}`, `--storage.filesystem.dir=${join(folder, 'data')}`, ...more];
-  const child = spawn(binary, flags, { stdio: 'ignore' });
-  const url = `http://127.0.0.1:${port}`;
-  for (const until = Date.now() + READY_MS; ; ) {
-    if (await fetch(`${url}/ready`).then((answer) => answer.ok, () => false)) break;
-    if (Date.now() > until || child.exitCode !== null) throw new Error('the server with tokens does not start');
-    await new Promise((done) => setTimeout(done, 50));
-  }
-  const stop = () => {
-    child.kill();
+/** Generates a token, and its line for the tokens file. */
+export function generateToken(tenants, rights) {
+  const [token, line] = execFileSync(binary(), ['token', '--for', tenants, '--right', rights, '--name', 'e2e'], { encoding: 'utf8' }).trim().split('\n');
+  return { token, line };
+}
+
+/** Starts a server in a temporary folder and waits until it is ready. `files` maps names to contents; flags can name them by relative path. */
+export async function startServer({ port, flags = [], files = {} } = {}) {
+  port ??= await freePort();
+  const folder = mkdtempSync(join(tmpdir(), 'flamelake-e2e-'));
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
+  const common = ['--target=all', '--server.http-listen-address=127.0.0.1', `--server.http-listen-port=${port}`, `--storage.filesystem.dir=${join(folder, 'data')}`];
+  const child = spawn(binary(), [...common, ...flags], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
+  await once(child, 'spawn');
+  let log = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (log = (log + data).slice(-LOG_TAIL_CHARS)));
+  const closed = once(child, 'close');
+  const kill = () => child.kill('SIGKILL');
+  process.on('exit', kill);
+  const stop = async () => {
+    process.off('exit', kill);
+    kill();
+    await closed;
     rmSync(folder, { recursive: true, force: true });
   };
-  process.on('exit', stop);
-  return { url, stop };
+  const url = `http://127.0.0.1:${port}`;
+  const deadline = Date.now() + STEP_TIMEOUT_MS;
+  while (!(await fetch(`${url}/ready`).then((answer) => answer.ok, () => false))) {
+    if (Date.now() > deadline || child.exitCode !== null) {
+      await stop();
+      throw new Error(`the server did not become ready:\n${log}`);
+    }
+    await new Promise((done) => setTimeout(done, 50));
+  }
+  return { url, folder, stop };
 }

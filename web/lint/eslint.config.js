@@ -9,6 +9,8 @@ export default ts.config(
   js.configs.recommended,
   ...ts.configs.recommended,
   { languageOptions: { globals: { ...globals.browser, ...globals.node } } },
+  // Playwright reads a fixture's dependencies from its first parameter, which must be an object pattern even when it is empty.
+  { files: ["**/e2e/**"], rules: { "no-empty-pattern": ["error", { allowObjectPatternsAsParameters: true }] } },
   {
     files: ["**/*.tsx", "**/use-*.ts"],
     plugins: { "react-hooks": hooks },

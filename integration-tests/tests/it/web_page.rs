@@ -1,15 +1,17 @@
-//! Promise: who opens the server's address in a browser finds a page that works, and that asks nobody else.
-#![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
+//! Promise: the server's address opens a web UI that works in a browser and sends no requests to other hosts.
 
 use std::process::Command;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use flamelake_integration_tests::{Server, ServerOptions, server};
+use flamelake_testkit::tools::skip_not_installed;
+
+/// The test runner, relative to the folder `web`.
+const PLAYWRIGHT: &str = "node_modules/@playwright/test/cli.js";
 
 #[tokio::test]
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
 async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
-    // A page without a tenant asks for one; the page itself is for everybody.
+    // The UI's own files need no tenant, even on a multi-tenant server. The UI asks for one after it has loaded.
     let server = Server::start(ServerOptions::new().multitenant()).await?;
     let http = reqwest::Client::new();
     let accept = "text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8";
@@ -18,7 +20,7 @@ async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
     let header =
         |name: &str| page.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
     if header("content-type").starts_with("text/plain") {
-        eprintln!("skipped: the page is not built into this binary (make web)");
+        skip_not_installed("the policy of the web UI", "npm", "the web UI is not built (make web)");
         ensure!(page.text().await?.contains("make web"));
         return Ok(());
     }
@@ -39,7 +41,7 @@ async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
             .get("cache-control")
             .is_some_and(|cache| cache.to_str().is_ok_and(|text| text.contains("immutable")))
     );
-    // Paths of the API never become the page.
+    // Unknown paths must get 404, not the UI.
     for path in ["/querier.v1.QuerierService/Nothing", "/pyroscope/nothing", "/nothing"] {
         let answer = http.get(format!("{}{path}", server.url())).send().await?;
         ensure!(answer.status() == 404, "{path}: {answer:?}");
@@ -47,83 +49,65 @@ async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// With ten thousand services.
-#[tokio::test]
-async fn the_page_works_in_a_browser() -> anyhow::Result<()> {
-    a_part_of_the_page("1/2").await
+/// The views that show a service's profiles, on a server with 10,000 services.
+#[test]
+fn the_page_works_in_a_browser() -> anyhow::Result<()> {
+    run_browser_tests("many-services")
 }
 
-/// The other half of the tests, beside the first.
-#[tokio::test]
-async fn the_rest_of_the_page_works_in_a_browser() -> anyhow::Result<()> {
-    a_part_of_the_page("2/2").await
+/// The remaining views and features. They are a separate test so that both halves run at the same time.
+#[test]
+fn the_rest_of_the_page_works_in_a_browser() -> anyhow::Result<()> {
+    run_browser_tests("few-services")
 }
 
-async fn a_part_of_the_page(part: &str) -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes()).await?;
-    if has_page(&server).await? {
-        in_a_browser("run.mjs", vec![server.url(), "--seed".to_owned(), format!("--part={part}")]).await?;
-    }
-    Ok(())
+/// The usual tasks stay within their number of clicks, and every view shows the same number for a known load.
+#[test]
+fn engineers_need_few_clicks_and_read_one_number() -> anyhow::Result<()> {
+    run_browser_tests("tasks")
 }
 
-/// Whether the page is in the binary; says so if it is not.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-async fn has_page(server: &Server) -> anyhow::Result<bool> {
-    let built = reqwest::get(server.url()).await?.text().await?.contains("<div id=\"root\">");
-    if !built {
-        eprintln!("skipped: the page is not built into this binary (make web)");
-    }
-    Ok(built)
+#[test]
+fn a_page_of_another_site_changes_nothing() -> anyhow::Result<()> {
+    run_browser_tests("cross-site")
 }
 
-/// What people come for takes the clicks that it may take, and a known load is one number in all places.
-#[tokio::test]
-async fn engineers_need_few_clicks_and_read_one_number() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes()).await?;
-    if has_page(&server).await? {
-        in_a_browser("tasks.mjs", vec![server.url()]).await?;
-    }
-    Ok(())
+#[test]
+fn a_page_of_another_site_cannot_use_a_stored_password() -> anyhow::Result<()> {
+    run_browser_tests("cross-site-password")
 }
 
-/// Runs a script of `web/e2e` against a server; nothing where there is no Node.
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-async fn in_a_browser(script: &str, arguments: Vec<String>) -> anyhow::Result<()> {
+#[test]
+fn people_sign_in_at_their_provider() -> anyhow::Result<()> {
+    run_browser_tests("sign-on")
+}
+
+/// Runs one project of `web/playwright.config.mjs`. The project starts its own servers from the binary under test.
+fn run_browser_tests(project: &str) -> anyhow::Result<()> {
     let web = flamelake_testkit::package_dir().join("../web");
-    if !web.join("node_modules/playwright-core").is_dir() || Command::new("node").arg("--version").output().is_err() {
-        eprintln!("skipped: no Node, or nothing installed for the page (make web)");
+    let node = || {
+        let mut command = Command::new("node");
+        command.current_dir(&web);
+        command
+    };
+    if !web.join(PLAYWRIGHT).is_file() || node().arg("--version").output().is_err() {
+        skip_not_installed(project, "npm", "the packages of the web UI are not installed (make web)");
         return Ok(());
     }
-    let mut command = Command::new("node");
-    command.arg(web.join("e2e").join(script)).args(arguments).env("FLAMELAKE_BIN", server::binary()?);
-    let output = tokio::task::spawn_blocking(move || command.output()).await??;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    eprintln!("{text}");
-    ensure!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
+    let find_chromium = "import { executable } from './e2e/browser.mjs'; process.stdout.write(executable() ?? '');";
+    let chromium = node().args(["--input-type=module", "--eval", find_chromium]).output()?;
+    ensure!(chromium.status.success(), "{}", String::from_utf8_lossy(&chromium.stderr));
+    if chromium.stdout.is_empty() {
+        skip_not_installed(project, "apt-get", "Chromium is not installed");
+        return Ok(());
+    }
+    // Playwright empties its output folder when it starts, so concurrent runs cannot share one.
+    let output = tempfile::tempdir()?;
+    let status = node()
+        .args([PLAYWRIGHT, "test", "--project", project, "--output"])
+        .arg(output.path())
+        .env("FLAMELAKE_BIN", std::path::absolute(server::binary()?)?)
+        .status()?;
+    ensure!(status.success(), "the browser tests of the project {project} failed: see their output");
     Ok(())
-}
-
-#[tokio::test]
-async fn a_page_of_another_site_changes_nothing() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new()).await?;
-    in_a_browser("foreign.mjs", vec![server.url()]).await
-}
-
-#[tokio::test]
-async fn a_page_of_another_site_cannot_use_a_stored_password() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("tokens");
-    let rights = ["--right", "push,query,write-settings,delete,admin"];
-    let drawn = Command::new(server::binary()?).args(["token", "--for", "anonymous"]).args(rights).output()?;
-    let text = String::from_utf8(drawn.stdout)?;
-    let (token, line) = text.trim_end().split_once('\n').context("a token and a line")?;
-    std::fs::write(&file, line)?;
-    let server = Server::start(ServerOptions::new().flag(&format!("auth.tokens-file={}", file.display()))).await?;
-    in_a_browser("foreign.mjs", vec![server.url(), token.to_owned()]).await
-}
-
-#[tokio::test]
-async fn people_sign_in_at_their_provider() -> anyhow::Result<()> {
-    in_a_browser("sign-on.mjs", Vec::new()).await
 }

@@ -1,0 +1,76 @@
+// Fixtures of the browser tests: a server with made-up profiles, and pages that are watched for errors.
+
+import { appendFileSync } from 'node:fs';
+import { test as base, expect } from '@playwright/test';
+import { front } from './dist.mjs';
+import { SHOP } from './page.mjs';
+import { seed } from './seed.mjs';
+import { startServer } from './server.mjs';
+import { STEP_TIMEOUT_MS } from './timeouts.mjs';
+
+export { expect };
+
+/** Options of a fixture that starts a server once for all tests of a worker. After a failure, Playwright starts a new worker and so a new server. */
+export const PER_WORKER = { scope: 'worker', timeout: 3 * STEP_TIMEOUT_MS };
+/** Seeding exceeds the default rate limit. */
+const FAST_PUSHES = ['--distributor.ingestion-rate-limit-mb=1000', '--distributor.ingestion-burst-size-mb=2000'];
+
+/** The address of a server's web UI. With DIST=1, the UI comes from `web/dist` instead of the binary. */
+export const uiOf = (url) => (process.env.DIST ? front(url) : url);
+
+/** Skips the running test, and adds it to the summary of skips that `make test` prints (scripts/lib/skips.py). */
+export function skipWithoutSharedData(reason) {
+  if (process.env.FLAMELAKE_SKIPS) appendFileSync(process.env.FLAMELAKE_SKIPS, `shared\t${base.info().titlePath.join(' ')}\t${reason}\n`);
+  base.skip(true, reason);
+}
+
+/** Provides the `server` fixture. `pushProfiles(url, now)` fills the server with profiles that end at `now`. */
+export async function provideServer(pushProfiles, use) {
+  const { url, stop } = await startServer({ flags: FAST_PUSHES });
+  try {
+    const seededAt = Date.now();
+    await pushProfiles(url, seededAt);
+    await use({ url, ui: await uiOf(url), seededAt });
+  } finally {
+    await stop();
+  }
+}
+
+export const test = base.extend({
+  /** How many services with a single profile the server has besides the shop. */
+  extraServices: [200, { scope: 'worker', option: true }],
+
+  server: [({ extraServices }, use) => provideServer((url, now) => seed(url, { now, services: extraServices }), use), PER_WORKER],
+
+  baseURL: ({ server }, use) => use(server.ui),
+
+  /**
+   * `open(query, options)` opens the UI in a new browser context. `at` is the address of another server's UI; unknown options go to the context.
+   * The test fails if a page throws, logs an error, violates the content security policy, or sends a request to another origin.
+   *
+   * The page's clock stands still at the end of the seeded data, so that "the last hour" holds the same profiles however long earlier tests took.
+   * A test of profiles that get the current time needs `realTime`.
+   */
+  open: async ({ browser, server }, use) => {
+    const problems = [];
+    const contexts = [];
+    await use(async (query = SHOP, { at = server.ui, realTime = false, ...options } = {}) => {
+      const context = await browser.newContext(options);
+      contexts.push(context);
+      // Playwright's own clock would also replace animation frames and the performance entries, which tests read.
+      if (!realTime) await context.addInitScript((now) => (Date.now = () => now), server.seededAt);
+      const page = await context.newPage();
+      page.on('pageerror', (error) => problems.push(`error: ${error.message}`));
+      page.on('console', (message) => message.type() === 'error' && !/status of (4|5)\d\d/.test(message.text()) && problems.push(`console: ${message.text()}`));
+      page.on('request', (request) => {
+        if (!request.url().startsWith(at) && !/^(data|blob):/.test(request.url())) problems.push(`request to ${request.url()}`);
+      });
+      // With `null`, the test sets up its routes first and then navigates.
+      if (query !== null) await page.goto(`${at}/${query ? `?${query}` : ''}`);
+      return page;
+    });
+    const found = [...problems];
+    for (const context of contexts) await context.close();
+    expect(found, 'errors and foreign requests of the pages').toEqual([]);
+  },
+});

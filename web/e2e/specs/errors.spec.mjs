@@ -1,0 +1,82 @@
+// What the UI shows when a query is slow, fails or finds nothing.
+
+import { expect, test } from '../fixtures.mjs';
+import { drawn, graph, RENDERED, SHOP } from '../page.mjs';
+
+test('an older server is told apart from an empty one', async ({ open }) => {
+  const page = await open(null);
+  await page.route('**/api/v1/functions**', (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
+  await page.goto(`/?${SHOP}&pane=trend`);
+  await page.getByText('This server does not support this view yet').first().waitFor();
+  await page.route('**/api/v1/compare', (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
+  await page.goto(`/?${SHOP}&view=compare&pane=changes`);
+  await page.getByText('This server does not support this view yet').first().waitFor();
+  await page.goto('/?view=functions&find=json');
+  await page.getByText('This server does not support this view yet').first().waitFor();
+});
+
+test('a slow query shows progress and can be cancelled', async ({ open }) => {
+  const page = await open();
+  await drawn(page);
+  let release;
+  const held = new Promise((done) => (release = done));
+  await page.route('**/SelectMergeStacktraces', async (route) => {
+    await held;
+    await route.abort().catch(() => {});
+  });
+  await page.keyboard.press('.');
+  const cancel = page.getByRole('button', { name: /^Cancel/ });
+  // The button cancels every query, so wait until this is the only one.
+  await page.getByText('Asking for the flame graph', { exact: true }).waitFor();
+  await cancel.click();
+  await page.getByText('The query was stopped').first().waitFor();
+  // What was there stays.
+  await expect(graph(page)).toBeVisible();
+  release();
+  await page.unroute('**/SelectMergeStacktraces');
+  await page.getByRole('button', { name: 'Run again' }).click();
+  await drawn(page);
+});
+
+test('a failed refresh keeps the graph, and no page of a proxy is shown', async ({ open }) => {
+  const page = await open();
+  await drawn(page);
+  await page.route('**/SelectMergeStacktraces', (route) => route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }));
+  await page.keyboard.press('.');
+  const told = page.getByRole('alert').filter({ hasText: 'The query failed' });
+  await expect(told).toHaveText(/a proxy answered with status 502[\s\S]*still shown/, RENDERED);
+  await expect(graph(page)).toBeVisible();
+  await expect(page.locator('body')).not.toContainText('Bad Gateway', RENDERED);
+  await page.unroute('**/SelectMergeStacktraces');
+  // One that says that all is well, and is a page all the same.
+  await page.route('**/SelectMergeStacktraces', (route) => route.fulfill({ contentType: 'text/html', body: '<html>Sign in</html>' }));
+  await told.getByRole('button', { name: 'Try again' }).click();
+  await page.getByText('did not come from Flamelake').first().waitFor();
+  await page.unroute('**/SelectMergeStacktraces');
+  await told.getByRole('button', { name: 'Try again' }).click();
+  await told.waitFor({ state: 'detached' });
+  await drawn(page);
+});
+
+test('a service without profiles says so, in every view', async ({ open }) => {
+  for (const view of ['explore', 'compare', 'heatmap', 'spans']) {
+    const page = await open(`service=nobody&view=${view}`);
+    await page.getByText('nobody has none here').first().waitFor();
+    await page.context().close();
+  }
+  const page = await open(`service=${encodeURIComponent('shop/checkout')}&from=now-20h&until=now-19h`);
+  await page.getByRole('button', { name: 'Show the newest' }).click();
+  await drawn(page);
+});
+
+test('an error of the server is shown with its words', async ({ open }) => {
+  const page = await open(`${SHOP}&from=now-30d&until=now-20d`);
+  await page.getByText('No profiles').first().waitFor();
+  // A range that the server refuses: its words, and a way out.
+  await page.goto(`/?${SHOP}&from=now-3d`);
+  await page.getByText('The server refused the request').first().waitFor();
+  await page.getByRole('button', { name: 'Last hour' }).click();
+  await drawn(page);
+  await page.goto(`/?${SHOP}&filter=${encodeURIComponent('version=~"("')}`);
+  await page.getByRole('alert').first().waitFor();
+});
