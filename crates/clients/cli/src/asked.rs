@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
+use flamelake_analysis::call_tree::CallTree;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
@@ -28,7 +29,6 @@ use super::profile_type::{is_cpu, is_state, is_whole, named, usual};
 use super::render::{Group, sum};
 use super::selector::{misplaced_services, services};
 use super::time::show_range;
-use super::tree::Tree;
 use crate::terminal::remark;
 
 const QUERIER: &str = "querier.v1.QuerierService";
@@ -290,7 +290,7 @@ impl Asked {
     }
 
     /// All profiles of a type as one tree; of states, what one profile holds on average.
-    pub(super) async fn tree(&self, profile_type: &str) -> anyhow::Result<Tree> {
+    pub(super) async fn tree(&self, profile_type: &str) -> anyhow::Result<CallTree> {
         if !is_state(profile_type) {
             return self.sums(profile_type).await;
         }
@@ -300,11 +300,13 @@ impl Asked {
     }
 
     /// All profiles of a type, added up.
-    pub(super) async fn sums(&self, profile_type: &str) -> anyhow::Result<Tree> {
-        let mut all = Tree::default();
+    pub(super) async fn sums(&self, profile_type: &str) -> anyhow::Result<CallTree> {
+        let mut all = CallTree::default();
         for range in self.pieces()? {
             let graph = self.stacktraces(profile_type, range, ProfileFormat::Unspecified).await?.flamegraph;
-            let tree = Tree::of(&graph.unwrap_or_default()).context("cannot read the server's flame graph")?;
+            let graph = graph.unwrap_or_default();
+            let levels = graph.levels.iter().map(|level| level.values.as_slice());
+            let tree = CallTree::from_levels(&graph.names, levels).context("cannot read the server's flame graph")?;
             all.merge(&tree);
         }
         Ok(all)

@@ -28,7 +28,6 @@ mod token;
 mod login;
 mod debuginfo;
 mod delete;
-mod tree;
 mod merge;
 mod render;
 mod complete;

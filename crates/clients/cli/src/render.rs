@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 
 use flamelake_analysis::amount::cores;
 pub(super) use flamelake_analysis::amount::value;
+use flamelake_analysis::call_tree::{CallTree, Frame, FunctionCost, TieOrder};
 use flamelake_api::types::v1::Series;
+use flamelake_model::function_series::FunctionValue;
 use serde_json::json;
 
 use super::output::Rows;
-use super::tree::Tree;
 use crate::terminal::Screen;
 
 /// Columns of the bars, where there is room and where there is little.
@@ -79,22 +80,21 @@ pub(super) struct Cut {
 }
 
 /// One line a frame, indented by depth, the heaviest sibling first. `lines_before` are on the screen already.
-pub(super) fn flamegraph(tree: &Tree, cut: Cut, canvas: &Canvas<'_>, lines_before: usize) -> String {
+pub(super) fn flamegraph(tree: &CallTree, cut: Cut, canvas: &Canvas<'_>, lines_before: usize) -> String {
     let (total, screen) = (tree.total(), &canvas.screen);
     if total == 0 {
         return "no samples\n".to_owned();
     }
     let mut frames = shown(tree, cut);
     let rows = screen.rows(lines_before + 1).filter(|rows| cut.min_percent.is_none() && *rows < frames.len());
-    let left_out = rows.map_or(0, |rows| heaviest(tree, &mut frames, rows));
+    let left_out = rows.map_or(0, |rows| keep_heaviest(&mut frames, rows));
     let columns = screen.size.map(|(columns, _)| columns);
     let bar_columns = BAR_COLUMNS[usize::from(columns.is_some_and(|columns| columns < ROOMY))];
     let before = FLAMEGRAPH_COLUMNS + bar_columns;
     // Deep stacks would leave no room for names: from there on a number tells the depth.
     let indent_max = columns.map_or(usize::MAX, |columns| columns.saturating_sub(before) / 2);
     let mut out = String::new();
-    for (id, depth) in frames {
-        let node = &tree.nodes[id];
+    for Frame { depth, node } in frames {
         let share = percent(node.total, total);
         let bar = screen.painted(colour(share), &format!("{:bar_columns$}", bar(share, bar_columns, screen)));
         let indent = depth.min(indent_max);
@@ -112,36 +112,28 @@ pub(super) fn flamegraph(tree: &Tree, cut: Cut, canvas: &Canvas<'_>, lines_befor
     out
 }
 
-/// Keeps the heaviest frames, so many; tells how many are gone. Parents are as heavy as their children and stand before them.
-fn heaviest(tree: &Tree, frames: &mut Vec<(usize, usize)>, rows: usize) -> usize {
-    let mut order = frames.clone();
-    order.sort_by_key(|(id, _)| std::cmp::Reverse(tree.nodes[*id].total));
-    let kept: HashSet<usize> = order.into_iter().take(rows).map(|(id, _)| id).collect();
+/// Keeps the `rows` heaviest frames and returns how many were removed. No frame loses its parent, because a parent is at least as heavy as
+/// its children, comes before them, and the sort is stable.
+fn keep_heaviest(frames: &mut Vec<Frame<'_>>, rows: usize) -> usize {
+    let mut order: Vec<usize> = (0..frames.len()).collect();
+    order.sort_by_key(|line| std::cmp::Reverse(frames[*line].node.total));
+    let kept: HashSet<usize> = order.into_iter().take(rows).collect();
     let all = frames.len();
-    frames.retain(|(id, _)| kept.contains(id));
+    *frames = (0..all).filter(|line| kept.contains(line)).map(|line| frames[line]).collect();
     all - frames.len()
 }
 
-/// The frames that are heavy and high enough, with their depth: parents first, the heaviest sibling first.
-fn shown(tree: &Tree, cut: Cut) -> Vec<(usize, usize)> {
-    let (total, min_percent) = (tree.total(), cut.min_percent.unwrap_or(MIN_PERCENT));
-    let (mut shown, mut todo) = (Vec::new(), vec![(0_usize, 0_usize)]);
-    while let Some((id, depth)) = todo.pop() {
-        shown.push((id, depth));
-        let mut children: Vec<usize> = tree.nodes[id].children.clone();
-        children.retain(|child| depth < cut.depth_max && percent(tree.nodes[*child].total, total) >= min_percent);
-        children.sort_by_key(|child| tree.nodes[*child].total);
-        todo.extend(children.into_iter().map(|child| (child, depth + 1)));
-    }
-    shown
+/// Lists the frames that are within the limits of `cut`.
+fn shown(tree: &CallTree, cut: Cut) -> Vec<Frame<'_>> {
+    let min_percent = cut.min_percent.unwrap_or(MIN_PERCENT);
+    tree.frames(cut.depth_max, TieOrder::LastAddedFirst, |total| percent(total, tree.total()) >= min_percent)
 }
 
 /// The same frames for programs.
-pub(super) fn flamegraph_rows(tree: &Tree, cut: Cut) -> Rows {
+pub(super) fn flamegraph_rows(tree: &CallTree, cut: Cut) -> Rows {
     let mut rows = Rows::new(&["depth", "function", "self", "total"]);
     if tree.total() > 0 {
-        for (id, depth) in shown(tree, cut) {
-            let node = &tree.nodes[id];
+        for Frame { depth, node } in shown(tree, cut) {
             rows.push(vec![json!(depth), json!(node.name), json!(node.own), json!(node.total)]);
         }
     }
@@ -149,27 +141,22 @@ pub(super) fn flamegraph_rows(tree: &Tree, cut: Cut) -> Rows {
 }
 
 /// The costliest functions for programs.
-pub(super) fn top_rows(tree: &Tree, rows: usize, cumulative: bool) -> Rows {
+pub(super) fn top_rows(tree: &CallTree, rows: usize, cumulative: bool) -> Rows {
     let mut out = Rows::new(&["function", "self", "total"]);
-    for (name, own, all) in costliest(tree, cumulative).into_iter().take(rows) {
+    for FunctionCost { name, own, total: all } in rank(tree, cumulative).into_iter().take(rows) {
         out.push(vec![json!(name), json!(own), json!(all)]);
     }
     out
 }
 
-/// Name, own cost, whole cost.
-fn costliest(tree: &Tree, cumulative: bool) -> Vec<(&str, i64, i64)> {
-    let mut functions: Vec<(&str, i64, i64)> =
-        tree.functions().into_iter().map(|(name, (own, all))| (name, own, all)).collect();
-    // Ties by name: functions come sorted and the sort keeps order.
-    functions.sort_by_key(|(_, own, all)| std::cmp::Reverse(if cumulative { (*all, *own) } else { (*own, *all) }));
-    functions
+fn rank(tree: &CallTree, cumulative: bool) -> Vec<FunctionCost<'_>> {
+    tree.top(if cumulative { FunctionValue::Total } else { FunctionValue::Own })
 }
 
 /// The costliest functions.
-pub(super) fn top(tree: &Tree, rows: usize, cumulative: bool, canvas: &Canvas<'_>) -> String {
+pub(super) fn top(tree: &CallTree, rows: usize, cumulative: bool, canvas: &Canvas<'_>) -> String {
     let total = tree.total();
-    let functions = costliest(tree, cumulative);
+    let functions = rank(tree, cumulative);
     let mut out = format!(
         "total {}{}\n{:>9} {:>6} {:>9} {:>6}  FUNCTION\n",
         canvas.value(total as f64),
@@ -179,7 +166,7 @@ pub(super) fn top(tree: &Tree, rows: usize, cumulative: bool, canvas: &Canvas<'_
         "TOTAL",
         ""
     );
-    for (name, own, all) in functions.iter().take(rows) {
+    for FunctionCost { name, own, total: all } in functions.iter().take(rows) {
         let (own_text, all_text) = (canvas.value(*own as f64), canvas.value(*all as f64));
         let (own_share, all_share) = (percent(*own, total), percent(*all, total));
         let by = if cumulative { all_share } else { own_share };
@@ -313,7 +300,13 @@ mod tests {
     use flamelake_api::types::v1::{LabelPair, Point};
 
     use super::*;
-    use crate::tree::tests::example;
+
+    /// The flame graph of the stacks `a;b;c 1, a;b 2, a;d 300, e 4`.
+    fn example() -> CallTree {
+        let levels: [&[i64]; 4] =
+            [&[0, 307, 0, 0], &[0, 303, 0, 2, 0, 4, 4, 1], &[0, 3, 2, 4, 0, 300, 300, 3], &[2, 1, 1, 5]];
+        CallTree::from_levels(&["total", "e", "a", "d", "b", "c"].map(str::to_owned), levels).unwrap()
+    }
 
     const COUNTS: Canvas<'_> = Canvas { screen: Screen::PIPE, unit: "count", cpu_ms: None };
 
@@ -341,7 +334,7 @@ mod tests {
         let mut colours = COUNTS;
         colours.screen.has_colours = true;
         assert!(flamegraph(&example(), cut(0.0, 9), &colours, 0).contains("\x1b[31m"));
-        assert_eq!(flamegraph(&Tree::default(), cut(0.0, 9), &COUNTS, 0), "no samples\n");
+        assert_eq!(flamegraph(&CallTree::default(), cut(0.0, 9), &COUNTS, 0), "no samples\n");
     }
 
     #[test]

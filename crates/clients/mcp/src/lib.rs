@@ -14,7 +14,6 @@ mod selection;
 mod quote;
 mod link;
 mod page;
-mod stacks;
 mod places;
 mod tools;
 mod guide;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use flamelake_analysis::call_tree::CallTree;
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::type_name::is_state;
 use flamelake_api::google::v1::Profile;
@@ -284,9 +285,10 @@ impl Queries {
     }
 
     /// All profiles as one tree of functions, cut to as many nodes as the tenant's flame graphs have.
-    pub(crate) async fn tree(&self, profiles: &Profiles) -> Result<Tree, ApiError> {
+    pub(crate) async fn tree(&self, profiles: &Profiles) -> Result<CallTree, ApiError> {
         let answer = self.stacktraces(profiles, ProfileFormat::Tree, None).await?;
-        Tree::from_bytes(&answer.tree).map_err(|_| not_understood("the flame graph"))
+        let tree = Tree::from_bytes(&answer.tree).map_err(|_| not_understood("the flame graph"))?;
+        Ok(CallTree::from(&tree))
     }
 
     /// The costliest stacks with files and lines.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use flamelake_analysis::call_tree::{CallTree, Recursion, share_changes};
 use flamelake_config::parse_duration;
 use flamelake_model::label_name::SERVICE_NAME;
 use serde_json::json;
@@ -16,7 +17,6 @@ use crate::profile_type::{is_cpu_time, is_state, short, unit_of};
 use crate::render::{self, Canvas, Cut};
 use crate::terminal::{Screen, print_drawn, remark};
 use crate::time::show_range;
-use crate::tree::Tree;
 
 /// Rows and groups of tables in a pipe; a terminal gets what fits.
 const ROWS: usize = 30;
@@ -96,8 +96,10 @@ impl View {
     }
 
     /// What is drawn, with its type.
-    async fn tree(&self, asked: &Asked) -> anyhow::Result<(Tree, String)> {
-        let Some(profile_type) = self.profile_type(asked).await? else { return Ok((Tree::default(), String::new())) };
+    async fn tree(&self, asked: &Asked) -> anyhow::Result<(CallTree, String)> {
+        let Some(profile_type) = self.profile_type(asked).await? else {
+            return Ok((CallTree::default(), String::new()));
+        };
         Ok((asked.tree(&profile_type).await?, profile_type))
     }
 
@@ -176,7 +178,7 @@ impl View {
     pub(super) async fn callers(&self, asked: &Asked, text: &str, cut: Cut) -> anyhow::Result<()> {
         let (tree, profile_type) = self.tree(asked).await?;
         let unit = unit_of(&profile_type);
-        let functions = matching(&tree, text);
+        let functions = tree.find_functions(text);
         let Some(function) = functions.first() else {
             ensure!(tree.total() > 0, Exit::Empty(asked.nothing().await));
             bail!(Exit::Empty(format!(
@@ -185,7 +187,7 @@ impl View {
                 show_range(asked.range)
             )));
         };
-        let callers = tree.callers(function);
+        let callers = tree.callers(function, Recursion::Innermost);
         let canvas = self.canvas(asked, &profile_type, &unit);
         let table = || {
             let share = callers.total() as f64 * 100.0 / tree.total().max(1) as f64;
@@ -249,7 +251,7 @@ impl View {
             return self.nothing(asked).await;
         };
         let (before, after) = tokio::try_join!(base.sums(&profile_type), asked.sums(&profile_type))?;
-        let changes = diff::changes(&before, &after);
+        let changes = share_changes(&before, &after);
         let table = || {
             let against = format!("against {}, {}\n", base.query, show_range(base.range));
             let table = diff::table(&changes, self.rows(rows, 4), &self.screen);
@@ -280,42 +282,4 @@ pub(crate) async fn top_text(asked: &Asked, rows: Option<usize>, cumulative: boo
 /// As people call it.
 fn label_of(name: &str) -> String {
     if name == "service" { SERVICE_NAME.to_owned() } else { name.to_owned() }
-}
-
-/// Functions that a text may mean, the costliest first: those of this name, else those that end with it, else those that have it somewhere.
-fn matching<'a>(tree: &'a Tree, text: &str) -> Vec<&'a str> {
-    let functions = tree.functions();
-    let lower = text.to_lowercase();
-    let of = |is_meant: &dyn Fn(&str) -> bool| {
-        let mut found: Vec<(&str, i64)> =
-            functions.iter().filter(|(name, _)| is_meant(name)).map(|(name, (_, all))| (*name, *all)).collect();
-        found.sort_by_key(|(_, all)| std::cmp::Reverse(*all));
-        found.into_iter().map(|(name, _)| name).collect::<Vec<_>>()
-    };
-    let ends =
-        |name: &str| name.strip_suffix(text).is_some_and(|before| before.ends_with(|c: char| !c.is_alphanumeric()));
-    let mut found = [of(&|name| name == text), of(&ends), of(&|name| name.to_lowercase().contains(&lower))].into_iter();
-    found.find(|found| !found.is_empty()).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tree::tests::example;
-
-    #[test]
-    fn a_function_is_found_by_a_part_of_its_name() {
-        let mut tree = example();
-        tree.nodes[1].name = "json.Marshal".to_owned();
-        tree.nodes[2].name = "xml.Marshal".to_owned();
-        tree.nodes[4].name = "reMarshalled".to_owned();
-        for (text, expected) in [
-            ("xml.Marshal", &["xml.Marshal"][..]),
-            ("Marshal", &["json.Marshal", "xml.Marshal"]),
-            ("marsh", &["json.Marshal", "reMarshalled", "xml.Marshal"]),
-            ("nothing", &[]),
-        ] {
-            assert_eq!(matching(&tree, text), expected, "{text}");
-        }
-    }
 }

@@ -1,10 +1,11 @@
 //! `callers_and_callees`: one function between those that call it and those that it calls.
 
+use flamelake_analysis::call_tree::Recursion;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::flame_graph::rows;
+use super::flame_graph::{frames_below_root, rows};
 use super::{Question, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
@@ -14,7 +15,6 @@ use crate::places::Places;
 use crate::profiles::percent;
 use crate::quote::{quote, visible};
 use crate::selection::Which;
-use crate::stacks::{Frame, above, below, frames};
 
 const DEPTH: usize = 4;
 const DEPTH_MAX: usize = 100;
@@ -68,19 +68,14 @@ impl Question for CallersAndCallees {
         page.fact("unit", json!(measure.unit));
         page.fact("own", json!(own.round()));
         page.fact("total", json!(total.round()));
-        let (up, down) = (above(&tree, &name), below(&tree, &name));
-        let depth = limit(self.depth, DEPTH, DEPTH_MAX) + 1;
+        let (up, down) = (tree.callers(&name, Recursion::Outermost), tree.callees(&name));
+        let depth = limit(self.depth, DEPTH, DEPTH_MAX);
         let mut left_out = 0;
         for (title, key, tree, part) in
             [("Callers, the nearest first:", "callers", up, 0.5), ("Callees:", "callees", down, 1.0)]
         {
             let whole = tree.total();
-            // The first line is the function itself.
-            let frames: Vec<Frame> = frames(&tree, depth, (whole / 100 * PERCENT_MIN).max(1))
-                .into_iter()
-                .skip(1)
-                .map(|frame| Frame { depth: frame.depth - 1, ..frame })
-                .collect();
+            let frames = frames_below_root(&tree, depth, (whole / 100 * PERCENT_MIN).max(1));
             page.line(if frames.is_empty() && key == "callers" {
                 "No callers: it is where stacks begin."
             } else {

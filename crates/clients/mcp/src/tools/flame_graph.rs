@@ -1,5 +1,6 @@
 //! `explore_flame_graph`: the merged call tree as indented text, whole or below one function.
 
+use flamelake_analysis::call_tree::{CallTree, Frame, TieOrder};
 use flamelake_model::tree::OTHER;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -13,7 +14,6 @@ use crate::page::{Answer, Page, Row};
 use crate::profiles::{Measure, percent};
 use crate::quote::{quote, visible};
 use crate::selection::Which;
-use crate::stacks::{Frame, below, frames};
 
 const DEPTH: usize = 30;
 const DEPTH_MAX: usize = 1_000;
@@ -49,12 +49,17 @@ impl Question for ExploreFlameGraph {
         };
         let (tree, count) = futures::try_join!(context.queries.tree(&profiles), context.queries.count(&profiles))?;
         let tree = match &found {
-            Some(found) => below(&tree, found.name()),
+            Some(found) => tree.callees(found.name()),
             None => tree,
         };
         let (measure, whole) = (profiles.measure(count, context.site.has_rates), tree.total());
         let least = self.min_percent.unwrap_or(MIN_PERCENT).clamp(0.0, 100.0);
-        let frames = frames(&tree, limit(self.depth, DEPTH, DEPTH_MAX), ((whole as f64 * least / 100.0) as i64).max(1));
+        let (depth, total_min) = (limit(self.depth, DEPTH, DEPTH_MAX), ((whole as f64 * least / 100.0) as i64).max(1));
+        let frames = match found {
+            // The root is the function, and is listed as the first level.
+            Some(_) if whole >= total_min => tree.frames(depth - 1, TieOrder::ByName, |total| total >= total_min),
+            _ => frames_below_root(&tree, depth, total_min),
+        };
         let mut link = Link::of("explore", &profiles);
         link = match &found {
             Some(found) => link.with("pane", "sandwich").with("func", found.name()),
@@ -78,21 +83,27 @@ impl Question for ExploreFlameGraph {
     }
 }
 
+/// Lists up to `levels` levels below the root, the first of them at depth 0. Frames with a total below `total_min` are omitted.
+pub(super) fn frames_below_root(tree: &CallTree, levels: usize, total_min: i64) -> Vec<Frame<'_>> {
+    let frames = tree.frames(levels, TieOrder::ByName, |total| total >= total_min);
+    frames.into_iter().skip(1).map(|frame| Frame { depth: frame.depth - 1, ..frame }).collect()
+}
+
 /// Indented lines.
-pub(super) fn rows(frames: &[Frame], whole: i64, measure: &Measure) -> Vec<Row> {
-    let row = |frame: &Frame| {
-        let total = measure.of(frame.total);
+pub(super) fn rows(frames: &[Frame<'_>], whole: i64, measure: &Measure) -> Vec<Row> {
+    let row = |frame: &Frame<'_>| {
+        let total = measure.of(frame.node.total);
         // What the server summed up is no function.
-        let name = if frame.function == OTHER { "smaller ones together".to_owned() } else { quote(&frame.function) };
+        let name = if frame.node.name == OTHER { "smaller ones together".to_owned() } else { quote(&frame.node.name) };
         let text = format!(
             "{:indent$}{} {} {name}",
             "",
-            percent(frame.total as f64, whole as f64),
+            percent(frame.node.total as f64, whole as f64),
             measure.show(total),
             indent = frame.depth
         );
-        let json = json!({ "depth": frame.depth, "function": visible(&frame.function), "total": total.round() });
-        Row { weight: frame.total as f64, text, json }
+        let json = json!({ "depth": frame.depth, "function": visible(&frame.node.name), "total": total.round() });
+        Row { weight: frame.node.total as f64, text, json }
     };
     frames.iter().map(row).collect()
 }

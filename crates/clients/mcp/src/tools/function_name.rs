@@ -1,5 +1,6 @@
 //! A function as the assistant names it: whole, copied from an answer, or a part of the name.
 
+use flamelake_analysis::call_tree::ends_with_part;
 use flamelake_model::function_series::FunctionValue;
 
 use crate::api::ApiError;
@@ -47,10 +48,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
         return Ok(Found { cost, whole, others: Vec::new() });
     }
     let mut fitting = ask(Functions::Matching(&containing(&names)), profiles, context).await?.functions;
-    let ends_with = |name: &str, part: &str| {
-        name.strip_suffix(part).is_some_and(|before| before.ends_with(|c: char| !c.is_alphanumeric()))
-    };
-    let ends = |name: &str| names.iter().any(|part| ends_with(name, part.trim()));
+    let ends = |name: &str| names.iter().any(|part| ends_with_part(name, part.trim()));
     let at = fitting.iter().position(|cost| ends(&cost.function)).unwrap_or(0);
     if fitting.is_empty() {
         return Err(ApiError(format!(
