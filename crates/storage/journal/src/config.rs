@@ -1,4 +1,4 @@
-//! The keys of the log.
+//! The configuration keys of the write-ahead log.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What can go wrong with a log. Cheap to clone, because one failed write fails all that waited for it.
+//! Errors of the write-ahead log. They are cheap to clone, because one failed write fails every push that waited for it.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -7,35 +7,35 @@ use std::sync::Arc;
 use flamelake_model::{Coded, ErrorCode};
 use flamelake_object_storage::StorageError;
 
-/// See the variants; each names the log, file or object.
+/// An error of the write-ahead log. Where it applies, the message names the log, file or object.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JournalError {
-    /// Too much waits already.
+    /// Too many pushes, or too many bytes, are already queued.
     #[error("the log's queue is full ({limit}): try again")]
     QueueFull {
-        /// The limit that was met.
+        /// The configuration key of the limit that was reached.
         limit: &'static str,
     },
-    /// A single push larger than a segment may be.
+    /// A single push is too large for a segment.
     #[error("a push of {bytes} bytes does not fit the log, at most {bytes_max} do: send less at once")]
     TooLarge {
-        /// Its size.
+        /// Size of the push.
         bytes: usize,
-        /// What fits.
+        /// Maximum size of a push.
         bytes_max: usize,
     },
-    /// The disk or the quota is full.
+    /// The disk is full or the quota is exhausted.
     #[error("no space left for the log {log}: free some space, pushes go on by themselves")]
     OutOfSpace {
         /// `<ingester>/<epoch>`, or the file or folder.
         log: String,
     },
-    /// More log is uncovered than allowed.
+    /// The log data that is not yet in blocks has reached `log.bytes-max`.
     #[error(
         "{bytes} bytes of log are not yet in blocks, log.bytes-max is {bytes_max}: look why blocks cannot be written"
     )]
     UncoveredFull {
-        /// Bytes uncovered.
+        /// Size of the log data that is not yet in blocks.
         bytes: u64,
         /// The limit.
         bytes_max: u64,
@@ -48,7 +48,7 @@ pub enum JournalError {
         /// What failed.
         reason: String,
     },
-    /// Somebody took the log over, or this process slept too long.
+    /// Another process took over the log, or this process was suspended for too long.
     #[error("the log {log} is sealed: this ingester must begin a new epoch")]
     Sealed {
         /// `<ingester>/<epoch>`.
@@ -57,56 +57,56 @@ pub enum JournalError {
     /// The journal is being stopped.
     #[error("the log is closed")]
     Closed,
-    /// The entry is durable and could not be applied.
+    /// The entry is durable, but applying it to the head failed.
     #[error("segment {seq} of the log {log} is durable and could not be applied")]
     Apply {
         /// `<ingester>/<epoch>`.
         log: String,
-        /// Its number.
+        /// Number of the segment.
         seq: u64,
     },
-    /// Another process holds the folder.
+    /// Another process has locked the folder.
     #[error("the log folder {} is in use by another process: stop it, or give this one its own log.url", path.display())]
     Locked {
         /// The lock file.
         path: PathBuf,
     },
-    /// The configuration is wrong.
+    /// The configuration is invalid.
     #[error("log configuration: {reason}")]
     Config {
-        /// What and how.
+        /// What is invalid, and how to fix it.
         reason: String,
     },
-    /// Stored log that was acknowledged cannot be read.
+    /// Acknowledged log data cannot be read.
     #[error("log {place} is damaged at offset {offset}: {reason}")]
     Damaged {
         /// File or object.
         place: String,
-        /// Bytes from its start.
+        /// Byte offset of the damage.
         offset: u64,
         /// What is wrong.
         reason: String,
     },
-    /// Numbers in the middle of a log are free: damage, unless blocks cover them. Then a put that landed long after its timeout has taken
-    /// a name anew that had been deleted with them.
+    /// Segments are missing in the middle of a log. This is damage unless blocks cover them. A covered gap is harmless: it appears, for
+    /// example, when a put completes long after its timeout and recreates a segment that was already deleted.
     #[error("segments {from} to {to} of the log {log} are missing")]
     Missing {
         /// `<ingester>/<epoch>`.
         log: String,
-        /// The first.
+        /// The first missing segment.
         from: u64,
-        /// The last.
+        /// The last missing segment.
         to: u64,
     },
-    /// A listed segment was gone when it was read: it has been covered meanwhile if the watermarks say so.
+    /// A listed segment was deleted before it could be read. The catalog's watermarks show whether blocks have covered it meanwhile.
     #[error("segment {seq} of the log {log} vanished: read the watermarks again")]
     Vanished {
         /// `<ingester>/<epoch>`.
         log: String,
-        /// Its number.
+        /// Number of the segment.
         seq: u64,
     },
-    /// The store contradicts itself about the name of a segment, and has done so for long.
+    /// The object store keeps reporting that a segment exists when it is created, and that it does not exist when it is read.
     #[error(
         "the store refuses to create {key} because it exists, and says that it does not exist when it is read: remove what is left of it there (docs/operations/runbooks/bucket-down.md)"
     )]
@@ -114,10 +114,10 @@ pub enum JournalError {
         /// Key of the object.
         key: String,
     },
-    /// A file of the log.
+    /// An operation on a log file failed.
     #[error("{operation} {}", path.display())]
     Io {
-        /// e.g. `open`.
+        /// The operation, such as `open`.
         operation: &'static str,
         /// The file or folder.
         path: PathBuf,
@@ -125,7 +125,7 @@ pub enum JournalError {
         #[source]
         source: Arc<std::io::Error>,
     },
-    /// An object of the log.
+    /// A request to the object store failed.
     #[error("object store of the log")]
     Storage(#[source] Arc<StorageError>),
 }

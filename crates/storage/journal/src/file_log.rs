@@ -1,6 +1,7 @@
-//! The log on a disk: append-only files of segments, one fdatasync each (docs/design/log.md#the-log-on-a-disk; docs/formats/journal.md).
+//! The log on a disk: append-only files of segments, with one fdatasync per segment (docs/design/log.md#the-log-on-a-disk;
+//! docs/formats/journal.md).
 //!
-//! The folder is held by a lock, so there is one writer and no race: an epoch that is not open in this process has no owner.
+//! The folder is locked, so there is only one writer. An epoch that is not open in this process therefore has no owner.
 
 mod folder;
 mod writer;
@@ -26,7 +27,7 @@ pub use faults::FileFaults;
 use reader::OldFileLog;
 use writer::{Command, Writer};
 
-/// All logs below a folder of this machine.
+/// All logs in a local folder.
 #[derive(Clone, Debug)]
 pub struct FileLogStore {
     shared: Arc<Shared>,
@@ -35,7 +36,7 @@ pub struct FileLogStore {
 #[derive(Debug)]
 struct Shared {
     root: PathBuf,
-    /// Held until the last log of the store is gone.
+    /// The folder's lock, held until the store and all its logs are dropped.
     _lock: File,
     file_bytes: u64,
     clock: SharedClock,
@@ -44,7 +45,7 @@ struct Shared {
 }
 
 impl FileLogStore {
-    /// Takes the folder, made if it is absent. Fails with [`JournalError::Locked`] while another process has it.
+    /// Creates the folder if necessary, and locks it. Fails with [`JournalError::Locked`] while another process holds the lock.
     pub fn open(
         root: &Path,
         file_bytes: u64,
@@ -54,7 +55,7 @@ impl FileLogStore {
         Self::open_with_faults(root, file_bytes, clock, metrics, FileFaults::default())
     }
 
-    /// The same, with a disk that fails when told.
+    /// Like [`open`](Self::open), with injected disk faults.
     pub fn open_with_faults(
         root: &Path,
         file_bytes: u64,
@@ -86,7 +87,7 @@ impl Shared {
     }
 }
 
-/// Runs file work off the async threads.
+/// Runs file operations on the blocking pool.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, JournalError> + Send + 'static,
 ) -> Result<T, JournalError> {
@@ -144,10 +145,10 @@ impl LogStore for FileLogStore {
     }
 }
 
-/// Commands that wait for the thread.
+/// Capacity of the writer thread's command queue.
 const COMMANDS_MAX: usize = 64;
 
-/// The owner's handle; the files belong to a thread of their own, which ends with the handle.
+/// The owner's handle to an open epoch. A dedicated thread owns the files, and ends when the handle is dropped.
 struct FileLog {
     name: String,
     commands: SyncSender<Command>,
@@ -170,15 +171,15 @@ impl FileLog {
         Ok(Self { name, commands })
     }
 
-    /// Hands a command to the thread and waits; `None` if the thread is gone.
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+    /// Sends a command to the writer thread and waits for the reply. Returns `None` if the thread has stopped.
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
         let (reply, answer) = oneshot::channel();
-        // One put, one close, one purge, and deletions one by one: there is always room.
+        // The queue cannot be full: at most one put, one close, one purge and one deletion are pending at a time.
         self.commands.try_send(command(reply)).ok()?;
         answer.await.ok()
     }
 
-    fn gone(&self) -> JournalError {
+    fn writer_stopped(&self) -> JournalError {
         JournalError::EpochEnded { log: self.name.clone(), reason: "its writer stopped".to_owned() }
     }
 }
@@ -186,21 +187,23 @@ impl FileLog {
 #[async_trait]
 impl Log for FileLog {
     async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError> {
-        match self.ask(|reply| Command::Put { seq, bytes, reply }).await {
+        match self.request(|reply| Command::Put { seq, bytes, reply }).await {
             Some(result) => result,
-            None => Err(PutError::Ended(self.gone())),
+            None => Err(PutError::Ended(self.writer_stopped())),
         }
     }
 
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError> {
-        self.ask(|reply| Command::Delete { through: seq, reply }).await.unwrap_or_else(|| Err(self.gone()))
+        self.request(|reply| Command::Delete { through: seq, reply })
+            .await
+            .unwrap_or_else(|| Err(self.writer_stopped()))
     }
 
     async fn cut(&self) -> Result<(), JournalError> {
-        self.ask(|reply| Command::Cut { reply }).await.unwrap_or_else(|| Err(self.gone()))
+        self.request(|reply| Command::Cut { reply }).await.unwrap_or_else(|| Err(self.writer_stopped()))
     }
 
     async fn close(&self, seq: u64) -> Result<(), JournalError> {
-        self.ask(|reply| Command::Close { seq, reply }).await.unwrap_or_else(|| Err(self.gone()))
+        self.request(|reply| Command::Close { seq, reply }).await.unwrap_or_else(|| Err(self.writer_stopped()))
     }
 }

@@ -1,10 +1,13 @@
-//! The open epoch: group commit over a log.
+//! The open epoch of the log, with group commit.
 //!
-//! Three stages, each a task: *collect* closes a group when the write before it is done (or enough bytes wait) and packs it while that
-//! write is in flight; *write* keeps one put in flight; *apply* hands durable segments to the head in order, then acknowledges.
+//! There are three stages, each in its own task:
+//!
+//! 1. *collect* closes a group when the previous write has finished. If enough bytes are waiting, it closes and encodes the group earlier.
+//! 2. *write* keeps one put in flight.
+//! 3. *apply* passes durable segments to the head in order, then acknowledges the pushes.
 
 mod collect;
-mod lines;
+mod fair_queue;
 mod write;
 mod apply;
 mod uncovered;
@@ -21,42 +24,42 @@ use tokio_util::sync::CancellationToken;
 use crate::log::{Log, LogId, LogStore, is_ingester_name};
 use crate::segment::BODY_BYTES_MAX;
 use crate::{JournalConfig, JournalEntry, JournalError, OldEpoch};
-use uncovered::Uncovered;
+use uncovered::UncoveredBytes;
 
-/// Unit in which waiting bytes are counted.
+/// Queued bytes are counted in semaphore permits of this size.
 const PERMIT_BYTES: usize = 1024;
-/// Largest single entry.
+/// Maximum size of a single entry.
 const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
-/// Segments that wait to be applied.
+/// Maximum number of durable segments that wait to be applied.
 const APPLY_QUEUE: usize = 4;
 
-/// Who is told what has become durable.
+/// Receives the entries that have become durable. The ingester implements it to fill its head.
 pub trait Apply: Send + Sync + 'static {
-    /// An epoch `<ingester>/<epoch>` begins: what is applied from now on belongs to it, and `seq` starts anew. The first call comes
-    /// before [`Journal::start`] returns; another one only on a disk, after a failed sync.
+    /// Called when the epoch `<ingester>/<epoch>` begins. Later calls of `apply` belong to it, and `seq` restarts. The first call happens
+    /// before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed sync.
     fn epoch_began(&self, _log_name: &str) {}
 
-    /// Called in order of `seq`, once the segment is durable, before anyone is acknowledged. Runs on a blocking thread.
+    /// Called in order of `seq`, after the segment is durable and before its pushes are acknowledged. Runs on a blocking thread.
     fn apply(&self, seq: u64, entries: Vec<JournalEntry>);
 }
 
 /// A push that waits for its segment.
 #[derive(Debug)]
-struct Waiting {
+struct PendingPush {
     entry: JournalEntry,
     done: oneshot::Sender<Result<u64, JournalError>>,
-    /// Bytes of the queue, until it is applied.
-    room: OwnedSemaphorePermit,
-    /// A place in the queue, until then.
-    place: OwnedSemaphorePermit,
+    /// The push's share of `log.queue-bytes`, held until it is applied.
+    bytes_permit: OwnedSemaphorePermit,
+    /// The push's slot in `log.queue-entries`, held until it is applied.
+    slot_permit: OwnedSemaphorePermit,
 }
 
 /// The open log of this process.
 pub struct Journal {
     shared: Arc<Shared>,
-    queue: mpsc::Sender<Waiting>,
-    room: Arc<Semaphore>,
-    places: Arc<Semaphore>,
+    queue: mpsc::Sender<PendingPush>,
+    queue_bytes: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
     stop: CancellationToken,
     stages: Tasks,
 }
@@ -67,26 +70,26 @@ impl std::fmt::Debug for Journal {
     }
 }
 
-/// What the stages and the handle share.
+/// State that the stages and the handle share.
 struct Shared {
     store: Arc<dyn LogStore>,
     ingester: String,
     config: JournalConfig,
     open: Mutex<OpenEpoch>,
-    /// Epochs that ended in this process, with their last durable number.
+    /// Epochs that ended in this process, each with the number of its last durable segment.
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
-    uncovered: Mutex<Uncovered>,
+    uncovered: Mutex<UncoveredBytes>,
     late: Mutex<Option<Late>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
-/// A segment that was written, though its callers were told that the log is sealed: the answer came too late to count.
+/// A segment whose put succeeded too late to be trusted. Its callers were told that the log is sealed.
 #[derive(Clone, Debug)]
 pub struct Late {
-    /// Its number.
+    /// Number of the segment.
     pub seq: u64,
-    /// In order.
+    /// The segment's entries, in order.
     pub entries: Vec<JournalEntry>,
 }
 
@@ -97,7 +100,8 @@ struct OpenEpoch {
 }
 
 impl Journal {
-    /// Begins a new epoch: puts its empty segment 1, so that it can be listed. Replay [`older_epochs`](crate::older_epochs) before.
+    /// Begins a new epoch and writes its empty segment 1, so that the epoch appears in listings. Replay
+    /// [`older_epochs`](crate::older_epochs) first.
     pub async fn start(
         store: Arc<dyn LogStore>,
         ingester: &str,
@@ -129,8 +133,8 @@ impl Journal {
         let stop = CancellationToken::new();
         let entries = usize::try_from(shared.config.queue_entries).unwrap_or(usize::MAX).clamp(1, 1 << 20);
         let permits = shared.config.queue_bytes.as_usize() / PERMIT_BYTES;
-        let room = Arc::new(Semaphore::new(permits.clamp(1, u32::MAX as usize >> 3)));
-        let places = Arc::new(Semaphore::new(entries));
+        let queue_bytes = Arc::new(Semaphore::new(permits.clamp(1, u32::MAX as usize >> 3)));
+        let slots = Arc::new(Semaphore::new(entries));
         let (queue, waiting) = mpsc::channel(entries);
         let (to_write, groups) = mpsc::channel(1);
         let (to_apply, durable) = mpsc::channel(APPLY_QUEUE);
@@ -138,16 +142,17 @@ impl Journal {
         stages.spawn("log collector", &stop, collect::run(Arc::clone(&shared), waiting, to_write, stop.clone()));
         stages.spawn("log writer", &stop, write::run(Arc::clone(&shared), groups, to_apply, stop.clone()));
         stages.spawn("log applier", &stop, apply::run(apply, durable));
-        Self { shared, queue, room, places, stop, stages }
+        Self { shared, queue, queue_bytes, slots, stop, stages }
     }
 
-    /// The open epoch, `<ingester>/<epoch>`. After an epoch ended it is the ended one's until the next push begins a new one.
+    /// Returns the name of the open epoch, `<ingester>/<epoch>`. After an epoch has ended, this is still its name until the next push
+    /// begins a new one.
     pub fn log_name(&self) -> String {
         self.shared.open.lock().id.name()
     }
 
-    /// Makes an entry durable and applied; tells its `seq`. An accepted entry is written even if the caller goes away. On an error the
-    /// entry is not acknowledged; unless the code is `resource_exhausted` it may come back at a replay all the same.
+    /// Makes an entry durable, applies it, and returns its `seq`. An accepted entry is written even if the caller is cancelled. After an
+    /// error, the entry is not acknowledged, but it may still reappear in a replay unless the code is `resource_exhausted`.
     pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
@@ -168,56 +173,58 @@ impl Journal {
             return Err(JournalError::UncoveredFull { bytes: uncovered, bytes_max });
         }
         let permits = (bytes / PERMIT_BYTES + 1) as u32;
-        let room = Arc::clone(&self.room)
+        let bytes_permit = Arc::clone(&self.queue_bytes)
             .try_acquire_many_owned(permits)
             .map_err(|_| JournalError::QueueFull { limit: "log.queue-bytes" })?;
-        let place = Arc::clone(&self.places)
+        let slot_permit = Arc::clone(&self.slots)
             .try_acquire_owned()
             .map_err(|_| JournalError::QueueFull { limit: "log.queue-entries" })?;
         let (reply, done) = oneshot::channel();
-        // Who has a place finds room in the channel.
-        self.queue.try_send(Waiting { entry, done: reply, room, place }).map_err(|_| JournalError::Closed)?;
+        // The channel has as much capacity as there are slots, so this fails only if it is closed.
+        self.queue
+            .try_send(PendingPush { entry, done: reply, bytes_permit, slot_permit })
+            .map_err(|_| JournalError::Closed)?;
         Ok(done)
     }
 
-    /// Puts a segment without entries that shares no object with those before it, so that all of these can be deleted; tells its log
-    /// and its number.
+    /// Writes an empty segment that shares no file or object with earlier segments, so that all of those can be deleted. Returns the name
+    /// of its log and its number.
     pub async fn cut(&self) -> Result<(String, u64), JournalError> {
         let open = self.shared.open.lock().clone();
         open.log.cut().await?;
         let blank = JournalEntry { tenant: TenantId::anonymous(), frames: Vec::new() };
         let seq = self.append(blank).await?;
         let now = self.log_name();
-        // Meanwhile a new epoch began: the caller looks again.
+        // If a new epoch began meanwhile, fail so that the caller tries again.
         if now == open.id.name() { Ok((now, seq)) } else { Err(JournalError::Closed) }
     }
 
-    /// The last durable number of the open epoch.
+    /// Returns the number of the last durable segment in the open epoch.
     pub fn durable_seq(&self) -> u64 {
         self.shared.durable.load(Ordering::Acquire)
     }
 
-    /// Bytes of this process's log that [`delete_covered`](Self::delete_covered) has not been told of. A flush is due well before
-    /// `log.bytes-max`, where pushes are refused.
+    /// Returns the size of this process's log data that has not been passed to [`delete_covered`](Self::delete_covered). Flush well before
+    /// it reaches `log.bytes-max`, at which pushes are refused.
     pub fn uncovered_bytes(&self) -> u64 {
         self.shared.uncovered.lock().bytes()
     }
 
-    /// Every tenant of the open epoch is covered up to and including `through`: deletes what may go. Keeps the newest.
+    /// Deletes segments of the open epoch up to and including `through`, but never the newest. Blocks must cover them for every tenant.
     pub async fn delete_covered(&self, through: u64) -> Result<(), JournalError> {
         self.delete_covered_of(&self.log_name(), through).await
     }
 
-    /// The same for any epoch of this process by name, ended ones included.
+    /// Like [`delete_covered`](Self::delete_covered), for any epoch of this process, including ended ones.
     pub async fn delete_covered_of(&self, log_name: &str, through: u64) -> Result<(), JournalError> {
-        self.shared.uncover(log_name, through);
+        self.shared.mark_covered(log_name, through);
         let open = self.shared.open.lock().clone();
         if open.id.name() == log_name && !self.is_ended(&open.id) {
             return open.log.delete_through(through).await;
         }
         let ended = self.shared.ended.lock().iter().find(|(id, _)| id.name() == log_name).cloned();
         let Some((id, last)) = ended.filter(|(_, last)| *last <= through) else { return Ok(()) };
-        // A writer that slept may still hold a sealed log in a bucket; there the next start cleans up.
+        // In a bucket, a suspended writer may still hold the sealed log, so cleanup is left to the next start.
         if self.shared.store.renews() {
             OldEpoch::open(&self.shared.store, id.clone()).await?.delete().await?;
             tracing::info!(log = log_name, last, "an ended epoch of the log is covered and deleted");
@@ -230,8 +237,8 @@ impl Journal {
         self.shared.ended.lock().iter().any(|(ended, _)| ended == id)
     }
 
-    /// Ends once nothing can be appended until a new journal is started: the log was sealed by a peer, or the process slept too long.
-    /// On a disk this never ends, because a new epoch begins by itself.
+    /// Resolves when appending is impossible until a new journal is started: a peer sealed the log, or this process was suspended for too
+    /// long. For a log on a disk it never resolves, because a new epoch begins automatically.
     pub async fn failed(&self) -> JournalError {
         let mut failed = self.shared.failed.subscribe();
         match failed.wait_for(Option::is_some).await {
@@ -240,17 +247,17 @@ impl Journal {
         }
     }
 
-    /// The last segment, if its answer came too late. Known after [`close`](Self::close).
+    /// Returns the last segment if its put succeeded too late. The result is final after [`close`](Self::close).
     pub fn late(&self) -> Option<Late> {
         self.shared.late.lock().clone()
     }
 
-    /// Ends with a bug of ours: a stage is gone, and nothing can be appended in this process.
+    /// Resolves if one of the stages has died, which is a bug. This process can then no longer append.
     pub async fn broken(&self) -> SupervisorError {
         self.stages.failed().await
     }
 
-    /// Refuses new entries, writes what waits, ends the epoch with a tombstone. May be repeated.
+    /// Refuses new entries, writes the queued ones, and ends the epoch with a tombstone. Idempotent.
     pub async fn close(&self) {
         self.stop.cancel();
         self.stages.join().await;
@@ -258,7 +265,7 @@ impl Journal {
 }
 
 impl Shared {
-    fn uncover(&self, log_name: &str, through: u64) {
+    fn mark_covered(&self, log_name: &str, through: u64) {
         let mut uncovered = self.uncovered.lock();
         uncovered.cover(log_name, through);
         self.store.metrics().uncovered_bytes.set(i64::try_from(uncovered.bytes()).unwrap_or(i64::MAX));

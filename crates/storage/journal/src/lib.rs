@@ -1,10 +1,15 @@
-//! The log: what makes a batch durable before it is acknowledged (promise P1; docs/design/log.md).
+//! The write-ahead log, which makes a push durable before it is acknowledged (promise P1; docs/design/log.md).
 //!
-//! Reading order: [`Segment`] is what is written; [`log`] says what a log does, [`file_log`] and [`object_log`] do it on a disk and in a
-//! bucket, and one suite (feature `test-suite`) holds both to it; [`Journal`] is the open epoch with its group commit; [`OldEpoch`] replays.
+//! A good reading order:
 //!
-//! Knows nothing of heads, blocks or catalogs, and does not look into frames: who applies and who covers is told through [`Apply`]
-//! and [`Journal::delete_covered`].
+//! 1. [`Segment`] is the unit that is written.
+//! 2. [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
+//!    `test-suite`) checks both.
+//! 3. [`Journal`] is the open epoch, with group commit.
+//! 4. [`OldEpoch`] replays an earlier epoch.
+//!
+//! The crate knows nothing about heads, blocks or catalogs, and does not interpret frames. It delivers durable entries through [`Apply`],
+//! and learns what blocks cover through [`Journal::delete_covered`].
 
 mod config;
 mod error;

@@ -1,4 +1,5 @@
-//! What a log does, wherever it lies: one owner appends to an open epoch; anybody who may take it over seals and reads an old one.
+//! The traits of a log, independent of where it is stored. One owner appends to an open epoch. A process that takes over an old epoch seals
+//! it and reads it.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,17 +17,17 @@ use crate::{JournalError, JournalMetrics, Segment};
 pub struct LogId {
     /// Name of the ingester: letters, digits, `-`, `_`, `.`.
     pub ingester: String,
-    /// The epoch.
+    /// The epoch's id, generated when it begins.
     pub epoch: Ulid,
 }
 
 impl LogId {
-    /// `<ingester>/<epoch>`, as catalogs and blocks write it.
+    /// Returns `<ingester>/<epoch>`, the form that catalogs and blocks store.
     pub fn name(&self) -> String {
         format!("{}/{}", self.ingester, self.epoch)
     }
 
-    /// Reads [`name`](Self::name).
+    /// Parses the result of [`name`](Self::name).
     pub fn parse(name: &str) -> Option<Self> {
         let (ingester, epoch) = name.split_once('/')?;
         let epoch = Ulid::from_string(epoch).ok()?;
@@ -34,51 +35,53 @@ impl LogId {
     }
 }
 
-/// May an ingester bear this name? It becomes a folder.
+/// Whether this is a valid ingester name. It must be safe to use as a folder name.
 pub(crate) fn is_ingester_name(name: &str) -> bool {
     let fits = (1..=200).contains(&name.len()) && !name.starts_with('.');
     fits && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
-/// The place where logs lie.
+/// The storage for logs: a local folder or a bucket.
 #[async_trait]
 pub trait LogStore: Send + Sync + fmt::Debug + 'static {
-    /// Time and pauses.
+    /// The clock for timestamps and pauses.
     fn clock(&self) -> &SharedClock;
 
-    /// Where measurements go.
+    /// The metrics that all logs of this store update.
     fn metrics(&self) -> &JournalMetrics;
 
-    /// Least time between the starts of two writes, if the configuration does not say.
+    /// The default of `log.flush-interval` for this store.
     fn flush_interval(&self) -> Duration;
 
-    /// Bytes of a group that is closed early, if the configuration does not say.
+    /// The default of `log.flush-bytes` for this store.
     fn flush_bytes(&self) -> usize;
 
-    /// May the owner begin a new epoch by itself after one ended? Not where others watch the log: there it must register anew.
+    /// Whether the owner may begin a new epoch on its own after one has ended. This is false where other processes watch the log, because
+    /// the owner must then register again.
     fn renews(&self) -> bool;
 
-    /// Names of all ingesters with something in their log.
+    /// Lists the names of all ingesters that have a log.
     async fn ingesters(&self) -> Result<Vec<String>, JournalError>;
 
-    /// Epochs of an ingester, oldest first.
+    /// Lists the epochs of an ingester, oldest first.
     async fn epochs(&self, ingester: &str) -> Result<Vec<Ulid>, JournalError>;
 
-    /// A new epoch, for its owner.
+    /// Creates an epoch, to be written by its owner.
     async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError>;
 
-    /// An epoch whose owner is gone.
+    /// Opens an epoch that no longer has an owner.
     async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError>;
 }
 
 /// Why a segment was not made durable.
 #[derive(Debug)]
 pub enum PutError {
-    /// It surely was not, and the number is free: another segment may take it.
+    /// The segment was definitely not written. The next segment can reuse its number.
     NotWritten(JournalError),
-    /// Nothing can be written to this epoch any more; whether this segment was is open.
+    /// The epoch accepts no more writes. Whether this segment was written is unknown.
     Ended(JournalError),
-    /// The segment was written, and nothing can be any more: the answer came so late that the segment may have been covered and deleted since.
+    /// The segment was written, but the epoch has ended. The response came so late that the segment may have been covered and deleted
+    /// meanwhile.
     TooLate(JournalError),
 }
 
@@ -89,38 +92,39 @@ impl From<PutError> for JournalError {
     }
 }
 
-/// An open epoch, in the hands of its owner. One call at a time.
+/// An open epoch, as its owner sees it. Make only one call at a time.
 #[async_trait]
 pub trait Log: Send + Sync + 'static {
-    /// Makes segment `seq` (the last one's plus one) durable. Does not return while that is unclear, and must not be dropped before
-    /// it returns unless the epoch is given up.
+    /// Makes segment `seq` durable, which must directly follow the previous one. Does not return while the outcome is unknown. Do not
+    /// cancel the call unless you abandon the epoch.
     async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError>;
 
-    /// Deletes segments up to and including `seq`, in ascending order, as far as the layout allows; never the newest.
+    /// Deletes segments up to and including `seq`, in ascending order, as far as the file layout allows. Never deletes the newest.
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError>;
 
-    /// What is written from now on shares no object with what was written before, so that all of that can be deleted.
+    /// Ensures that later segments share no file or object with earlier ones, so that all earlier ones can be deleted.
     async fn cut(&self) -> Result<(), JournalError>;
 
     /// Ends the epoch cleanly with a tombstone at `seq`.
     async fn close(&self, seq: u64) -> Result<(), JournalError>;
 }
 
-/// Segments in ascending order. Damage comes as an error in its place, and the stream goes on behind it.
+/// Segments in ascending order. Damage appears as an error at its position, and the stream continues after it.
 pub type SegmentStream = BoxStream<'static, Result<Segment, JournalError>>;
 
-/// An epoch whose owner is gone.
+/// An epoch that no longer has an owner.
 #[async_trait]
 pub trait OldLog: Send + Sync + 'static {
-    /// Makes sure that nothing is ever added; tells the number of the last segment, 0 if there is none left. May be repeated.
+    /// Prevents any further appends. Returns the number of the last segment, or 0 if the epoch has no segments left. Idempotent.
     async fn seal(&self) -> Result<u64, JournalError>;
 
-    /// The segments with a number above `after`, without tombstones. Call [`seal`](Self::seal) before.
+    /// Streams the segments with a number above `after`, skipping tombstones. Call [`seal`](Self::seal) first.
     async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError>;
 
-    /// Bytes it takes.
+    /// Returns the stored size of the epoch.
     async fn bytes(&self) -> Result<u64, JournalError>;
 
-    /// Deletes the segments, all of which are covered. True if nothing of the epoch is left (the tombstone stays for its time).
+    /// Deletes the segments, which must all be covered by blocks. Returns true if nothing of the epoch is left. In a bucket, the tombstone
+    /// stays for `log.tombstone-keep`.
     async fn delete(&self) -> Result<bool, JournalError>;
 }

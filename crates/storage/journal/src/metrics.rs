@@ -1,9 +1,9 @@
-//! What the log did and how long it took.
+//! Metrics of the write-ahead log.
 
 use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
-/// Handles; clones share their values.
+/// The log's metrics. Clones share their values.
 #[derive(Clone, Debug)]
 pub struct JournalMetrics {
     pub(crate) append_seconds: Histogram,
@@ -17,7 +17,7 @@ pub struct JournalMetrics {
 }
 
 impl JournalMetrics {
-    /// Registers all; a second log on one registry counts for itself, unseen.
+    /// Creates and registers the metrics. If the registry already has them, the new ones work but are not exported.
     pub fn register(registry: &Registry) -> Self {
         let metrics = Self {
             append_seconds: histogram(

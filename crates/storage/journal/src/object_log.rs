@@ -1,4 +1,5 @@
-//! The log in a bucket: one object a segment, put-if-absent, no gaps, tombstones (docs/design/log.md).
+//! The log in a bucket: one object per segment, created with put-if-absent, numbered without gaps, and sealed by a tombstone
+//! (docs/design/log.md).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,12 +19,12 @@ use ulid::Ulid;
 use crate::log::{Log, LogId, LogStore, OldLog, PutError, SegmentStream};
 use crate::{JournalError, JournalMetrics, Segment};
 
-/// Longest pause between attempts of an unclear put.
+/// Maximum pause between attempts of a put whose outcome is unknown.
 const PUT_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Segments fetched ahead while replaying, and their bytes as stored: each is unpacked only when it is its turn.
+/// Maximum number and stored size of the segments that are prefetched during a replay. Each is decompressed only when it is read.
 const FETCH_AHEAD: usize = 128;
 const FETCH_AHEAD_BYTES: u64 = 32 << 20;
-/// Segments deleted by one request.
+/// Maximum number of segments that one request deletes.
 const DELETE_AT_ONCE: usize = 1000;
 
 /// All logs of a bucket, below `log/`.
@@ -42,7 +43,7 @@ struct Shared {
 }
 
 impl ObjectLogStore {
-    /// Logs in this bucket, which must have passed the probe.
+    /// Uses `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, tombstone_keep: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
         let store_time = StoreTime::new(Arc::clone(&clock));
         Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep, store_time }) }
@@ -83,7 +84,7 @@ impl LogStore for ObjectLogStore {
     }
 
     async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
-        let known = Knowledge { last: 0, at: Moment::now(&self.shared.clock), first: 1 };
+        let known = KnownChain { last: 0, at: Moment::now(&self.shared.clock), first: 1 };
         Ok(Box::new(ObjectLog { shared: Arc::clone(&self.shared), id: log.clone(), known: Mutex::new(known) }))
     }
 
@@ -92,7 +93,7 @@ impl LogStore for ObjectLogStore {
     }
 }
 
-/// A moment by both clocks: the monotonic one may stand still while a machine sleeps, the other may jump.
+/// A point in time on both clocks. The monotonic clock may stand still while the machine is suspended, and the wall clock may jump.
 #[derive(Clone, Copy, Debug)]
 struct Moment {
     monotonic: Duration,
@@ -104,7 +105,7 @@ impl Moment {
         Self { monotonic: clock.monotonic(), unix_ns: clock.unix_nanos() }
     }
 
-    /// The longer of the two times since then.
+    /// Returns the elapsed time according to the clock that advanced more.
     fn elapsed(self, clock: &SharedClock) -> Duration {
         let by_unix = clock.unix_nanos().saturating_sub(self.unix_ns);
         let by_unix = Duration::from_nanos(u64::try_from(by_unix).unwrap_or(0));
@@ -112,13 +113,13 @@ impl Moment {
     }
 }
 
-/// What the owner knows of its chain, and since when.
+/// The extent of the segment chain as its owner knows it, and when the owner last confirmed it.
 #[derive(Clone, Copy, Debug)]
-struct Knowledge {
-    /// The last number known durable.
+struct KnownChain {
+    /// The last segment that is known to be durable.
     last: u64,
     at: Moment,
-    /// The lowest number not yet deleted.
+    /// The lowest segment that has not been deleted.
     first: u64,
 }
 
@@ -135,15 +136,15 @@ fn seq_of(entry: &ObjectEntry) -> Option<u64> {
 }
 
 impl Shared {
-    /// Numbers in the log, ascending, with their objects.
+    /// Lists the log's objects with their segment numbers, ascending.
     async fn list(&self, log: &LogId) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
         let entries = self.bucket.list(&folder_of(log)).await?;
         self.store_time.observe(&entries);
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
-    /// Ascending, so that what is missing behind a segment that is left is damage, unless blocks cover it: a request that fails halfway
-    /// leaves such gaps.
+    /// Deletes segments in ascending order, so that a gap after a remaining segment indicates damage. The exception is a gap that blocks
+    /// cover, which a request that fails halfway can leave.
     async fn delete(&self, log: &LogId, seqs: &[u64]) -> Result<(), JournalError> {
         for some in seqs.chunks(DELETE_AT_ONCE) {
             let keys: Vec<String> = some.iter().map(|seq| key_of(log, *seq)).collect();
@@ -152,7 +153,7 @@ impl Shared {
         Ok(())
     }
 
-    /// The object, `None` if it is absent.
+    /// Reads a segment's object. Returns `None` if it does not exist.
     async fn read(&self, log: &LogId, seq: u64) -> Result<Option<Bytes>, JournalError> {
         match self.bucket.get(&key_of(log, seq)).await {
             Ok(bytes) => Ok(Some(bytes)),
@@ -165,14 +166,14 @@ impl Shared {
 struct ObjectLog {
     shared: Arc<Shared>,
     id: LogId,
-    known: Mutex<Knowledge>,
+    known: Mutex<KnownChain>,
 }
 
-/// What one attempt of a put told.
-enum Attempt {
+/// The outcome of one attempt to put a segment.
+enum PutAttempt {
     Durable,
     Sealed,
-    Again,
+    Retry,
     NotWritten(JournalError),
 }
 
@@ -181,8 +182,9 @@ impl ObjectLog {
         JournalError::Sealed { log: self.id.name() }
     }
 
-    /// After a long idle time, looks where the chain ends; a quarter of the keeping time leaves a quarter for the put.
-    async fn refresh_knowledge(&self, seq: u64) -> Result<(), PutError> {
+    /// After a long idle time, lists the log to confirm where the chain ends. A put must finish within half of `log.tombstone-keep`, so
+    /// refreshing after a quarter leaves another quarter for the put.
+    async fn confirm_chain_end(&self, seq: u64) -> Result<(), PutError> {
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let stale = self.known.lock().at.elapsed(clock) >= *tombstone_keep / 4;
         if seq == 1 || !stale {
@@ -197,33 +199,33 @@ impl ObjectLog {
         Ok(())
     }
 
-    async fn attempt(&self, seq: u64, bytes: &Bytes, first: bool) -> Result<Attempt, JournalError> {
+    async fn attempt(&self, seq: u64, bytes: &Bytes, first: bool) -> Result<PutAttempt, JournalError> {
         let key = key_of(&self.id, seq);
         match self.shared.bucket.put_if_absent(&key, bytes.clone()).await {
-            Ok(PutOutcome::Created) => Ok(Attempt::Durable),
+            Ok(PutOutcome::Created) => Ok(PutAttempt::Durable),
             Ok(PutOutcome::AlreadyExists) => match self.shared.read(&self.id, seq).await? {
-                Some(found) if found == *bytes => Ok(Attempt::Durable),
-                // A tombstone, or an earlier group of ours whose failure was not one: both end the epoch.
-                Some(_) => Ok(Attempt::Sealed),
-                None => Ok(Attempt::Again),
+                Some(found) if found == *bytes => Ok(PutAttempt::Durable),
+                // Either a tombstone, or an earlier group of ours that was written although its put failed. Both end the epoch.
+                Some(_) => Ok(PutAttempt::Sealed),
+                None => Ok(PutAttempt::Retry),
             },
             Err(StorageError::OutOfSpace { .. }) if first => {
-                Ok(Attempt::NotWritten(JournalError::OutOfSpace { log: self.id.name() }))
+                Ok(PutAttempt::NotWritten(JournalError::OutOfSpace { log: self.id.name() }))
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Attempts until it is clear what became of the segment: a number is never skipped.
-    async fn put_until_clear(&self, seq: u64, bytes: &Bytes) -> Result<(), PutError> {
+    /// Retries until the outcome of the put is known, because a segment number must never be skipped.
+    async fn put_until_resolved(&self, seq: u64, bytes: &Bytes) -> Result<(), PutError> {
         let mut backoff = Backoff::new(Duration::from_millis(50), PUT_PAUSE_MAX);
         loop {
             match self.attempt(seq, bytes, backoff.retries() == 0).await {
-                Ok(Attempt::Durable) => return Ok(()),
-                Ok(Attempt::Sealed) => return Err(PutError::Ended(self.sealed())),
-                Ok(Attempt::NotWritten(error)) => return Err(PutError::NotWritten(error)),
-                Ok(Attempt::Again) if !backoff.is_at_max() => {}
-                Ok(Attempt::Again) => {
+                Ok(PutAttempt::Durable) => return Ok(()),
+                Ok(PutAttempt::Sealed) => return Err(PutError::Ended(self.sealed())),
+                Ok(PutAttempt::NotWritten(error)) => return Err(PutError::NotWritten(error)),
+                Ok(PutAttempt::Retry) if !backoff.is_at_max() => {}
+                Ok(PutAttempt::Retry) => {
                     let error = JournalError::Contradiction { key: key_of(&self.id, seq) };
                     tracing::warn!(error = &error as &dyn std::error::Error, "pushes wait for the store");
                 }
@@ -239,12 +241,13 @@ impl ObjectLog {
 #[async_trait]
 impl Log for ObjectLog {
     async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError> {
-        self.refresh_knowledge(seq).await?;
+        self.confirm_chain_end(seq).await?;
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let known_at = self.known.lock().at;
         let put_at = Moment::now(clock);
-        self.put_until_clear(seq, &bytes).await?;
-        // Who slept too long may have written into a deleted name: such a put does not count (docs/design/log.md#suspended-processes).
+        self.put_until_resolved(seq, &bytes).await?;
+        // A process that was suspended for too long may have recreated a deleted name, so this put does not count
+        // (docs/design/log.md#suspended-processes).
         if known_at.elapsed(clock) >= *tombstone_keep / 2 {
             return Err(PutError::TooLate(self.sealed()));
         }
@@ -255,7 +258,7 @@ impl Log for ObjectLog {
     }
 
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError> {
-        let Knowledge { last, first, .. } = *self.known.lock();
+        let KnownChain { last, first, .. } = *self.known.lock();
         let gone: Vec<u64> = (first..=seq.min(last.saturating_sub(1))).collect();
         for some in gone.chunks(DELETE_AT_ONCE) {
             self.shared.delete(&self.id, some).await?;
@@ -264,7 +267,7 @@ impl Log for ObjectLog {
         Ok(())
     }
 
-    /// Each segment is an object.
+    /// Does nothing, because each segment already has its own object.
     async fn cut(&self) -> Result<(), JournalError> {
         Ok(())
     }
@@ -273,14 +276,14 @@ impl Log for ObjectLog {
         let tombstone = Segment::tombstone(&self.id.ingester, self.id.epoch, seq);
         match self.put(seq, tombstone).await {
             Ok(()) => Ok(()),
-            // Sealed by somebody else is as good.
+            // A log that another process has sealed is closed too.
             Err(PutError::Ended(JournalError::Sealed { .. }) | PutError::TooLate(_)) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 }
 
-/// Between two looks at a name that can be neither created nor read, and how many there are: half a minute.
+/// Pause between attempts, and number of attempts, for a name that can be neither created nor read. Together they take 30 seconds.
 const ABSENT_PAUSE: Duration = Duration::from_millis(50);
 const ABSENT_MAX: u32 = 600;
 
@@ -290,7 +293,7 @@ struct OldObjectLog {
 }
 
 impl OldObjectLog {
-    /// Puts a tombstone above `highest`, moving up while segments hold the name; tells where one stands.
+    /// Puts a tombstone after `highest`, skipping numbers that segments have taken meanwhile. Returns the tombstone's number.
     async fn put_tombstone(&self, highest: u64) -> Result<u64, JournalError> {
         let mut at = highest + 1;
         let mut absent = 0;
@@ -303,18 +306,18 @@ impl OldObjectLog {
             match self.shared.read(&self.id, at).await? {
                 Some(found) if Segment::is_tombstone(&found) => return Ok(at),
                 Some(_) => (at, absent) = (at + 1, 0),
-                // S3 may answer a race so, for a moment.
+                // S3 can respond like this briefly while two creates race.
                 None => {
                     absent += 1;
                     self.shared.clock.sleep(ABSENT_PAUSE).await;
                 }
             }
         }
-        // No other name would do: the owner, should it live, may yet create this one.
+        // A higher number would be unsafe: if the owner is alive, it may still create this one.
         Err(JournalError::Contradiction { key: key_of(&self.id, at) })
     }
 
-    /// The highest number and whether a tombstone stands there.
+    /// Returns the highest number, and whether that object is a tombstone.
     async fn end(&self) -> Result<(u64, bool), JournalError> {
         let Some((highest, _)) = self.shared.list(&self.id).await?.pop() else { return Ok((0, false)) };
         let sealed = self.shared.read(&self.id, highest).await?.is_some_and(|bytes| Segment::is_tombstone(&bytes));
@@ -326,24 +329,25 @@ impl OldObjectLog {
         JournalError::Damaged { place: key_of(&self.id, seq), offset: 0, reason: reason.into() }
     }
 
-    /// A tombstone below the highest object lies in names that were deleted: what is missing behind it was covered.
+    /// Whether this object, which is below the highest one, is a tombstone. Such a tombstone was put among deleted names, so the gap after
+    /// it was covered by blocks.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
         matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if Segment::is_tombstone(&bytes))
     }
 
-    /// The segment as stored, and what a gap before it means.
-    async fn fetch(&self, seq: u64, previous: Option<u64>) -> Fetched {
+    /// Fetches a segment without decoding it, and checks for a gap before it.
+    async fn fetch(&self, seq: u64, previous: Option<u64>) -> FetchedSegment {
         let mut missing = None;
         if let Some(previous) = previous.filter(|previous| previous + 1 < seq)
             && !self.is_void_tombstone(previous).await
         {
             missing = Some(JournalError::Missing { log: self.id.name(), from: previous + 1, to: seq - 1 });
         }
-        Fetched { seq, missing, stored: self.shared.read(&self.id, seq).await }
+        FetchedSegment { seq, missing, stored: self.shared.read(&self.id, seq).await }
     }
 
-    /// What a reader is told of it.
-    fn unpack(&self, Fetched { seq, missing, stored }: Fetched) -> Vec<Result<Segment, JournalError>> {
+    /// Decodes a fetched segment into stream items: an error for a gap before it, then the segment unless it is a tombstone.
+    fn unpack(&self, FetchedSegment { seq, missing, stored }: FetchedSegment) -> Vec<Result<Segment, JournalError>> {
         let mut found: Vec<_> = missing.map(Err).into_iter().collect();
         let segment = match stored {
             Ok(Some(bytes)) => match Segment::decode(&bytes) {
@@ -362,39 +366,39 @@ impl OldObjectLog {
     }
 }
 
-/// A segment that was fetched and is not looked into yet.
-struct Fetched {
+/// A segment that was fetched but not yet decoded.
+struct FetchedSegment {
     seq: u64,
     missing: Option<JournalError>,
     stored: Result<Option<Bytes>, JournalError>,
 }
 
-/// Fetches segments ahead of their reader, in order, as many as fit the bounds; one always does.
-struct Ahead {
+/// Prefetches segments in order, up to the limits on their number and size, but always at least one.
+struct Prefetcher {
     log: Arc<OldObjectLog>,
-    /// Number, the number before it, and its bytes.
+    /// For each segment still to fetch: its number, the previous listed number, and its size.
     wanted: VecDeque<(u64, Option<u64>, u64)>,
-    under_way: FuturesOrdered<BoxFuture<'static, (Fetched, u64)>>,
+    in_flight: FuturesOrdered<BoxFuture<'static, (FetchedSegment, u64)>>,
     bytes: u64,
 }
 
-impl Ahead {
+impl Prefetcher {
     fn fill(&mut self) {
         while let Some((seq, previous, bytes)) = self.wanted.front().copied() {
-            let is_full = self.under_way.len() >= FETCH_AHEAD || self.bytes + bytes > FETCH_AHEAD_BYTES;
-            if is_full && !self.under_way.is_empty() {
+            let is_full = self.in_flight.len() >= FETCH_AHEAD || self.bytes + bytes > FETCH_AHEAD_BYTES;
+            if is_full && !self.in_flight.is_empty() {
                 return;
             }
             self.wanted.pop_front();
             self.bytes += bytes;
             let log = Arc::clone(&self.log);
-            self.under_way.push_back(async move { (log.fetch(seq, previous).await, bytes) }.boxed());
+            self.in_flight.push_back(async move { (log.fetch(seq, previous).await, bytes) }.boxed());
         }
     }
 
     async fn next(mut self) -> Option<(Vec<Result<Segment, JournalError>>, Self)> {
         self.fill();
-        let (fetched, bytes) = self.under_way.next().await?;
+        let (fetched, bytes) = self.in_flight.next().await?;
         self.bytes -= bytes;
         Some((self.log.unpack(fetched), self))
     }
@@ -406,7 +410,7 @@ impl OldLog for OldObjectLog {
         loop {
             let (highest, sealed) = self.end().await?;
             if highest == 0 {
-                // An epoch without segment 1 was never registered; nothing can be lost, and nothing must be made.
+                // An epoch without segment 1 was never registered. It has no data to lose, and sealing must not create it.
                 return Ok(0);
             }
             if sealed {
@@ -422,8 +426,8 @@ impl OldLog for OldObjectLog {
         let wanted =
             listed.map(|(seq, entry)| (seq, previous.replace(seq), entry.bytes)).filter(|(seq, ..)| *seq > after);
         let log = Arc::new(Self { shared: Arc::clone(&self.shared), id: self.id.clone() });
-        let ahead = Ahead { log, wanted: wanted.collect(), under_way: FuturesOrdered::new(), bytes: 0 };
-        Ok(stream::unfold(ahead, Ahead::next).flat_map(stream::iter).boxed())
+        let ahead = Prefetcher { log, wanted: wanted.collect(), in_flight: FuturesOrdered::new(), bytes: 0 };
+        Ok(stream::unfold(ahead, Prefetcher::next).flat_map(stream::iter).boxed())
     }
 
     async fn bytes(&self) -> Result<u64, JournalError> {

@@ -1,4 +1,4 @@
-//! Replay: epochs whose owner is gone, oldest first.
+//! Replays epochs that no longer have an owner, oldest first.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::log::{LogId, LogStore, OldLog};
 use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-/// An epoch that nobody writes any more, once it is sealed.
+/// An earlier epoch. Once it is sealed, no process can append to it.
 pub struct OldEpoch {
     id: LogId,
     log: Box<dyn OldLog>,
@@ -23,7 +23,7 @@ impl std::fmt::Debug for OldEpoch {
     }
 }
 
-/// All epochs of an ingester, oldest first, but for the one named `except` (`<ingester>/<epoch>`): the open one.
+/// Opens all epochs of an ingester, oldest first. `except` is the name (`<ingester>/<epoch>`) of the open epoch, which is left out.
 pub async fn older_epochs(
     store: &Arc<dyn LogStore>,
     ingester: &str,
@@ -40,30 +40,31 @@ pub async fn older_epochs(
 }
 
 impl OldEpoch {
-    /// One epoch by its id.
+    /// Opens one epoch by its id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
         let log = store.old(&id).await?;
         Ok(Self { id, log, clock: Arc::clone(store.clock()), metrics: store.metrics().clone() })
     }
 
-    /// `<ingester>/<epoch>`, as catalogs and blocks write it.
+    /// Returns `<ingester>/<epoch>`, the form that catalogs and blocks store.
     pub fn log_name(&self) -> String {
         self.id.name()
     }
 
-    /// Its id.
+    /// Returns the ingester and epoch.
     pub fn id(&self) -> &LogId {
         &self.id
     }
 
-    /// Makes sure that nothing is ever added; tells the number of the last segment, 0 if there is none. May be repeated.
+    /// Prevents any further appends. Returns the number of the last segment, or 0 if the epoch has no segments. Idempotent.
     pub async fn seal(&self) -> Result<u64, JournalError> {
         self.log.seal().await
     }
 
-    /// The segments with a number above `after`, in order. Damage comes as [`JournalError::Damaged`] in its place, and a gap
-    /// as [`JournalError::Missing`], which is damage unless blocks cover it; the stream goes on behind both.
-    /// [`JournalError::Vanished`] says that a peer has covered the segment meanwhile. Call [`seal`](Self::seal) before.
+    /// Streams the segments with a number above `after`, in order. Call [`seal`](Self::seal) first.
+    ///
+    /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless blocks
+    /// cover it. The stream continues after both. [`JournalError::Vanished`] means that a peer has covered the segment meanwhile.
     pub async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after).await?;
         let (clock, metrics, started) = (Arc::clone(&self.clock), self.metrics.clone(), self.clock.monotonic());
@@ -73,13 +74,13 @@ impl OldEpoch {
         Ok(segments.chain(measured.filter_map(|()| async { None })).boxed())
     }
 
-    /// Bytes it takes.
+    /// Returns the stored size of the epoch.
     pub async fn bytes(&self) -> Result<u64, JournalError> {
         self.log.bytes().await
     }
 
-    /// Deletes the segments, all of which must be covered. True if nothing of the epoch is left: then its watermarks may go. In a
-    /// bucket the tombstone stays for `log.tombstone-keep`, so call this again now and then.
+    /// Deletes the segments, which must all be covered by blocks. Returns true if nothing of the epoch is left, so that its watermarks can
+    /// be removed. In a bucket, the tombstone stays for `log.tombstone-keep`, so call this again periodically.
     pub async fn delete(&self) -> Result<bool, JournalError> {
         self.log.delete().await
     }

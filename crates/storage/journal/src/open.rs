@@ -1,4 +1,4 @@
-//! From the configuration to a place for logs.
+//! Opens the log store that the configuration names.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use prometheus::Registry;
 
 use crate::{FileLogStore, JournalConfig, JournalError, JournalMetrics, LogStore, ObjectLogStore};
 
-/// The log store that `log.url` names.
+/// Opens the log store that `log.url` names.
 pub fn open_log_store(
     config: &JournalConfig,
     bucket: &Bucket,
@@ -23,9 +23,9 @@ pub fn open_log_store(
     })
 }
 
-/// The folder that a value of `log.url` names; `None` for the bucket.
+/// Returns the folder that a value of `log.url` names, or `None` for the bucket.
 pub fn log_folder(url: &str) -> Result<Option<&Path>, JournalError> {
-    // The folder of the blocks is not known here, so the caller replaces an empty value if the log is beside them.
+    // The folder of the blocks is not known here. If the log belongs next to them, the caller has already replaced the empty value.
     if url == "bucket" || url.is_empty() {
         return Ok(None);
     }

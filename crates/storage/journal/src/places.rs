@@ -1,4 +1,4 @@
-//! Several places for logs as one, so that a server whose `log.url` has changed still reads what it wrote before
+//! Combines several log stores into one, so that a server whose `log.url` has changed still reads its earlier logs
 //! (docs/design/log.md#a-single-server).
 
 use std::collections::BTreeSet;
@@ -12,16 +12,16 @@ use ulid::Ulid;
 use crate::log::{Log, LogId, LogStore, OldLog};
 use crate::{JournalError, JournalMetrics};
 
-/// New epochs are created in the current place. Old ones are found wherever they are.
+/// A log store that creates new epochs in the current store, and finds old epochs in any of the stores.
 #[derive(Debug)]
 pub struct LogPlaces {
     current: Arc<dyn LogStore>,
-    /// With the current one.
+    /// All stores, including the current one.
     all: Vec<Arc<dyn LogStore>>,
 }
 
 impl LogPlaces {
-    /// No two of the stores may be the same place.
+    /// The stores must all be at different locations.
     pub fn new(current: Arc<dyn LogStore>, others: Vec<Arc<dyn LogStore>>) -> Self {
         let all = [Arc::clone(&current)].into_iter().chain(others).collect();
         Self { current, all }
@@ -70,7 +70,7 @@ impl LogStore for LogPlaces {
         self.current.create(log).await
     }
 
-    /// If the bucket is a folder, both kinds of log share their folders. So the place is the one that finds bytes of its own format.
+    /// If the bucket is a local folder, both kinds of log use the same subfolders. So pick the store that finds data in its own format.
     async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
         for place in &self.all {
             let old = place.old(log).await?;

@@ -1,7 +1,7 @@
-//! The segment: a group of batches made durable together (docs/formats/journal.md).
+//! The segment: a group of pushes that are made durable together (docs/formats/journal.md).
 //!
-//! The body is packed when a group is closed; number and epoch are stamped when it is written, because a failed write gives its
-//! number to the next group. Decoding never panics and never allocates more than the bytes at hand can hold.
+//! The body is encoded when a group is closed. The number and epoch are added only when it is written, because the next group reuses the
+//! number of a failed write. Decoding never panics, and never allocates more than the input can account for.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use flamelake_model::TenantId;
@@ -13,7 +13,7 @@ pub(crate) const HEADER_BYTES: usize = 44;
 pub(crate) const TRAILER_BYTES: usize = 4;
 /// First bytes of every segment.
 pub(crate) const MAGIC: [u8; 4] = *b"FLJS";
-/// Largest body, unpacked.
+/// Maximum size of a decompressed body.
 pub(crate) const BODY_BYTES_MAX: usize = 256 << 20;
 
 const VERSION: u8 = 1;
@@ -21,22 +21,22 @@ const KIND_SEGMENT: u8 = 1;
 const KIND_TOMBSTONE: u8 = 2;
 const CODEC_STORED: u8 = 0;
 const CODEC_LZ4: u8 = 1;
-/// LZ4 cannot unpack to more than this many times its input.
+/// The highest compression ratio that LZ4 can reach.
 const LZ4_RATIO_MAX: usize = 255;
-/// After a larger body, a packer gives its buffers back.
+/// After a larger body, a packer frees its buffers.
 const KEPT_BYTES_MAX: usize = 2 << 20;
 
-/// What one push brought for one tenant.
+/// The frames of one push for one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalEntry {
-    /// Whose it is.
+    /// The tenant that pushed the frames.
     pub tenant: TenantId,
-    /// Encoded frames, opaque here.
+    /// Encoded profile frames. The log does not interpret them.
     pub frames: Vec<Bytes>,
 }
 
 impl JournalEntry {
-    /// Bytes of all frames with what surrounds them; for limits.
+    /// Returns the encoded size of the entry, including framing. Limits are checked against it.
     pub fn bytes(&self) -> usize {
         8 + self.tenant.as_str().len() + self.frames.iter().map(|frame| 4 + frame.len()).sum::<usize>()
     }
@@ -47,23 +47,23 @@ impl JournalEntry {
 pub struct Segment {
     /// The epoch it was written in.
     pub epoch: Ulid,
-    /// Its number in the epoch.
+    /// The segment's number within the epoch.
     pub seq: u64,
     /// Name of the ingester.
     pub ingester: String,
-    /// A tombstone seals its log; it has no entries.
+    /// Whether this is a tombstone, which seals its log and has no entries.
     pub tombstone: bool,
-    /// In the order of arrival.
+    /// The entries, in order of arrival.
     pub entries: Vec<JournalEntry>,
 }
 
-/// Why bytes are no segment.
+/// Why bytes are not a valid segment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SegmentError {
-    /// Fewer bytes than the header or its lengths ask for.
+    /// The input is shorter than the header, or than the lengths in it.
     #[error("segment is cut short")]
     Truncated,
-    /// Not a segment at all.
+    /// The input does not start with the magic bytes.
     #[error("segment does not start with its magic")]
     Magic,
     /// Written by a later version.
@@ -78,7 +78,7 @@ pub enum SegmentError {
         /// `header` or `segment`.
         part: &'static str,
     },
-    /// Checksums match and the content is still impossible.
+    /// The checksums match, but the content is invalid.
     #[error("segment is malformed: {what}")]
     Malformed {
         /// What is wrong.
@@ -98,7 +98,7 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// Bytes of the whole segment.
+    /// Returns the size of the whole segment.
     pub(crate) fn total_bytes(&self) -> usize {
         HEADER_BYTES + self.stored_bytes + TRAILER_BYTES
     }
@@ -139,7 +139,7 @@ fn u32_at(bytes: &[u8; HEADER_BYTES], at: usize) -> u32 {
 }
 
 impl Segment {
-    /// The segment at the start of `bytes`; what follows it is ignored.
+    /// Decodes the segment at the start of `bytes`, and ignores what follows it.
     pub fn decode(bytes: &[u8]) -> Result<Self, SegmentError> {
         let header = check(bytes)?;
         let stored = &bytes[HEADER_BYTES..HEADER_BYTES + header.stored_bytes];
@@ -152,18 +152,18 @@ impl Segment {
         Ok(Self { epoch, seq, ingester, tombstone, entries })
     }
 
-    /// The bytes of a tombstone.
+    /// Encodes a tombstone.
     pub fn tombstone(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
         PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
     }
 
-    /// Is this a whole tombstone?
+    /// Whether `bytes` start with a valid tombstone.
     pub(crate) fn is_tombstone(bytes: &[u8]) -> bool {
         check(bytes).is_ok_and(|header| header.tombstone)
     }
 }
 
-/// Header and both checksums, without unpacking.
+/// Parses the header and verifies both checksums, without decompressing the body.
 pub(crate) fn check(bytes: &[u8]) -> Result<Header, SegmentError> {
     let header = Header::parse(bytes)?;
     let end = HEADER_BYTES + header.stored_bytes;
@@ -191,7 +191,7 @@ fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, SegmentError> {
     }
 }
 
-/// A body that is ready but for its number; the room for the header lies before it.
+/// An encoded body with space for the header in front. Only the epoch and segment number are still missing.
 #[derive(Debug)]
 pub(crate) struct PackedBody {
     bytes: BytesMut,
@@ -199,7 +199,7 @@ pub(crate) struct PackedBody {
     codec: u8,
 }
 
-/// Packs one body after the other in the same buffers. Fresh ones would be zeroed and paged in for each segment.
+/// Encodes and compresses bodies in reusable buffers. Fresh buffers would have to be zeroed and paged in for each segment.
 #[derive(Debug, Default)]
 pub(crate) struct Packer {
     raw: Vec<u8>,
@@ -207,7 +207,7 @@ pub(crate) struct Packer {
 }
 
 impl Packer {
-    /// Packs entries. The caller has seen to [`BODY_BYTES_MAX`].
+    /// Encodes and compresses entries. The caller must keep them within [`BODY_BYTES_MAX`].
     pub(crate) fn pack(&mut self, ingester: &str, entries: &[JournalEntry]) -> PackedBody {
         let Self { raw, compressed } = self;
         write_body(ingester, entries, raw);
@@ -236,7 +236,7 @@ impl PackedBody {
         Packer::default().pack(ingester, entries)
     }
 
-    /// The finished segment.
+    /// Adds the header and the checksum, and returns the finished segment.
     pub(crate) fn finish(self, epoch: Ulid, seq: u64) -> Bytes {
         self.stamp(KIND_SEGMENT, epoch, seq)
     }
@@ -260,7 +260,7 @@ impl PackedBody {
     }
 }
 
-/// Replaces the content of `raw`.
+/// Encodes the uncompressed body into `raw`, replacing its content.
 fn write_body(ingester: &str, entries: &[JournalEntry], raw: &mut Vec<u8>) {
     let mut tenants: Vec<&TenantId> = entries.iter().map(|entry| &entry.tenant).collect();
     tenants.sort_unstable();
@@ -286,7 +286,7 @@ fn write_body(ingester: &str, entries: &[JournalEntry], raw: &mut Vec<u8>) {
     }
 }
 
-/// A cursor over an unpacked body; frames are slices of it.
+/// A cursor over a decompressed body. Parsed frames are slices of it.
 struct Body {
     bytes: Bytes,
 }
@@ -312,7 +312,7 @@ impl Body {
         Ok((ingester, entries))
     }
 
-    /// A count and so many items of at least `item_bytes_min` bytes each.
+    /// Parses a count, followed by that number of items. `item_bytes_min` is used to reject an impossible count before allocating.
     fn list<T>(
         &mut self,
         item_bytes_min: usize,

@@ -1,4 +1,5 @@
-//! What every log must do: one suite for disk and bucket. `open` opens the same place again and again, as a restarted process does.
+//! The conformance suite that both the disk and the bucket implementation must pass. `open` reopens the same storage on each call, like a
+//! restarted process.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::{
     Apply, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, OldEpoch, Segment, older_epochs,
 };
 
-/// Runs all of it on an empty place. Panics at the first difference.
+/// Runs the whole suite on empty storage. Panics at the first failure.
 pub async fn run<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
     acknowledged_entries_come_back(&open).await;
     a_crash_loses_nothing_acknowledged(&open).await;
@@ -23,7 +24,7 @@ pub async fn run<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
     names_are_checked(&open).await;
 }
 
-/// A head that remembers.
+/// A fake head that records what is applied to it.
 #[derive(Debug, Default)]
 pub struct Head {
     applied: Mutex<Vec<(u64, JournalEntry)>>,
@@ -31,12 +32,12 @@ pub struct Head {
 }
 
 impl Head {
-    /// Everything applied, in order.
+    /// Returns all applied entries, in order.
     pub fn applied(&self) -> Vec<(u64, JournalEntry)> {
         self.applied.lock().clone()
     }
 
-    /// Epochs that began.
+    /// Returns the names of the epochs that have begun.
     pub fn epochs(&self) -> Vec<String> {
         self.epochs.lock().clone()
     }
@@ -52,13 +53,13 @@ impl Apply for Head {
     }
 }
 
-/// An entry whose one frame holds this text.
+/// Builds an entry with one frame that holds `text`.
 pub fn entry(tenant: &str, text: &str) -> JournalEntry {
     let tenant = TenantId::parse(tenant).expect("a valid tenant");
     JournalEntry { tenant, frames: vec![Bytes::copy_from_slice(text.as_bytes())] }
 }
 
-/// Text that does not pack.
+/// Generates incompressible text.
 pub fn noise(seed: u64, length: usize) -> String {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = || {
@@ -70,7 +71,7 @@ pub fn noise(seed: u64, length: usize) -> String {
     (0..length).map(|_| next()).collect()
 }
 
-/// A journal of ingester `one` and its head.
+/// Starts a journal for the ingester `one`, and returns it with its head.
 pub async fn start(store: &Arc<dyn LogStore>) -> (Journal, Arc<Head>) {
     let head = Arc::new(Head::default());
     let config = JournalConfig { flush_interval: std::time::Duration::from_micros(1), ..JournalConfig::default() };
@@ -78,13 +79,13 @@ pub async fn start(store: &Arc<dyn LogStore>) -> (Journal, Arc<Head>) {
     (journal, head)
 }
 
-/// Seals an epoch and reads all of it above `after`.
+/// Seals an epoch and reads all segments above `after`.
 pub async fn replay(epoch: &OldEpoch, after: u64) -> Vec<Result<Segment, JournalError>> {
     epoch.seal().await.unwrap();
     epoch.segments(after).await.unwrap().collect().await
 }
 
-/// The same, flattened to `(seq, entry)`; no damage allowed.
+/// Like [`replay`], flattened to `(seq, entry)`. Panics on damage.
 pub async fn replay_entries(epoch: &OldEpoch, after: u64) -> Vec<(u64, JournalEntry)> {
     let segments = replay(epoch, after).await;
     let entries = |segment: Result<Segment, JournalError>| {
@@ -188,7 +189,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     assert_eq!(old.seal().await.unwrap(), 3);
     assert_eq!(replay(&old, 0).await.len(), 3);
     if !store.renews() {
-        // A second handle stands for the owner that did not notice.
+        // The second handle simulates an owner that has not noticed the seal.
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(PutError::Ended(JournalError::Sealed { .. }))));
     }

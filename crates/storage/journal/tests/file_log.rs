@@ -1,4 +1,4 @@
-//! The log on a disk: the suite, and what only a disk can do.
+//! Tests of the log on a disk: the conformance suite, and failures that are specific to disks.
 #![allow(missing_docs)]
 
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ fn try_open(root: &Path, faults: &FileFaults) -> Result<Arc<dyn LogStore>, Journ
     Ok(Arc::new(store))
 }
 
-/// Opens as a restarted process does: the tasks of the one before may still be letting go.
+/// Opens the store like a restarted process. Retries, because tasks of the previous journal may still hold the lock.
 async fn open(root: &Path, faults: &FileFaults) -> Arc<dyn LogStore> {
     loop {
         match try_open(root, faults) {
@@ -47,7 +47,7 @@ async fn a_second_process_is_refused() {
     assert!(error.to_string().contains("in use by another process"), "{error}");
 }
 
-/// Writes `count` pushes, crashes, and tells the log's name and its files.
+/// Writes `count` pushes, simulates a crash, and returns the log's files.
 async fn crashed_log(root: &Path, count: usize) -> Vec<PathBuf> {
     let store = open(root, &FileFaults::default()).await;
     let (journal, _) = start(&store).await;
@@ -62,7 +62,7 @@ async fn crashed_log(root: &Path, count: usize) -> Vec<PathBuf> {
     files
 }
 
-/// Where the segments of a file begin, and the end of the last one.
+/// Returns the offset of each segment in a file, followed by the end of the last one.
 fn offsets(bytes: &[u8]) -> Vec<usize> {
     let mut offsets: Vec<usize> =
         bytes.windows(4).enumerate().filter(|(_, at)| at == b"FLJS").map(|(at, _)| at).collect();
@@ -101,7 +101,7 @@ async fn a_flipped_bit_in_the_middle_is_named_and_the_rest_read() {
     let file = crashed_log(dir.path(), 4).await.remove(0);
     let whole = std::fs::read(&file).unwrap();
     let offsets = offsets(&whole);
-    // Segment 1 is empty, 2 to 5 hold a push each: break segment 3.
+    // Segment 1 is empty, and segments 2 to 5 hold one push each. Corrupt segment 3.
     for at in offsets[2]..offsets[3] {
         let mut broken = whole.clone();
         broken[at] ^= 0x10;
@@ -161,7 +161,7 @@ async fn a_failed_sync_ends_the_epoch_and_the_next_push_begins_another() {
     assert_eq!(head.epochs(), [first.clone(), second.clone()]);
     let texts: Vec<_> = head.applied().into_iter().map(|(_, entry)| entry).collect();
     assert_eq!(texts, [entry("a", "before"), entry("a", "again")]);
-    // The ended epoch can be covered and goes.
+    // Once the ended epoch is covered, it is deleted.
     journal.delete_covered_of(&first, 2).await.unwrap();
     assert!(!dir.path().join(&first).exists());
     journal.close().await;
@@ -233,7 +233,7 @@ async fn limits_have_answers() {
     journal.append(entry("a", "goes on")).await.unwrap();
 }
 
-/// After a flush that covers all of it, the log takes no room, and what comes next is there after a crash.
+/// After a flush that covers the whole log, it takes no space, and later pushes still survive a crash.
 #[tokio::test]
 async fn a_covered_log_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The log in a bucket: the suite, and what only a bucket can do.
+//! Tests of the log in a bucket: the conformance suite, and failures that are specific to object stores.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
@@ -57,7 +57,7 @@ async fn unclear_puts_are_resolved_without_gaps_or_repeats() {
     }
 }
 
-/// A name that can be neither created nor read, as some servers leave it when they are killed amid a create.
+/// Some object stores leave a name that can be neither created nor read when they are killed during a create.
 #[tokio::test(start_paused = true)]
 async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     let (bucket, faults) = faulty_bucket();
@@ -89,7 +89,7 @@ async fn an_owner_that_is_sealed_fails_what_waits_and_says_so() {
     assert_eq!(head.applied(), [(2, entry("a", "mine"))]);
 }
 
-/// An owner that pushes and several peers that seal, all at once: what was acknowledged is what every peer reads.
+/// The owner pushes while several peers seal the log. Every peer must read exactly what was acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn racing_sealers_agree_with_the_owner() {
     for round in 0..30 {
@@ -137,7 +137,7 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     }
     let id = LogId::parse(&journal.log_name()).unwrap();
     let key = |seq: u64| format!("log/{}/{seq:020}", id.name());
-    // A sealer that slept since segment 2 was the highest, writing into names that were deleted: void.
+    // A sealer that was suspended since segment 2 was the highest puts its tombstone on a deleted name, so it is void.
     journal.delete_covered(4).await.unwrap();
     bucket.put(&key(3), Segment::tombstone("one", id.epoch, 3)).await.unwrap();
     let epoch = OldEpoch::open(&store, id.clone()).await.unwrap();
@@ -175,10 +175,10 @@ async fn a_put_after_a_long_sleep_does_not_count() {
     let id = LogId { ingester: "one".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
     let log = store.create(&id).await.unwrap();
     log.put(1, Segment::tombstone("one", id.epoch, 1)).await.unwrap();
-    // Idle for long, but the chain is looked at again first: counts.
+    // After a long idle time the owner lists the chain first, so the put counts.
     clock.advance(KEEP);
     log.put(2, Segment::tombstone("one", id.epoch, 2)).await.unwrap();
-    // The chain ends elsewhere: somebody took over and cleaned up.
+    // The chain no longer ends where the owner expects: another process took over and cleaned up.
     clock.advance(KEEP);
     bucket.delete(&format!("log/{}/{:020}", id.name(), 2)).await.unwrap();
     assert!(matches!(
@@ -190,7 +190,7 @@ async fn a_put_after_a_long_sleep_does_not_count() {
 #[tokio::test]
 async fn a_tombstone_outlives_its_log() {
     let bucket = Bucket::in_memory();
-    // The store in memory stamps objects with the machine's time.
+    // The in-memory store timestamps objects with the system clock.
     let clock = FakeClock::at_unix_nanos(flamelake_runtime::clock::Clock::unix_nanos(&*SystemClock::shared()));
     let store = store_on(&bucket, SystemClock::shared());
     let (journal, _) = start(&store).await;

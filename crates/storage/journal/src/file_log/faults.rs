@@ -1,11 +1,11 @@
-//! A disk that fails when told: for tests of what a real disk rarely does.
+//! Fault injection for the log on a disk, to test failures that real disks rarely show.
 
 use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// Planned failures of the log's disk; clones share them.
+/// The failures to inject into the log's disk. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct FileFaults {
     plan: Arc<Mutex<Plan>>,
@@ -18,12 +18,12 @@ struct Plan {
 }
 
 impl FileFaults {
-    /// The next `times` syncs fail.
+    /// Makes the next `times` syncs fail.
     pub fn fail_syncs(&self, times: usize) {
         self.plan.lock().syncs = times;
     }
 
-    /// Is the disk full from now on?
+    /// Sets whether writes fail because the disk is full.
     pub fn set_full(&self, full: bool) {
         self.plan.lock().full = full;
     }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use crate::JournalError;
 use crate::log::LogId;
 
-/// Where damaged files are kept.
+/// The subfolder that keeps damaged files.
 pub(super) const DAMAGED: &str = "damaged";
 
-/// Makes a folder and its parents, and syncs each new one's parent.
+/// Creates a folder and any missing parents, and syncs the parent of each new folder.
 pub(super) fn create_durable(path: &Path) -> Result<(), JournalError> {
     if path.is_dir() {
         return Ok(());
@@ -35,12 +35,12 @@ pub(super) fn sync_folder(path: &Path) -> Result<(), JournalError> {
     sync().map_err(|error| JournalError::io("sync the folder", path, error))
 }
 
-/// Names of the folders in a folder, sorted; none if it is absent.
+/// Returns the sorted names of the subfolders. A missing folder counts as empty.
 pub(super) fn folders(path: &Path) -> Result<Vec<String>, JournalError> {
     entries(path, |entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
 }
 
-/// Files of an epoch with their first numbers, ascending; none if it is absent.
+/// Returns the files of an epoch with their first segment numbers, ascending. A missing folder counts as empty.
 pub(super) fn files(path: &Path) -> Result<Vec<(u64, PathBuf)>, JournalError> {
     let names = entries(path, |_| true)?;
     let first = |name: &String| name.strip_suffix(".log").filter(|stem| stem.len() == 20)?.parse().ok();
@@ -71,8 +71,8 @@ fn entries(path: &Path, keep: impl Fn(&fs::DirEntry) -> bool) -> Result<Vec<Stri
     Ok(names)
 }
 
-/// Keeps a damaged file under another name, so that deleting the epoch does not take it along.
-pub(super) fn set_aside(root: &Path, log: &LogId, file: &Path) -> Result<PathBuf, JournalError> {
+/// Hard-links a damaged file into the folder `damaged`, so that it survives the deletion of its epoch.
+pub(super) fn preserve_damaged(root: &Path, log: &LogId, file: &Path) -> Result<PathBuf, JournalError> {
     let folder = root.join(DAMAGED);
     create_durable(&folder)?;
     let name = file.file_name().unwrap_or_default().to_string_lossy();

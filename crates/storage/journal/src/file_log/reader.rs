@@ -1,4 +1,4 @@
-//! Epochs whose owner is gone: cut the torn tail, seal, read, delete.
+//! Seals, reads and deletes epochs on a disk that no longer have an owner.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -16,20 +16,20 @@ use crate::log::{LogId, OldLog, SegmentStream};
 use crate::segment::{self, MAGIC};
 use crate::{JournalError, Segment, SegmentError};
 
-/// What stands in a file, in order.
+/// A part of a log file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Item {
-    /// A whole segment.
+    /// A valid segment.
     Record { offset: usize, bytes: usize, seq: u64 },
-    /// Bytes that are none, with a whole one behind them in the same file.
+    /// Invalid bytes that are followed by a valid segment in the same file.
     Broken { offset: usize },
 }
 
-/// A file taken apart.
+/// A file, split into its parts.
 #[derive(Debug, Default)]
 struct Scan {
     items: Vec<Item>,
-    /// End of the last whole segment. What follows is reserved space, a torn record, or damage if a later file has whole ones.
+    /// End of the last valid segment. What follows is preallocated space or a torn record. It is damage if a later file has valid segments.
     end: usize,
 }
 
@@ -57,7 +57,8 @@ impl Scan {
     }
 }
 
-/// The first whole segment of this epoch at or after `from`, with a higher number: offset, size, number.
+/// Finds the first valid segment at or after `from` that belongs to this epoch and has a number above `last_seq`. Returns its offset, size
+/// and number.
 fn next_record(bytes: &[u8], from: usize, epoch: Ulid, last_seq: u64) -> Option<(usize, usize, u64)> {
     let mut at = from;
     loop {
@@ -72,7 +73,7 @@ fn next_record(bytes: &[u8], from: usize, epoch: Ulid, last_seq: u64) -> Option<
     }
 }
 
-/// See the module.
+/// An epoch on a disk that is no longer being written.
 pub(super) struct OldFileLog {
     shared: Arc<Shared>,
     id: LogId,
@@ -129,7 +130,8 @@ impl OldLog for OldFileLog {
     }
 }
 
-/// Cuts the torn tail, then ends the log with a tombstone; in this order, so that the tail never has a whole record behind it.
+/// Truncates the torn tail, then appends a tombstone. In the opposite order, a valid record would follow the tail and make it look like
+/// damage.
 fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
     let folder = shared.epoch_folder(id);
     let mut files = folder::files(&folder)?;
@@ -152,7 +154,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
         let sealed = end_log(shared, id, &path, &bytes, scan.end, seq, newest);
         return match sealed {
             Ok(()) => Ok(seq),
-            // Nobody else writes here: the end mark can wait for the next start, and what is there can be read.
+            // No other process writes to this folder, so the tombstone can wait for the next start. The log can be read meanwhile.
             Err(error @ JournalError::OutOfSpace { .. }) => {
                 tracing::warn!(log = %id.name(), error = &error as &dyn std::error::Error, "the log is left without its end mark");
                 Ok(seq)
@@ -163,7 +165,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
     Ok(0)
 }
 
-/// Cuts a file behind its last whole record and puts the tombstone there.
+/// Truncates a file after its last valid record and appends the tombstone.
 fn end_log(
     shared: &Shared,
     id: &LogId,
@@ -174,22 +176,23 @@ fn end_log(
     newest: bool,
 ) -> Result<(), JournalError> {
     if is_torn(&bytes[end..]) {
-        cut_off(shared, id, path, end, newest)?;
+        report_torn_tail(shared, id, path, end, newest)?;
     }
     end_file(path, end as u64, &Segment::tombstone(&id.ingester, id.epoch, seq + 1))
 }
 
-/// Says what is cut. Behind a file that was rotated only acknowledged records stand, so a broken end of one is damage.
-fn cut_off(shared: &Shared, id: &LogId, path: &Path, offset: usize, newest: bool) -> Result<(), JournalError> {
+/// Reports the bytes that are about to be truncated. A rotated file holds only acknowledged records, so a broken tail in any file but the
+/// newest is damage.
+fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, newest: bool) -> Result<(), JournalError> {
     if newest {
         tracing::info!(log = %id.name(), file = %path.display(), offset, "the torn end of the log is cut off");
         return Ok(());
     }
     shared.metrics.damaged_records.inc();
-    // A copy, not a link: this file is about to be cut.
+    // Make a copy first: a hard link would be truncated together with this file.
     let kept = path.with_extension("damaged");
     fs::copy(path, &kept).map_err(|error| JournalError::io("set aside", path, error))?;
-    let kept_as = folder::set_aside(&shared.root, id, &kept)?;
+    let kept_as = folder::preserve_damaged(&shared.root, id, &kept)?;
     fs::remove_file(&kept).map_err(|error| JournalError::io("set aside", path, error))?;
     tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "the end of a full file of the log is damaged");
     Ok(())
@@ -204,7 +207,7 @@ fn end_file(path: &Path, end: u64, tombstone: &[u8]) -> Result<(), JournalError>
         let file = File::options().write(true).open(path)?;
         file.set_len(end)?;
         file.sync_all()?;
-        // Half an end mark would look like a torn record.
+        // Remove a partly written tombstone, which would look like a torn record.
         file.write_all_at(tombstone, end).inspect_err(|_| drop(file.set_len(end)))?;
         file.sync_all()
     };
@@ -215,14 +218,14 @@ fn read(path: &Path) -> Result<Bytes, JournalError> {
     fs::read(path).map(Bytes::from).map_err(|error| JournalError::io("read", path, error))
 }
 
-/// One file in memory at a time.
+/// Streams the segments of an epoch, with one file in memory at a time.
 struct Reader {
     shared: Arc<Shared>,
     id: LogId,
     after: u64,
     files: VecDeque<(u64, PathBuf)>,
     open: Option<OpenFile>,
-    /// Number of the last whole segment; none at the start and right behind named damage.
+    /// Number of the last valid segment. `None` at the start and right after reported damage, where a gap is expected.
     previous: Option<u64>,
 }
 
@@ -267,7 +270,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Consumes the item, unless damage stands before it.
+    /// Consumes the item. If there is a gap before it, reports the gap and leaves the item for the next call.
     fn visit(&mut self, item: Item) -> Option<Result<Segment, JournalError>> {
         let open = self.open.as_mut()?;
         match item {
@@ -301,7 +304,7 @@ impl Reader {
     fn damage(&self, offset: usize, reason: String) -> JournalError {
         self.shared.metrics.damaged_records.inc();
         let path = self.open.as_ref().map(|open| open.path.clone()).unwrap_or_default();
-        let place = match folder::set_aside(&self.shared.root, &self.id, &path) {
+        let place = match folder::preserve_damaged(&self.shared.root, &self.id, &path) {
             Ok(kept) => format!("{} (kept as {})", path.display(), kept.display()),
             Err(error) => format!("{} (no copy was kept: {error})", path.display()),
         };

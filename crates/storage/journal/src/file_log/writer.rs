@@ -1,4 +1,4 @@
-//! The thread that owns the files of the open epoch: write, sync, rotate, delete.
+//! The thread that owns the files of the open epoch. It writes, syncs, rotates and deletes them.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -15,14 +15,14 @@ use super::{Shared, folder};
 use crate::log::{LogId, PutError};
 use crate::{JournalError, Segment};
 
-/// Space is reserved in steps of this size, so that most syncs need not write the file's metadata.
+/// Space is preallocated in steps of up to this size, so that most syncs do not have to write the file's metadata.
 const ALLOCATE_STEP_BYTES: u64 = 8 << 20;
-/// The first step.
+/// Size of the first preallocation.
 const ALLOCATE_FIRST_BYTES: u64 = 256 << 10;
-/// An open file that is covered whole is left for a new one only above this size: a new file costs two syncs.
-const LEAVE_BYTES: u64 = 1 << 20;
+/// A fully covered open file is rotated only above this size, because a new file costs two syncs.
+const ROTATE_COVERED_BYTES_MIN: u64 = 1 << 20;
 
-/// What the handle asks for.
+/// A request from the `FileLog` handle to the writer thread.
 pub(super) enum Command {
     Put { seq: u64, bytes: Bytes, reply: oneshot::Sender<Result<(), PutError>> },
     Delete { through: u64, reply: oneshot::Sender<Result<(), JournalError>> },
@@ -35,31 +35,31 @@ pub(super) struct Writer {
     id: LogId,
     folder: PathBuf,
     file: Option<OpenFile>,
-    /// First numbers of all files, ascending; the last one is open.
-    firsts: VecDeque<u64>,
-    /// Last durable number.
+    /// The first segment number of each file, ascending. The last file is open.
+    first_seqs: VecDeque<u64>,
+    /// Number of the last durable segment.
     last: u64,
-    /// Why nothing more may be written.
+    /// If set, the epoch has ended for this reason and accepts no more writes.
     ended: Option<String>,
 }
 
 struct OpenFile {
     file: File,
     path: PathBuf,
-    /// Where the next segment goes.
+    /// Offset at which the next segment is written.
     end: u64,
-    /// Reserved up to here.
+    /// Offset up to which space is preallocated.
     allocated: u64,
 }
 
 impl Writer {
     pub(super) fn new(shared: Arc<Shared>, id: LogId, folder: PathBuf) -> Self {
-        Self { shared, id, folder, file: None, firsts: VecDeque::new(), last: 0, ended: None }
+        Self { shared, id, folder, file: None, first_seqs: VecDeque::new(), last: 0, ended: None }
     }
 
-    /// Serves until the handle is gone.
+    /// Executes commands until the handle is dropped.
     pub(super) fn run(mut self, queue: &Receiver<Command>) {
-        // A caller that went away needs no answer.
+        // Sending a reply fails only if the caller was cancelled, so the result is ignored.
         while let Ok(command) = queue.recv() {
             match command {
                 Command::Put { seq, bytes, reply } => drop(reply.send(self.put(seq, &bytes))),
@@ -84,7 +84,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Begins the file whose first segment is `seq`. Nothing is reserved yet: even a full disk has room for an empty file.
+    /// Starts a new file whose first segment is `seq`. No space is preallocated yet, because even a full disk has room for an empty file.
     fn rotate(&mut self, seq: u64) -> Result<(), PutError> {
         let path = self.folder.join(folder::file_name(seq));
         let open = || -> io::Result<OpenFile> {
@@ -94,16 +94,16 @@ impl Writer {
             Ok(OpenFile { file, path: path.clone(), end: 0, allocated: 0 })
         };
         let opened = open().map_err(|error| {
-            // Nothing of it was acknowledged; a leftover would only be an empty file.
+            // Nothing in the file was acknowledged. If removing it fails, only an empty file remains.
             let _ = fs::remove_file(&path);
             PutError::NotWritten(self.write_failed(&path, error))
         })?;
         folder::sync_folder(&self.folder).map_err(|error| self.end(error.to_string()))?;
         if let Some(full) = self.file.replace(opened) {
-            // Gives back what was reserved and not used; readers do not mind if this is lost.
+            // Release the unused preallocated space. Readers cope with it if this fails.
             let _ = full.file.set_len(full.end);
         }
-        self.firsts.push_back(seq);
+        self.first_seqs.push_back(seq);
         Ok(())
     }
 
@@ -114,9 +114,9 @@ impl Writer {
         let write = |open: &mut OpenFile| -> io::Result<()> {
             faults.before_write()?;
             if needed > open.allocated {
-                // A little at first: most logs of a quiet server stay small.
+                // Start with small steps, because most logs of a quiet server stay small.
                 let step = needed.clamp(ALLOCATE_FIRST_BYTES, ALLOCATE_STEP_BYTES);
-                // On a small disk, a whole step would take the reserve that cleanup needs.
+                // On a small disk, a whole step would use up the reserve that cleanup needs.
                 let step = fs4::available_space(&open.path).map_or(step, |free| step.min(free / 32).max(1));
                 open.allocated =
                     allocate(&open.file, needed.next_multiple_of(step)).or_else(|_| allocate(&open.file, needed))?;
@@ -125,12 +125,12 @@ impl Writer {
         };
         match write(open) {
             Ok(()) => Ok(()),
-            Err(error) => Err(self.take_back(error)),
+            Err(error) => Err(self.undo_write(error)),
         }
     }
 
-    /// Cuts off what a failed write may have left, so that its number can be used again.
-    fn take_back(&mut self, cause: io::Error) -> PutError {
+    /// Truncates what a failed write may have left, so that its segment number can be reused.
+    fn undo_write(&mut self, cause: io::Error) -> PutError {
         let open = self.file.as_mut().expect("written to");
         open.allocated = open.end;
         let path = open.path.clone();
@@ -140,7 +140,7 @@ impl Writer {
         }
     }
 
-    /// Only now the segment counts: `end` moves past it.
+    /// Makes the written segment durable. Only then does `end` move past it.
     fn sync(&mut self, written: u64) -> Result<(), PutError> {
         let open = self.file.as_mut().expect("written to");
         let clock = &self.shared.clock;
@@ -152,12 +152,12 @@ impl Writer {
                 open.end += written;
                 Ok(())
             }
-            // Not tried again: the kernel may have dropped the pages and call the next sync a success.
+            // Do not retry: the kernel may have dropped the dirty pages and would report the next sync as a success.
             Err(error) => Err(self.end(format!("sync failed: {error}"))),
         }
     }
 
-    /// The next segment begins a new file.
+    /// Makes the next segment start a new file.
     fn cut(&mut self) -> Result<(), JournalError> {
         if let Some(reason) = &self.ended {
             return Err(self.epoch_ended(reason.clone()));
@@ -178,15 +178,15 @@ impl Writer {
         Ok(())
     }
 
-    /// A file may go when the next one begins at or below what is covered, plus one. The open one is left for a new one when all of it
-    /// is covered: after a flush nothing of the log is left.
+    /// Deletes the files whose segments are all at or below `seq`, that is, whose successor starts at or below `seq + 1`. A large open file
+    /// that is fully covered is rotated first, so that a flush frees the whole log.
     fn delete_through(&mut self, seq: u64) -> Result<(), JournalError> {
         let is_covered = self.ended.is_none() && seq >= self.last;
-        if is_covered && self.file.as_ref().is_some_and(|open| open.end > LEAVE_BYTES) {
+        if is_covered && self.file.as_ref().is_some_and(|open| open.end > ROTATE_COVERED_BYTES_MIN) {
             self.rotate(self.last + 1)?;
         }
         let mut deleted = false;
-        while let (Some(first), Some(next)) = (self.firsts.front(), self.firsts.get(1)) {
+        while let (Some(first), Some(next)) = (self.first_seqs.front(), self.first_seqs.get(1)) {
             if *next > seq.saturating_add(1) {
                 break;
             }
@@ -196,7 +196,7 @@ impl Writer {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(JournalError::io("delete", &path, error)),
             }
-            self.firsts.pop_front();
+            self.first_seqs.pop_front();
             deleted = true;
         }
         if deleted { folder::sync_folder(&self.folder) } else { Ok(()) }
@@ -222,7 +222,8 @@ impl Writer {
     }
 }
 
-/// Reserves space up to `bytes`; where the file system cannot, nothing is reserved and writes find out themselves.
+/// Preallocates the file up to `bytes`. If the file system does not support that, returns `u64::MAX`, and a full disk shows up in the
+/// writes.
 fn allocate(file: &File, bytes: u64) -> io::Result<u64> {
     match fs4::FileExt::allocate(file, bytes) {
         Ok(()) => Ok(bytes),

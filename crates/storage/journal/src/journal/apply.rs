@@ -1,33 +1,33 @@
-//! The third stage: in order to the head, then the acknowledgement.
+//! The third stage: applies durable segments to the head in order, then acknowledges their pushes.
 
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::{Apply, Waiting};
+use super::{Apply, PendingPush};
 use crate::JournalError;
 
 /// What the write stage reports, in order.
-pub(super) enum Durable {
+pub(super) enum DurableEvent {
     Epoch { log: String },
-    Segment { log: String, seq: u64, waiting: Vec<Waiting> },
+    Segment { log: String, seq: u64, waiting: Vec<PendingPush> },
 }
 
-pub(super) async fn run(apply: Arc<dyn Apply>, mut durable: mpsc::Receiver<Durable>) {
+pub(super) async fn run(apply: Arc<dyn Apply>, mut durable: mpsc::Receiver<DurableEvent>) {
     while let Some(durable) = durable.recv().await {
         match durable {
-            Durable::Epoch { log } => apply.epoch_began(&log),
-            Durable::Segment { log, seq, waiting } => apply_segment(&apply, log, seq, waiting).await,
+            DurableEvent::Epoch { log } => apply.epoch_began(&log),
+            DurableEvent::Segment { log, seq, waiting } => apply_segment(&apply, log, seq, waiting).await,
         }
     }
 }
 
-async fn apply_segment(apply: &Arc<dyn Apply>, log: String, seq: u64, waiting: Vec<Waiting>) {
+async fn apply_segment(apply: &Arc<dyn Apply>, log: String, seq: u64, waiting: Vec<PendingPush>) {
     let mut entries = Vec::with_capacity(waiting.len());
     let mut acknowledge = Vec::with_capacity(waiting.len());
-    for Waiting { entry, done, room, place } in waiting {
+    for PendingPush { entry, done, bytes_permit, slot_permit } in waiting {
         entries.extend(Some(entry).filter(|entry| !entry.frames.is_empty()));
-        acknowledge.push((done, (room, place)));
+        acknowledge.push((done, (bytes_permit, slot_permit)));
     }
     let head = Arc::clone(apply);
     let applied = flamelake_runtime::spawn_blocking(move || head.apply(seq, entries)).await;
@@ -39,7 +39,7 @@ async fn apply_segment(apply: &Arc<dyn Apply>, log: String, seq: u64, waiting: V
         }
     };
     for (done, _queued) in acknowledge {
-        // Nobody listens if the caller went away; the entry stays.
+        // The caller may have been cancelled. Its entry stays in the log and the head.
         let _ = done.send(result.clone());
     }
 }

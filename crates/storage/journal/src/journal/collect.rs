@@ -1,8 +1,8 @@
-//! The first stage: which pushes share a segment.
+//! The first stage: decides which pushes share a segment.
 //!
-//! A group is closed when the write before it is done and `log.flush-interval` has passed since that one began: a lone push goes at
-//! once, a crowd shares. With `log.flush-bytes` waiting it is closed and packed while the write before it is still in flight. What does not fit
-//! waits for the next one, in lines by tenant.
+//! A group is closed when the previous write has finished and `log.flush-interval` has passed since that write began. A lone push is
+//! therefore written at once, while concurrent pushes share a segment. If `log.flush-bytes` are waiting, the group is closed and encoded
+//! while the previous write is still in flight. Pushes that do not fit wait for the next group, in one queue per tenant.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -12,27 +12,27 @@ use flamelake_runtime::clock::SharedClock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::lines::Lines;
-use super::{Shared, Waiting};
+use super::fair_queue::FairQueue;
+use super::{PendingPush, Shared};
 use crate::JournalEntry;
 use crate::segment::{PackedBody, Packer};
 
-/// Smaller groups are packed on the spot: handing them to another thread would cost more.
+/// Groups up to this size are encoded inline, because handing them to another thread would cost more.
 const PACK_INLINE_BYTES: usize = 64 << 10;
-/// Larger groups would not fit a segment.
+/// Upper limit of `log.flush-bytes`. Larger groups would not fit in a segment.
 const FLUSH_BYTES_MAX: usize = 64 << 20;
 
 /// A closed group on its way to the log.
 pub(super) struct Group {
     pub(super) packed: PackedBody,
-    pub(super) waiting: Vec<Waiting>,
-    /// Given back when the write is done: then the next group may be closed.
+    pub(super) waiting: Vec<PendingPush>,
+    /// Released when the write has finished, which allows the next group to be closed.
     pub(super) turn: OwnedSemaphorePermit,
 }
 
 pub(super) async fn run(
     shared: Arc<Shared>,
-    mut queue: mpsc::Receiver<Waiting>,
+    mut queue: mpsc::Receiver<PendingPush>,
     to_write: mpsc::Sender<Group>,
     stop: CancellationToken,
 ) {
@@ -46,19 +46,19 @@ pub(super) async fn run(
         0 => shared.store.flush_bytes(),
         bytes => bytes.min(FLUSH_BYTES_MAX),
     };
-    let (mut lines, mut not_before) = (Lines::new(), Duration::ZERO);
+    let (mut fair_queue, mut not_before) = (FairQueue::new(), Duration::ZERO);
     let mut packer = Packer::default();
     loop {
-        if lines.is_empty() {
+        if fair_queue.is_empty() {
             let Some(first) = next(&mut queue, &stop).await else { return };
-            enqueue(&mut lines, first);
+            enqueue(&mut fair_queue, first);
         } else if stop.is_cancelled() {
             queue.close();
         }
         let ready = turn(&turns, &clock, not_before);
         let mut ready = std::pin::pin!(ready);
-        let mut turn = gather(&mut lines, &mut queue, flush_bytes, ready.as_mut()).await;
-        let (waiting, packed) = pack(&mut packer, &shared.ingester, lines.take(flush_bytes)).await;
+        let mut turn = gather(&mut fair_queue, &mut queue, flush_bytes, ready.as_mut()).await;
+        let (waiting, packed) = pack(&mut packer, &shared.ingester, fair_queue.take(flush_bytes)).await;
         if turn.is_none() {
             turn = ready.await;
         }
@@ -70,13 +70,13 @@ pub(super) async fn run(
     }
 }
 
-fn enqueue(lines: &mut Lines<Waiting>, waiting: Waiting) {
+fn enqueue(fair_queue: &mut FairQueue<PendingPush>, waiting: PendingPush) {
     let (tenant, bytes) = (waiting.entry.tenant.clone(), waiting.entry.bytes());
-    lines.push(&tenant, bytes, waiting);
+    fair_queue.push(&tenant, bytes, waiting);
 }
 
-/// The next push; after a stop, those that were accepted before it.
-async fn next(queue: &mut mpsc::Receiver<Waiting>, stop: &CancellationToken) -> Option<Waiting> {
+/// Waits for the next push. After a stop, returns only pushes that were accepted before it.
+async fn next(queue: &mut mpsc::Receiver<PendingPush>, stop: &CancellationToken) -> Option<PendingPush> {
     tokio::select! {
         biased;
         waiting = queue.recv() => return waiting,
@@ -93,26 +93,26 @@ async fn turn(turns: &Arc<Semaphore>, clock: &SharedClock, not_before: Duration)
     Arc::clone(turns).acquire_owned().await.ok()
 }
 
-/// Takes what comes until it is this group's turn, or enough waits.
+/// Queues arriving pushes until it is this group's turn to be written. Returns `None` earlier if `flush_bytes` are waiting.
 async fn gather(
-    lines: &mut Lines<Waiting>,
-    queue: &mut mpsc::Receiver<Waiting>,
+    fair_queue: &mut FairQueue<PendingPush>,
+    queue: &mut mpsc::Receiver<PendingPush>,
     flush_bytes: usize,
     mut ready: std::pin::Pin<&mut impl Future<Output = Option<OwnedSemaphorePermit>>>,
 ) -> Option<OwnedSemaphorePermit> {
     let mut open = true;
     loop {
-        // Also what comes when there is enough: whose turn it is, is not a matter of who came first.
+        // Drain the channel even if the group is already full, so that the fair queue decides who is next, not the order of arrival.
         while let Ok(next) = queue.try_recv() {
-            enqueue(lines, next);
+            enqueue(fair_queue, next);
         }
-        if lines.bytes() >= flush_bytes {
+        if fair_queue.bytes() >= flush_bytes {
             return None;
         }
         tokio::select! {
             biased;
             next = queue.recv(), if open => match next {
-                Some(next) => enqueue(lines, next),
+                Some(next) => enqueue(fair_queue, next),
                 None => open = false,
             },
             turn = ready.as_mut() => return turn,
@@ -120,9 +120,9 @@ async fn gather(
     }
 }
 
-async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<Waiting>) -> (Vec<Waiting>, PackedBody) {
+async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
     let bytes: usize = waiting.iter().map(|waiting| waiting.entry.bytes()).sum();
-    // Frames are shared, not copied. An entry without any only asks for a segment.
+    // Cloning shares the frames instead of copying them. An entry without frames only forces a segment to be written.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());
     let entries: Vec<JournalEntry> = entries.filter(|entry| !entry.frames.is_empty()).collect();
     if bytes <= PACK_INLINE_BYTES {

@@ -1,12 +1,12 @@
-//! How much log no block covers yet.
+//! Tracks how many bytes of the log are not yet covered by blocks.
 
 use std::collections::VecDeque;
 
-/// Neighbouring segments are counted together up to this size, so that the list stays short.
+/// Consecutive segments are counted together up to this size, so that the list stays short.
 const STEP_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default)]
-pub(super) struct Uncovered {
+pub(super) struct UncoveredBytes {
     steps: VecDeque<Step>,
     bytes: u64,
 }
@@ -18,7 +18,7 @@ struct Step {
     bytes: u64,
 }
 
-impl Uncovered {
+impl UncoveredBytes {
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }

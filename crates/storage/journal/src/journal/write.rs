@@ -1,4 +1,4 @@
-//! The second stage: one put in flight, numbers without gaps, a new epoch after one ended.
+//! The second stage: writes one segment at a time, numbers segments without gaps, and begins a new epoch after one has ended.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,20 +9,20 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use ulid::Ulid;
 
-use super::apply::Durable;
+use super::apply::DurableEvent;
 use super::collect::Group;
-use super::{Late, OpenEpoch, Shared, Waiting};
+use super::{Late, OpenEpoch, PendingPush, Shared};
 use crate::JournalError;
 use crate::log::{LogId, LogStore, PutError};
 use crate::segment::PackedBody;
 
-/// A new epoch is tried at most this often.
+/// Minimum time between attempts to begin a new epoch.
 const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(
     shared: Arc<Shared>,
     mut groups: mpsc::Receiver<Group>,
-    to_apply: mpsc::Sender<Durable>,
+    to_apply: mpsc::Sender<DurableEvent>,
     stop: CancellationToken,
 ) {
     let open = shared.open.lock().clone();
@@ -32,8 +32,8 @@ pub(super) async fn run(
         drop(turn);
         match written {
             Ok(seq) => {
-                // The apply stage ends after this one only.
-                let _ = writer.to_apply.send(Durable::Segment { log: writer.log_name(), seq, waiting }).await;
+                // This cannot fail, because the apply stage outlives this one.
+                let _ = writer.to_apply.send(DurableEvent::Segment { log: writer.log_name(), seq, waiting }).await;
             }
             Err(error) => {
                 for waiting in waiting {
@@ -49,7 +49,7 @@ pub(super) async fn run(
 
 struct Writer {
     shared: Arc<Shared>,
-    to_apply: mpsc::Sender<Durable>,
+    to_apply: mpsc::Sender<DurableEvent>,
     state: State,
 }
 
@@ -70,11 +70,11 @@ impl Writer {
         self.shared.open.lock().id.name()
     }
 
-    /// Writes one segment and tells its number.
-    async fn write(&mut self, packed: PackedBody, waiting: &[Waiting]) -> Result<u64, JournalError> {
+    /// Writes one segment and returns its number.
+    async fn write(&mut self, packed: PackedBody, waiting: &[PendingPush]) -> Result<u64, JournalError> {
         if let State::Ended { error, tried_at } = &self.state {
             let (error, tried_at) = (error.clone(), *tried_at);
-            self.begin_again(error, tried_at).await?;
+            self.restart_epoch(error, tried_at).await?;
         }
         let State::Open { open, last } = &mut self.state else { return Err(JournalError::Closed) };
         let seq = *last + 1;
@@ -111,8 +111,8 @@ impl Writer {
         }
     }
 
-    /// On a disk, a new epoch; elsewhere the owner must register anew first.
-    async fn begin_again(&mut self, error: JournalError, tried_at: Option<Duration>) -> Result<(), JournalError> {
+    /// Begins a new epoch if the log is on a disk. In a bucket it fails, because the owner must first register again.
+    async fn restart_epoch(&mut self, error: JournalError, tried_at: Option<Duration>) -> Result<(), JournalError> {
         let Shared { store, ingester, .. } = &*self.shared;
         let now = store.clock().monotonic();
         if !store.renews() || tried_at.is_some_and(|tried_at| now < tried_at + BEGIN_PAUSE) {
@@ -123,7 +123,7 @@ impl Writer {
                 tracing::info!(log = %open.id.name(), "a new epoch of the log began");
                 *self.shared.open.lock() = open.clone();
                 self.shared.durable.store(1, Ordering::Release);
-                let _ = self.to_apply.send(Durable::Epoch { log: open.id.name() }).await;
+                let _ = self.to_apply.send(DurableEvent::Epoch { log: open.id.name() }).await;
                 self.state = State::Open { open, last: 1 };
                 Ok(())
             }
@@ -137,13 +137,13 @@ impl Writer {
     async fn close(&mut self) {
         let State::Open { open, last } = &self.state else { return };
         if let Err(error) = open.log.close(last + 1).await {
-            // The next start seals it.
+            // The next start seals the log.
             tracing::warn!(log = %open.id.name(), error = &error as &dyn std::error::Error, "the log was not closed cleanly");
         }
     }
 }
 
-/// A fresh epoch above all older ones, with its empty segment 1.
+/// Creates an epoch that sorts after all older ones, and writes its empty segment 1.
 pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Result<OpenEpoch, JournalError> {
     let newest = store.epochs(ingester).await?.pop();
     let id = LogId { ingester: ingester.to_owned(), epoch: next_epoch(store.clock(), newest) };
@@ -153,7 +153,7 @@ pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Re
         Err(error) => {
             drop(log);
             if store.renews() {
-                // Leaves no empty folder behind for each attempt; if even this fails, the next start removes it.
+                // Do not leave an empty folder behind for each attempt. If this fails too, the next start removes the folder.
                 let _ = store.old(&id).await?.delete().await;
             }
             Err(error.into())
@@ -161,7 +161,7 @@ pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Re
     }
 }
 
-/// By the clock, but above `newest` if the clock was set back: epochs are replayed in order.
+/// Generates an epoch from the current time. It sorts after `newest` even if the clock was set back, because epochs are replayed in order.
 fn next_epoch(clock: &SharedClock, newest: Option<Ulid>) -> Ulid {
     let now_ms = u64::try_from(clock.unix_nanos() / 1_000_000).unwrap_or(0);
     let ms = newest.map_or(now_ms, |newest| now_ms.max(newest.timestamp_ms() + 1));

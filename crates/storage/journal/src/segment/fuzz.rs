@@ -1,4 +1,5 @@
-//! Mutated segments, as they lie on a disk and with checksums that were made to fit, so that what lies behind them is met too.
+//! Fuzzes the segment decoder: with plain mutations, as disk corruption causes them, and with recomputed checksums, which reach the code
+//! behind the checks.
 
 use flamelake_testkit::fuzz;
 
@@ -25,8 +26,8 @@ fn segments() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Both checksums, and the length if the bytes end elsewhere.
-fn stamp(bytes: &mut [u8]) {
+/// Repairs the magic, the stored length and both checksums.
+fn repair_checksums(bytes: &mut [u8]) {
     if bytes.len() < HEADER_BYTES + TRAILER_BYTES {
         return;
     }
@@ -39,7 +40,7 @@ fn stamp(bytes: &mut [u8]) {
     bytes[end..].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// What is read is what would be written.
+/// Checks that a decoded segment survives being encoded and decoded again.
 fn check_read(segment: Segment) {
     let Segment { epoch, seq, ingester, tombstone, entries } = segment;
     let again = if tombstone {
@@ -58,7 +59,7 @@ fn fuzz_segment() {
     fuzz::run("segment", &segments(), |bytes| {
         let is_tombstone = Segment::is_tombstone(bytes);
         if let Ok(segment) = Segment::decode(bytes) {
-            // Checksums hold: it is one that was written, whatever follows it.
+            // The checksums match, so this must be one of the original segments, possibly followed by other bytes.
             assert!(good.contains(&segment));
             assert_eq!(segment.tombstone, is_tombstone);
         }
@@ -69,7 +70,7 @@ fn fuzz_segment() {
 fn fuzz_segment_with_checksums() {
     fuzz::run("segment with checksums", &segments(), |bytes| {
         let mut bytes = bytes.to_vec();
-        stamp(&mut bytes);
+        repair_checksums(&mut bytes);
         if let Ok(segment) = Segment::decode(&bytes) {
             check_read(segment);
         }

@@ -1,0 +1,130 @@
+//! A fair queue: pushes wait in one queue per tenant, and the tenants share the log by bytes.
+//!
+//! The algorithm is start-time fair queueing. Each tenant's next push is tagged with the bytes that the tenant has been served since all
+//! queues were last empty, but at least with the tag that was served last. The lowest tag goes first. A tenant with a thousand waiting
+//! pushes thus delays another tenant by only one push, idle tenants accumulate no credit, and each tenant's pushes keep their order.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+
+use flamelake_model::TenantId;
+
+/// The waiting pushes of all tenants.
+#[derive(Debug)]
+pub(super) struct FairQueue<T> {
+    queues: HashMap<TenantId, TenantQueue<T>>,
+    /// The tag of the first push in each non-empty queue.
+    order: BTreeSet<(u64, TenantId)>,
+    /// The virtual time: the tag of the push that was served last.
+    now: u64,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct TenantQueue<T> {
+    /// Each push with its size in bytes.
+    waiting: VecDeque<(T, usize)>,
+    /// Tag of the first push, or of the next one to arrive if the queue is empty.
+    start: u64,
+}
+
+impl<T> FairQueue<T> {
+    pub(super) fn new() -> Self {
+        Self { queues: HashMap::new(), order: BTreeSet::new(), now: 0, bytes: 0 }
+    }
+
+    /// Returns the total size of the waiting pushes.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.order.is_empty()
+    }
+
+    pub(super) fn push(&mut self, tenant: &TenantId, bytes: usize, push: T) {
+        let queue =
+            self.queues.entry(tenant.clone()).or_insert_with(|| TenantQueue { waiting: VecDeque::new(), start: 0 });
+        if queue.waiting.is_empty() {
+            queue.start = queue.start.max(self.now);
+            self.order.insert((queue.start, tenant.clone()));
+        }
+        queue.waiting.push_back((push, bytes));
+        self.bytes += bytes;
+    }
+
+    /// Takes pushes in fair order until their total size reaches `bytes_max`. The last one may exceed it.
+    pub(super) fn take(&mut self, bytes_max: usize) -> Vec<T> {
+        let (mut taken, mut sum) = (Vec::new(), 0);
+        while sum < bytes_max
+            && let Some((push, bytes)) = self.pop()
+        {
+            taken.push(push);
+            sum += bytes;
+        }
+        if self.order.is_empty() {
+            (self.now, self.queues) = (0, HashMap::new());
+        }
+        taken
+    }
+
+    fn pop(&mut self) -> Option<(T, usize)> {
+        let (start, tenant) = self.order.pop_first()?;
+        let queue = self.queues.get_mut(&tenant)?;
+        let (push, bytes) = queue.waiting.pop_front()?;
+        self.now = start;
+        // An empty push counts as one byte, so that it advances the tag too.
+        queue.start = start.saturating_add(bytes.max(1) as u64);
+        if !queue.waiting.is_empty() {
+            self.order.insert((queue.start, tenant));
+        }
+        self.bytes = self.bytes.saturating_sub(bytes);
+        Some((push, bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tenant(name: &str) -> TenantId {
+        TenantId::parse(name).unwrap()
+    }
+
+    #[test]
+    fn a_flood_delays_others_by_one_push() {
+        let (mut queues, loud, quiet) = (FairQueue::new(), tenant("loud"), tenant("quiet"));
+        (0..5).for_each(|at| queues.push(&loud, 10, ("loud", at)));
+        assert_eq!(queues.take(15), [("loud", 0), ("loud", 1)], "alone it has everything");
+        queues.push(&quiet, 1, ("quiet", 0));
+        queues.push(&quiet, 1, ("quiet", 1));
+        assert_eq!(queues.take(1), [("quiet", 0)]);
+        assert_eq!(queues.take(12), [("quiet", 1), ("loud", 2), ("loud", 3)]);
+        assert_eq!((queues.bytes(), queues.is_empty()), (10, false));
+        assert_eq!(queues.take(usize::MAX), [("loud", 4)]);
+        assert_eq!((queues.bytes(), queues.is_empty(), queues.take(1)), (0, true, vec![]));
+    }
+
+    #[test]
+    fn who_was_away_has_nothing_saved() {
+        let (mut queues, old, new) = (FairQueue::new(), tenant("old"), tenant("new"));
+        (0..100).for_each(|_| queues.push(&old, 10, "old"));
+        assert_eq!(queues.take(500).len(), 50);
+        (0..100).for_each(|_| queues.push(&new, 10, "new"));
+        let taken = queues.take(200);
+        assert_eq!(
+            taken.iter().filter(|name| **name == "new").count(),
+            11,
+            "it begins where the other was served last: {taken:?}"
+        );
+    }
+
+    #[test]
+    fn large_pushes_count_for_more() {
+        let (mut queues, large, small) = (FairQueue::new(), tenant("large"), tenant("small"));
+        (0..10).for_each(|_| queues.push(&large, 1000, "large"));
+        (0..100).for_each(|_| queues.push(&small, 100, "small"));
+        let taken = queues.take(4000);
+        assert_eq!(taken.iter().filter(|name| **name == "large").count(), 2, "{taken:?}");
+        assert_eq!(taken.iter().filter(|name| **name == "small").count(), 20);
+    }
+}
