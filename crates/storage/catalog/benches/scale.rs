@@ -1,5 +1,5 @@
-//! Catalogs from a handful of blocks to years of them: bytes of a commit and of the whole, and what applying and loading cost. Real formats, a
-//! bucket in memory.
+//! Measures catalogs with anything from a few blocks to years of them: the size of a commit and of the whole catalog, and the time to
+//! commit and to load. Uses the real formats and an in-memory bucket.
 #![expect(clippy::print_stdout, reason = "a table is what it is for")]
 #![expect(clippy::disallowed_methods, reason = "it measures")]
 

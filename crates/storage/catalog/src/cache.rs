@@ -1,4 +1,4 @@
-//! Last confirmed states, bounded in tenants and blocks; the longest unused goes first.
+//! An LRU cache of each tenant's last confirmed state, limited in the number of tenants and blocks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use flamelake_runtime::clock::SharedClock;
 
 use crate::{CatalogError, CatalogState};
 
-/// A moment by both clocks: the monotonic one may stand still while a machine sleeps, the other may jump.
+/// A point in time on both clocks. The monotonic clock may stand still while the machine is suspended, and the wall clock may jump.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     monotonic: Duration,
@@ -21,7 +21,7 @@ impl Moment {
         Self { monotonic: clock.monotonic(), unix_ns: clock.unix_nanos() }
     }
 
-    /// The longer of the two times since then.
+    /// Returns the elapsed time according to the clock that advanced more.
     pub(crate) fn elapsed(self, clock: &SharedClock) -> Duration {
         let by_unix = clock.unix_nanos().saturating_sub(self.unix_ns);
         let by_unix = Duration::from_nanos(u64::try_from(by_unix).unwrap_or(0));
@@ -29,19 +29,19 @@ impl Moment {
     }
 }
 
-/// A state, and when it was last known to be the newest (the moment before the question was sent).
+/// A state, and when it was last known to be the newest. That time is taken just before the confirming request is sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Confirmed {
+pub(crate) struct ConfirmedState {
     pub(crate) state: Arc<CatalogState>,
     pub(crate) at: Moment,
     /// When a listing last showed that the chain in the bucket still ends where this one does.
     pub(crate) listed_at: Moment,
-    /// Set if this is the result of a repair that could not be stored. Queries can use it, but commits cannot.
+    /// Set if this is the result of a repair that could not be stored. Queries can use the state, but commits cannot.
     pub(crate) unstored: Option<CatalogError>,
 }
 
-impl Confirmed {
-    /// A state that was read after a listing at this moment.
+impl ConfirmedState {
+    /// Wraps a state that was read after a listing at the time `at`.
     pub(crate) fn listed(state: CatalogState, at: Moment) -> Self {
         Self { state: Arc::new(state), at, listed_at: at, unstored: None }
     }
@@ -58,7 +58,7 @@ pub(crate) struct Cache {
 
 #[derive(Debug)]
 struct Entry {
-    confirmed: Confirmed,
+    confirmed: ConfirmedState,
     used: u64,
 }
 
@@ -67,15 +67,15 @@ impl Cache {
         Self { entries: HashMap::new(), tenants_max: tenants_max.max(1), blocks_max, blocks: 0, tick: 0 }
     }
 
-    pub(crate) fn get(&mut self, tenant: &TenantId) -> Option<Confirmed> {
+    pub(crate) fn get(&mut self, tenant: &TenantId) -> Option<ConfirmedState> {
         self.tick += 1;
         let entry = self.entries.get_mut(tenant)?;
         entry.used = self.tick;
         Some(entry.confirmed.clone())
     }
 
-    /// Keeps the newer of two states; at the same version the later confirmation.
-    pub(crate) fn put(&mut self, tenant: &TenantId, confirmed: Confirmed) {
+    /// Caches a state unless a newer one is cached. If the versions are equal, the later confirmation wins.
+    pub(crate) fn put(&mut self, tenant: &TenantId, confirmed: ConfirmedState) {
         self.tick += 1;
         let (version, at) = (confirmed.state.version, confirmed.at.monotonic);
         if let Some(old) = self.entries.get(tenant) {

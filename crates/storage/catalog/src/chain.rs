@@ -1,4 +1,5 @@
-//! Reads the chain as a listing shows it: the newest readable checkpoint and the commits above it. It notes damage and repairs nothing.
+//! Reads the chain of commits from a listing: the newest readable checkpoint and the commits above it. Damage is recorded here, but not
+//! repaired.
 
 use std::collections::BTreeMap;
 
@@ -10,32 +11,32 @@ use futures::stream::{self, StreamExt};
 
 use crate::cache::Moment;
 use crate::commit::{FORMAT, Seal, StoredCommit, is_newer};
-use crate::keys::{self, Listed};
+use crate::keys::{self, CatalogListing};
 use crate::{CatalogError, CatalogState, CatalogStore};
 
-/// Commits that are fetched at once: as many as there are between two checkpoints, and the request for one more.
+/// Number of commits that are fetched at once: the default distance between two checkpoints, plus one to confirm the end of the chain.
 pub(crate) const FETCH_AHEAD: u64 = 65;
 
 /// Ids of the commits that were read. A writer looks for its own among them.
-pub(crate) type MetIds = Vec<Ulid>;
+pub(crate) type CommitIds = Vec<Ulid>;
 
-/// The object of one version.
+/// What was found under the key of one version.
 #[derive(Debug)]
 pub(crate) enum Link {
     Commit(Box<StoredCommit>),
     Seal(Seal),
     Absent,
-    /// With the reason.
+    /// The object cannot be parsed, for this reason.
     Unreadable(String),
 }
 
 /// Objects that were fetched before it was clear whether they are needed.
 type Prefetched = BTreeMap<u64, Result<Link, CatalogError>>;
 
-/// What the objects of a catalog say.
+/// The result of reading a catalog's objects.
 #[derive(Debug)]
 pub(crate) struct Chain {
-    /// Its version is that of the last object, even if that one is unreadable.
+    /// The state's version is that of the last object, even if that object is unreadable.
     pub(crate) state: CatalogState,
     pub(crate) damage: Damage,
     /// Set if the last object is a seal: a repair has begun, and its checkpoint does not exist yet.
@@ -49,9 +50,9 @@ pub(crate) struct Chain {
 /// What is wrong with a chain.
 #[derive(Debug, Default)]
 pub(crate) struct Damage {
-    /// Keys and what is wrong with them.
+    /// The key of each damaged object, and what is wrong with it.
     pub(crate) objects: Vec<(String, String)>,
-    /// Nothing is left of the beginning, so a gap below a watermark does not prove that rows are lost.
+    /// The start of the chain is missing entirely, so a gap below a watermark does not prove that rows are lost.
     pub(crate) base_lost: bool,
 }
 
@@ -66,22 +67,26 @@ impl Damage {
 }
 
 impl CatalogStore {
-    pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<Listed, CatalogError> {
+    pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<CatalogListing, CatalogError> {
         let entries = self.inner.bucket.list(&keys::catalog_folder(tenant)).await?;
         self.inner.store_time.observe(&entries);
-        Ok(Listed::of(tenant, entries))
+        Ok(CatalogListing::of(tenant, entries))
     }
 
-    /// Takes two rounds of requests if nothing is damaged.
-    pub(crate) async fn read_chain(&self, tenant: &TenantId, met: &mut MetIds) -> Result<Chain, CatalogError> {
+    /// Lists and reads the chain. This takes two rounds of requests if nothing is damaged.
+    pub(crate) async fn read_chain(
+        &self,
+        tenant: &TenantId,
+        commit_ids: &mut CommitIds,
+    ) -> Result<Chain, CatalogError> {
         self.inner.metrics.listings.inc();
         let listed_at = Moment::now(&self.inner.clock);
         let listed = self.list_catalog(tenant).await?;
-        let asked_at = Moment::now(&self.inner.clock);
+        let requested_at = Moment::now(&self.inner.clock);
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
         let is_newest = matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(Link::Absent)));
-        let confirmed_at = is_newest.then_some(asked_at);
+        let confirmed_at = is_newest.then_some(requested_at);
         let mut chain = Chain { state: state?, damage: Damage::default(), seal: None, listed_at, confirmed_at };
         let read = |version| {
             let prefetched = prefetched.remove(&version);
@@ -96,19 +101,24 @@ impl CatalogStore {
         chain.damage.base_lost = chain.state.version == 0 && listed.commits.first().is_none_or(|(first, _)| *first > 1);
         let mut links = stream::iter(versions).map(read).buffered(FETCH_AHEAD as usize);
         while let Some((version, link)) = links.next().await {
-            chain.follow(tenant, version, link?, listed.last_version(), met);
+            chain.follow(tenant, version, link?, listed.last_version(), commit_ids);
         }
         Ok(chain)
     }
 
-    /// The commits above the newest checkpoint, as if it were whole, and the version after the last.
-    async fn prefetch(&self, tenant: &TenantId, listed: &Listed) -> Prefetched {
+    /// Fetches the commits above the newest checkpoint, on the assumption that the checkpoint is readable, and the version after the last
+    /// commit.
+    async fn prefetch(&self, tenant: &TenantId, listed: &CatalogListing) -> Prefetched {
         let versions = listed.last_checkpoint().saturating_add(1)..=listed.last_version().saturating_add(1);
         let read = |version| async move { (version, self.read_link(tenant, version).await) };
         join_all(versions.take(FETCH_AHEAD as usize).map(read)).await.into_iter().collect()
     }
 
-    async fn newest_checkpoint(&self, tenant: &TenantId, listed: &Listed) -> Result<CatalogState, CatalogError> {
+    async fn newest_checkpoint(
+        &self,
+        tenant: &TenantId,
+        listed: &CatalogListing,
+    ) -> Result<CatalogState, CatalogError> {
         for (version, entry) in listed.checkpoints.iter().rev() {
             let read = match self.inner.bucket.get(&entry.key).await {
                 Ok(bytes) if is_newer(&bytes) => return Err(newer(&entry.key)),
@@ -143,8 +153,9 @@ impl CatalogStore {
 }
 
 impl Chain {
-    /// Takes the step to `version`, whatever its object turned out to be. `last` is the highest version of the listing.
-    fn follow(&mut self, tenant: &TenantId, version: u64, link: Link, last: u64, met: &mut MetIds) {
+    /// Advances the chain to `version`, and records damage if the object is not a valid commit. `last` is the highest version in the
+    /// listing.
+    fn follow(&mut self, tenant: &TenantId, version: u64, link: Link, last: u64, commit_ids: &mut CommitIds) {
         let (key, next) = (keys::commit(tenant, version), self.state.version + 1);
         if version > next {
             let reason =
@@ -154,10 +165,10 @@ impl Chain {
         }
         match link {
             Link::Commit(commit) => {
-                met.push(commit.id);
+                commit_ids.push(commit.id);
                 if let Err(reason) = self.state.apply(&commit) {
                     self.damage.note(key, format!("it does not fit what is left before it: {reason}"));
-                    self.state.apply_behind_damage(&commit);
+                    self.state.apply_after_damage(&commit);
                 }
             }
             Link::Seal(seal) if version == last && seal.continues_at > last => self.seal = Some(seal),
@@ -172,8 +183,8 @@ impl Chain {
 }
 
 /// The versions to read above `base`, ascending. Small gaps are read too, because a listing can miss a commit that is written meanwhile.
-fn versions_above(base: u64, listed: &Listed) -> Vec<u64> {
-    // An unreadable checkpoint still says how far the chain went.
+fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
+    // Even an unreadable checkpoint shows how far the chain went.
     let ends = listed.commits.iter().map(|(version, _)| *version).chain([listed.last_version()]);
     let (mut versions, mut previous) = (Vec::new(), base);
     for version in ends {

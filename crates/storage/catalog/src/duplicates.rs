@@ -1,6 +1,7 @@
-//! The last check before a duplicate is destroyed: each of its profiles is looked up, by its id, in the blocks that should hold it.
+//! The last check before a duplicate block is destroyed: each of its profiles is looked up by id in the blocks that should hold it.
 //!
-//! The ranges of a block say which rows it should hold. One that was written from a log with missing segments holds fewer.
+//! Comparing log ranges is not enough, because a block that was written from a log with missing segments holds fewer rows than its ranges
+//! claim.
 
 use std::collections::HashSet;
 
@@ -10,7 +11,7 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TenantId, TimestampNs};
 use flamelake_object_storage::StorageError;
 
-use crate::survey::{Garbage, KeepReason, Survey};
+use crate::survey::{GarbageReason, KeepReason, Survey};
 use crate::{CatalogError, CatalogStore};
 
 /// The ids of profiles.
@@ -25,7 +26,7 @@ impl CatalogStore {
         is_due: impl Fn(Ulid) -> bool,
     ) -> Result<(), CatalogError> {
         for (meta, holders) in std::mem::take(&mut survey.duplicates) {
-            // Of an incomplete block, such as one whose destruction was interrupted, the ranges are all that can be compared.
+            // For an incomplete block, such as one whose destruction was interrupted, only the ranges can be compared.
             if !is_due(meta.ulid) || !survey.inventory.is_complete(&meta) {
                 continue;
             }
@@ -37,14 +38,15 @@ impl CatalogStore {
                 }
                 Err(error) => KeepReason::NotComparable(error.to_string()),
             };
-            debug_assert_eq!(survey.garbage.get(&meta.ulid), Some(&Garbage::Duplicate));
+            debug_assert_eq!(survey.garbage.get(&meta.ulid), Some(&GarbageReason::Duplicate));
             survey.garbage.remove(&meta.ulid);
             survey.kept.insert(meta.ulid, reason);
         }
         Ok(())
     }
 
-    /// One service at a time, so that the memory does not grow with the blocks.
+    /// Whether `holders` contain every profile of the block. Compares one service at a time, so that memory use does not grow with the size
+    /// of the blocks.
     async fn is_held(&self, tenant: &TenantId, meta: &BlockMeta, holders: &[Ulid]) -> Result<bool, ReadError> {
         if meta.partitions.is_empty() {
             return Ok(true);

@@ -1,4 +1,5 @@
-//! What deletes have replaced, read from their own objects, so that it outlives the catalog (docs/design/deletes.md#a-lost-catalog).
+//! Reads which blocks deletes have replaced. Deletes record this in their own objects, so that it survives the loss of the catalog
+//! (docs/design/deletes.md#a-lost-catalog).
 
 use std::collections::BTreeSet;
 
@@ -11,31 +12,31 @@ use crate::commit::{FORMAT, check_format};
 use crate::ranges::is_part_of_a_flush;
 use crate::{CatalogError, CatalogStore};
 
-/// Objects that are read at once.
+/// Maximum number of objects that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// Names of the objects of deletes that the compactor writes and a repair reads (docs/formats/delete.md).
+/// Names of the objects that the compactor writes for a delete, and that a repair reads (docs/formats/delete.md).
 pub mod delete_objects {
     use flamelake_model::TenantId;
 
-    /// Exists once no live block holds a match of the delete.
+    /// Exists once no live block holds rows that match the delete.
     pub const REWRITTEN: &str = "rewritten.json";
-    /// Followed by `<block>.json`, for each block that held a match.
+    /// Followed by `<block>.json`. One exists for each block that held matching rows.
     pub const REMOVED: &str = "removed-";
-    /// Followed by `<block>.json`, for each block of which nothing was left.
+    /// Followed by `<block>.json`. One exists for each block that had no rows left after the delete.
     pub const EMPTIED: &str = "emptied-";
 
-    /// The folder with one folder for each delete of the tenant.
+    /// Returns the folder that has one subfolder per delete of the tenant.
     pub fn folder(tenant: &TenantId) -> String {
         format!("tenants/{tenant}/deletes/")
     }
 }
 
-/// Stands for the result of a rewrite that left no row, so that a repair can treat it like any other result.
+/// A placeholder for the result of a rewrite that left no rows, so that a repair can treat it like any other result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EmptiedBlock {
     format: u32,
-    /// The block that held only matches.
+    /// The block in which all rows matched.
     pub block: Ulid,
     /// The id that the result would have had.
     pub result: Ulid,
@@ -44,7 +45,7 @@ pub struct EmptiedBlock {
 }
 
 impl EmptiedBlock {
-    /// The record for a block whose rewrite under the id `result` left no row.
+    /// Creates the record for a block whose rewrite under the id `result` left no rows.
     pub fn new(block: &BlockMeta, result: Ulid) -> Self {
         // The other blocks of the same flush have the same ranges, and their rows are not deleted.
         let log_ranges = if is_part_of_a_flush(block) { Vec::new() } else { block.log_ranges.clone() };
@@ -57,14 +58,15 @@ impl EmptiedBlock {
     }
 }
 
-/// What the deletes of a tenant have done. A delete that is still rewriting handles whatever is live by itself, so its blocks are not named.
+/// The effects of a tenant's deletes. The blocks of a delete that is still rewriting are not included, because that delete handles
+/// whichever blocks are live.
 #[derive(Debug, Default)]
 pub(crate) struct Erasures {
-    /// Blocks that held a match.
+    /// Blocks that held matching rows.
     pub(crate) replaced: BTreeSet<Ulid>,
-    /// Those of `replaced` of which nothing was left.
+    /// The blocks in `replaced` that had no rows left.
     pub(crate) emptied: Vec<EmptiedBlock>,
-    /// Rows that any delete has removed altogether. They must not be read from a log again, and they are not lost.
+    /// Log ranges whose rows were all removed by a delete, finished or not. They must not be replayed from a log, and do not count as lost.
     pub(crate) ranges: Vec<LogRange>,
 }
 

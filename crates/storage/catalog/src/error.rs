@@ -1,38 +1,38 @@
-//! What can go wrong with a catalog.
+//! Errors of the catalog.
 
 use std::sync::Arc;
 
 use flamelake_model::{Coded, ErrorCode, TenantId};
 use flamelake_object_storage::StorageError;
 
-/// See the variants; each names the tenant or the object.
+/// An error of the catalog. The message or its source names the tenant or the object.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CatalogError {
-    /// An object of the chain cannot be understood. The next load mends the chain.
+    /// An object in the chain is invalid. The next load repairs the chain.
     #[error("catalog object {key} is broken: {reason}")]
     Broken {
-        /// The object.
+        /// Key of the object.
         key: String,
         /// What is wrong.
         reason: String,
     },
-    /// A later version of Flamelake wrote this.
+    /// A newer version of Flamelake wrote the object.
     #[error("catalog object {key} is of a later version: {reason}: upgrade this binary")]
     Newer {
-        /// The object.
+        /// Key of the object.
         key: String,
-        /// Both versions.
+        /// The format that this binary can read.
         reason: String,
     },
-    /// Others committed first, again and again.
+    /// Other writers kept committing first.
     #[error("catalog of tenant {tenant} changed {attempts} times during a commit: try again")]
     Contention {
-        /// Whose catalog.
+        /// The tenant that owns the catalog.
         tenant: TenantId,
-        /// Attempts made.
+        /// Number of attempts.
         attempts: u32,
     },
-    /// The object store. For a commit it is open whether it was done: committing the same again is safe.
+    /// A request to the object store failed. A commit may or may not have been stored, and it is safe to repeat it.
     #[error("object store of the catalog")]
     Storage(#[source] Arc<StorageError>),
 }

@@ -1,4 +1,4 @@
-//! Mutated catalog objects: an error, or a commit that means the same when it is written again; and no state that applying can break.
+//! Fuzzes catalog objects. Parsing must either fail or give a value that survives a round trip, and applying it must not corrupt a state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ fn commits() -> Vec<StoredCommit> {
     ]
 }
 
-/// After each of the commits.
+/// Returns the empty state, and the state after each commit.
 fn states() -> Vec<CatalogState> {
     let mut state = CatalogState::default();
     let mut states = vec![state.clone()];
@@ -58,8 +58,8 @@ fn states() -> Vec<CatalogState> {
     states
 }
 
-/// Without its checksum, which would refuse every mutation.
-fn unsealed(bytes: &[u8]) -> Vec<u8> {
+/// Removes the checksum, which would otherwise reject every mutation.
+fn without_checksum(bytes: &[u8]) -> Vec<u8> {
     let rest = bytes.strip_prefix(b"{\"crc32c\":\"").map(|rest| &rest[10..]).unwrap();
     [b"{", rest].concat()
 }
@@ -67,7 +67,7 @@ fn unsealed(bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn fuzz_commit() {
     let states = states();
-    let corpus: Vec<Vec<u8>> = commits().iter().map(|commit| unsealed(&commit.to_bytes())).collect();
+    let corpus: Vec<Vec<u8>> = commits().iter().map(|commit| without_checksum(&commit.to_bytes())).collect();
     fuzz::run("commit", &corpus, |bytes| {
         let stored = StoredCommit::parse(bytes);
         assert_eq!(Commit::parse(bytes), stored.clone().map(|stored| stored.commit));
@@ -75,10 +75,10 @@ fn fuzz_commit() {
         assert_eq!(StoredCommit::parse(&stored.to_bytes()).as_ref(), Ok(&stored));
         for state in &states {
             let mut next = state.clone();
-            let mut behind_damage = state.clone();
-            behind_damage.apply_behind_damage(&stored);
+            let mut after_damage = state.clone();
+            after_damage.apply_after_damage(&stored);
             for (log, through) in &state.covered {
-                assert!(stored.commit.drop_logs.contains(log) || behind_damage.covered[log] >= *through);
+                assert!(stored.commit.drop_logs.contains(log) || after_damage.covered[log] >= *through);
             }
             match next.apply(&stored) {
                 Ok(()) => assert_eq!(next.version, state.version + 1),
@@ -91,7 +91,7 @@ fn fuzz_commit() {
 
 #[test]
 fn fuzz_checkpoint() {
-    let corpus: Vec<Vec<u8>> = states().iter().map(|state| unsealed(&state.to_checkpoint())).collect();
+    let corpus: Vec<Vec<u8>> = states().iter().map(|state| without_checksum(&state.to_checkpoint())).collect();
     let commits = commits();
     fuzz::run("checkpoint", &corpus, |bytes| {
         let Ok(mut state) = CatalogState::from_checkpoint(bytes) else { return };

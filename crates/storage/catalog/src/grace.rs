@@ -17,32 +17,33 @@ use crate::{CatalogError, CatalogStore, keys};
 /// A restart loses at most this share of a grace period.
 const SAVES_PER_PERIOD: u32 = 8;
 
-/// What a block must be during its grace period.
+/// The condition that a block must stay in throughout its grace period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Condition {
     /// Live, and past the retention.
     Expired,
-    /// Stored, and not live.
+    /// Stored, but not live.
     Unlisted,
 }
 
-/// One block's progress.
+/// How far one block is into its grace period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
     waited_ms: u64,
-    /// What the caller said when it first saw the block in the condition.
+    /// A flag that the caller set when it first saw the block in the condition. The compactor sets it for a block that was already long
+    /// overdue.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_sudden: bool,
 }
 
 impl Wait {
-    /// How long the block has been seen in the condition.
+    /// Returns how long the block has been seen in the condition.
     pub fn elapsed(self) -> Duration {
         Duration::from_millis(self.waited_ms)
     }
 }
 
-/// What this process has seen, for the tenants that it cleans.
+/// This process's observations, for the tenants that it cleans up.
 pub(crate) type Countdowns = HashMap<(TenantId, Condition), Countdown>;
 
 /// The waiting blocks of one tenant. Times are monotonic.
@@ -51,7 +52,7 @@ pub(crate) struct Countdown {
     blocks: BTreeMap<Ulid, Wait>,
     began_at: Duration,
     seen_at: Duration,
-    /// When the stored object last had these blocks; `None` if it has others.
+    /// When these blocks were last saved. `None` if the stored object has a different set of blocks.
     saved_at: Option<Duration>,
 }
 
@@ -62,8 +63,8 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records that exactly the blocks of `seen` are in the condition now, and returns how long each has been. Every other block starts
-    /// from zero the next time. The value of a block in `seen` becomes [`Wait::is_sudden`].
+    /// Records that exactly the blocks in `seen` are in the condition now, and returns how long each has been in it. Any other block starts
+    /// from zero the next time. For a newly seen block, its value in `seen` becomes [`Wait::is_sudden`].
     pub async fn observe(
         &self,
         tenant: &TenantId,
@@ -82,7 +83,7 @@ impl CatalogStore {
         if countdown.is_save_due(now, period) {
             match self.save_countdown(&key, &countdown.blocks).await {
                 Ok(()) => countdown.saved_at = Some(now),
-                // On a full disk, cleanup must go on.
+                // Only warn, because cleanup must continue on a full disk.
                 Err(error) => {
                     warn!(key, error = &error as &dyn std::error::Error, "the progress of grace periods was not stored")
                 }
@@ -93,7 +94,7 @@ impl CatalogStore {
         Ok(waits)
     }
 
-    /// Another process cleans the tenant from now on. The time until this one does it again must not count as observed.
+    /// Call this when another process takes over the tenant's cleanup. The time until this process resumes must not count as observed.
     pub fn stop_observing(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
         for condition in [Condition::Expired, Condition::Unlisted] {
@@ -139,7 +140,7 @@ impl Countdown {
         self.seen_at = now;
     }
 
-    /// A young process saves more often, so that a server that is restarted every hour makes progress too.
+    /// A process saves more often soon after its start, so that even a server that restarts every hour makes progress.
     fn is_save_due(&self, now: Duration, period: Duration) -> bool {
         let Some(saved_at) = self.saved_at else { return true };
         let every = (period / SAVES_PER_PERIOD).min(now.saturating_sub(self.began_at) / 2);

@@ -1,4 +1,4 @@
-//! Which files of blocks exist. It lists files and not folders, because some object stores keep listing a folder that was emptied.
+//! Lists which block files exist. It lists files instead of folders, because some object stores keep listing a folder after it was emptied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,19 +10,19 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
-/// `block.json` files that are read at once.
+/// Maximum number of `block.json` files that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
 /// The size of each file, by block and name.
 #[derive(Debug, Default)]
 pub(crate) struct Inventory(BTreeMap<Ulid, BTreeMap<String, u64>>);
 
-/// What `block.json` of a folder says.
+/// The result of reading a folder's `block.json`.
 #[derive(Clone, Debug)]
-pub(crate) enum Description {
+pub(crate) enum StoredMeta {
     Read(Arc<BlockMeta>),
     Absent,
-    /// With the reason.
+    /// The file exists but cannot be used, for this reason.
     Unreadable(String),
 }
 
@@ -31,7 +31,7 @@ impl Inventory {
         self.0.keys().copied()
     }
 
-    /// The names of a block's files.
+    /// Returns the names of a block's files.
     pub(crate) fn files(&self, block: Ulid) -> impl Iterator<Item = &str> {
         self.0.get(&block).into_iter().flat_map(BTreeMap::keys).map(String::as_str)
     }
@@ -52,7 +52,8 @@ impl Inventory {
         }
     }
 
-    /// Do all files of the block exist, each with its full size? A copy that is under way can begin with `block.json`.
+    /// Whether all files of the block exist with their full size. The presence of `block.json` is not enough, because a copy in progress
+    /// may have started with it.
     pub(crate) fn is_complete(&self, meta: &BlockMeta) -> bool {
         self.0.get(&meta.ulid).is_some_and(|files| {
             files.contains_key(META_FILE) && meta.files.iter().all(|file| files.get(&file.name) == Some(&file.bytes))
@@ -61,7 +62,7 @@ impl Inventory {
 }
 
 impl CatalogStore {
-    /// The blocks of which at least one file exists, whether the catalog lists them or not.
+    /// Returns the blocks that have at least one file, whether the catalog lists them or not.
     pub async fn stored_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         Ok(self.take_inventory(tenant).await?.blocks().collect())
     }
@@ -71,7 +72,7 @@ impl CatalogStore {
         let mut inventory = Inventory::default();
         for entry in self.inner.bucket.list(&folder).await? {
             let path = entry.key.strip_prefix(&folder).and_then(|path| path.split_once('/'));
-            // An object without a name stands for its folder.
+            // Skip objects with an empty name, which are folder markers.
             if let Some((block, name)) = path.filter(|(_, name)| !name.is_empty())
                 && let Ok(block) = Ulid::from_string(block)
             {
@@ -81,27 +82,25 @@ impl CatalogStore {
         Ok(inventory)
     }
 
-    pub(crate) async fn describe_all(
+    pub(crate) async fn read_metas(
         &self,
         tenant: &TenantId,
         blocks: Vec<Ulid>,
-    ) -> Result<BTreeMap<Ulid, Description>, CatalogError> {
-        let describe = |block| async move { Ok((block, self.describe(tenant, block).await?)) };
-        stream::iter(blocks).map(describe).buffered(CONCURRENT_READS).try_collect().await
+    ) -> Result<BTreeMap<Ulid, StoredMeta>, CatalogError> {
+        let read_meta = |block| async move { Ok((block, self.read_meta(tenant, block).await?)) };
+        stream::iter(blocks).map(read_meta).buffered(CONCURRENT_READS).try_collect().await
     }
 
-    async fn describe(&self, tenant: &TenantId, block: Ulid) -> Result<Description, CatalogError> {
+    async fn read_meta(&self, tenant: &TenantId, block: Ulid) -> Result<StoredMeta, CatalogError> {
         let bytes = match self.inner.bucket.get(&format!("{}{block}/{META_FILE}", keys::blocks_folder(tenant))).await {
             Ok(bytes) => bytes,
-            Err(StorageError::NotFound { .. }) => return Ok(Description::Absent),
+            Err(StorageError::NotFound { .. }) => return Ok(StoredMeta::Absent),
             Err(error) => return Err(error.into()),
         };
         Ok(match BlockMeta::from_json(&bytes) {
-            Ok(meta) if meta.ulid == block && meta.tenant == tenant.as_str() => Description::Read(Arc::new(meta)),
-            Ok(meta) => {
-                Description::Unreadable(format!("it describes block {} of tenant {:?}", meta.ulid, meta.tenant))
-            }
-            Err(error) => Description::Unreadable(error.to_string()),
+            Ok(meta) if meta.ulid == block && meta.tenant == tenant.as_str() => StoredMeta::Read(Arc::new(meta)),
+            Ok(meta) => StoredMeta::Unreadable(format!("it describes block {} of tenant {:?}", meta.ulid, meta.tenant)),
+            Err(error) => StoredMeta::Unreadable(error.to_string()),
         })
     }
 }

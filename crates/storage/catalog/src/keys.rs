@@ -1,4 +1,4 @@
-//! Names of the catalog's objects. The tenant is part of every one (promise P4).
+//! The keys of the catalog's objects. Every key contains the tenant (promise P4).
 
 use flamelake_model::TenantId;
 use flamelake_object_storage::ObjectEntry;
@@ -26,14 +26,14 @@ pub(crate) fn grace(tenant: &TenantId, name: &str) -> String {
     format!("tenants/{tenant}/grace/{name}.json")
 }
 
-/// The catalog's objects as a listing shows them, each kind ascending by version.
+/// A listing of the catalog's objects. Commits and checkpoints are each sorted by version.
 #[derive(Debug, Default)]
-pub(crate) struct Listed {
+pub(crate) struct CatalogListing {
     pub(crate) commits: Vec<(u64, ObjectEntry)>,
     pub(crate) checkpoints: Vec<(u64, ObjectEntry)>,
 }
 
-impl Listed {
+impl CatalogListing {
     pub(crate) fn of(tenant: &TenantId, entries: Vec<ObjectEntry>) -> Self {
         let folder = catalog_folder(tenant);
         let mut listed = Self::default();
@@ -52,13 +52,13 @@ impl Listed {
         listed
     }
 
-    /// The highest version that any object has, 0 if there is none.
+    /// Returns the highest version of any object, or 0 if there are no objects.
     pub(crate) fn last_version(&self) -> u64 {
         let last_commit = self.commits.last().map_or(0, |(version, _)| *version);
         last_commit.max(self.last_checkpoint())
     }
 
-    /// The version of the newest checkpoint, 0 if there is none.
+    /// Returns the version of the newest checkpoint, or 0 if there are no checkpoints.
     pub(crate) fn last_checkpoint(&self) -> u64 {
         self.checkpoints.last().map_or(0, |(version, _)| *version)
     }

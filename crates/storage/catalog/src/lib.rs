@@ -1,12 +1,13 @@
-//! The catalog: which blocks of a tenant count, and up to where each log lies in blocks (promise P2; docs/design/catalog.md).
+//! The catalog: which blocks of a tenant are live, and how far blocks cover each log (promise P2; docs/design/catalog.md).
 //!
-//! A chain of commits, each an object whose name can be taken once; a [`CatalogState`] is what the chain up to a version says.
-//! [`CatalogStore::load`] confirms and [`CatalogStore::commit`] extends it; both judge by what is stored, never by who they think won.
+//! A catalog is a chain of commits. Each commit is an object that can be created only once. A [`CatalogState`] is the result of the chain
+//! up to some version. [`CatalogStore::load`] confirms the newest version, and [`CatalogStore::commit`] extends the chain. Both decide by
+//! what is stored, never by an assumption about which writer won a race.
 //!
-//! The catalog is an index of the blocks, so a damaged one is repaired from them, and the sweeper destroys a block only with proof
-//! (promise P9).
+//! The catalog is only an index of the blocks. A damaged catalog is therefore repaired from the blocks, and the sweeper destroys a block
+//! only with proof that its rows are not needed (promise P9).
 //!
-//! Knows nothing of heads and rings, and reads no samples.
+//! The crate knows nothing about heads or the ring, and does not read samples.
 
 mod config;
 mod error;

@@ -1,4 +1,4 @@
-//! What the catalog did.
+//! Metrics of the catalog.
 
 use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry};
@@ -15,7 +15,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Registers all; a second catalog on one registry counts for itself, unseen.
+    /// Creates and registers the metrics. If the registry already has them, the new ones work but are not exported.
     pub(crate) fn register(registry: &Registry) -> Self {
         let counters = |name: &str, help: &str, label: &str| {
             IntCounterVec::new(Opts::new(name, help), &[label]).expect("name and label are valid")

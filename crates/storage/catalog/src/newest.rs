@@ -1,4 +1,4 @@
-//! What will most likely be queried next: the blocks with the newest profiles.
+//! Finds the blocks with the newest profiles, which are the most likely to be queried next.
 
 use std::cmp::Reverse;
 
@@ -8,12 +8,13 @@ use futures::stream::{self, StreamExt};
 
 use crate::{CatalogError, CatalogStore};
 
-/// Catalogs read at the same time.
+/// Maximum number of catalogs that are loaded concurrently.
 const TENANTS_CONCURRENT: usize = 8;
 
 impl CatalogStore {
-    /// At most `blocks_max` live blocks of all tenants that `is_wanted`, the newest profiles first. A catalog that cannot be read is left out:
-    /// whoever queries it is told why. Of more tenants than are kept in memory only so many are looked at.
+    /// Returns up to `blocks_max` live blocks that pass `is_wanted`, from all tenants, with the newest profiles first. Only the first
+    /// `catalog.cached-tenants-max` tenants are considered. An unreadable catalog is skipped, because a query of that tenant will report
+    /// the error.
     pub async fn newest_blocks(
         &self,
         blocks_max: usize,

@@ -1,14 +1,15 @@
-//! Arithmetic on the rows of logs, by which blocks are compared without reading their tables.
+//! Set operations on log ranges, which allow blocks to be compared without reading their tables.
 
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::writer::PARTITIONS_MAX;
 
-/// Is this one of several blocks of a flush, and not the last? Such a block is never merged; a delete can take some of its services.
+/// Whether the block is one of several blocks of a single flush, other than the last. Such a block is never merged. It starts with
+/// `PARTITIONS_MAX` partitions, but a delete can remove some, hence the lower threshold.
 pub(crate) fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
     meta.level == 0 && meta.partitions.len() > PARTITIONS_MAX / 2
 }
 
-/// The rows of `ranges` that are in none of `holes`.
+/// Returns the parts of `ranges` that are outside all `holes`.
 pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = &'a LogRange>) -> Vec<LogRange> {
     let mut rest = ranges.to_vec();
     for hole in holes {
@@ -19,7 +20,7 @@ pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = 
     rest
 }
 
-/// What is left of a range without another one.
+/// Returns the parts of `range` that are outside `hole`.
 fn without(range: LogRange, hole: &LogRange) -> Vec<LogRange> {
     if !range.overlaps(hole) {
         return vec![range];
@@ -29,7 +30,8 @@ fn without(range: LogRange, hole: &LogRange) -> Vec<LogRange> {
     [before, after].into_iter().filter(|rest| rest.from < rest.to).collect()
 }
 
-/// All pairs of owners whose ranges overlap; a pair can be repeated. Sorting keeps the time close to linear, because few blocks overlap.
+/// Returns all pairs of owners whose ranges overlap. A pair can occur more than once. After sorting, the scan is nearly linear, because few
+/// blocks overlap.
 pub(crate) fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(usize, usize)> {
     let mut sorted: Vec<(usize, &LogRange)> = ranges.collect();
     sorted.sort_by_key(|(_, range)| (&range.log, range.from));
@@ -45,7 +47,7 @@ pub(crate) fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)
 mod tests {
     use super::*;
 
-    /// `from-to` of one log.
+    /// Subtracts `hole` from `range`, both given as `(from, to)` in the same log.
     fn check(range: (u64, u64), hole: (u64, u64), expected: &[(u64, u64)]) {
         let of = |(from, to)| LogRange { log: "one/a".to_owned(), from, to };
         let rest: Vec<_> = subtract(&[of(range)], [&of(hole)]).into_iter().map(|rest| (rest.from, rest.to)).collect();

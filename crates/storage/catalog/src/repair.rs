@@ -14,8 +14,8 @@ use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
 use tracing::{error, warn};
 
-use crate::cache::Confirmed;
-use crate::chain::{Chain, Damage, MetIds};
+use crate::cache::ConfirmedState;
+use crate::chain::{Chain, CommitIds, Damage};
 use crate::commit::Seal;
 use crate::ranges::subtract;
 use crate::survey::{KeepReason, Survey};
@@ -27,27 +27,27 @@ type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
 /// A block that has waited this long for its commit is adopted. Adopting is always safe; waiting only avoids needless repairs.
 const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 
-/// What a load knows beyond the objects of the catalog, and what its repair did.
+/// The inputs of a repair that do not come from the catalog's objects, and its result.
 #[derive(Debug, Default)]
-pub(crate) struct Repairing {
+pub(crate) struct RepairContext {
     /// The state that this process had before.
     pub(crate) known: Option<Arc<CatalogState>>,
     /// Set if the caller wants a repair although the chain is readable. A repair by any process clears it.
-    pub(crate) wanted: Option<Cause>,
+    pub(crate) wanted: Option<RepairCause>,
     /// Blocks that this process has made live.
     pub(crate) adopted: Vec<Ulid>,
 }
 
 /// Why a readable chain is repaired.
 #[derive(Clone, Debug)]
-pub(crate) enum Cause {
-    /// Commits are lost, with the evidence.
+pub(crate) enum RepairCause {
+    /// Commits were lost. The text describes the evidence.
     Loss(String),
-    /// Blocks are not listed. Their flush may have failed before its commit, which is no damage.
+    /// Some blocks are not listed. This need not be damage: their flush may have failed before its commit.
     Uncommitted,
 }
 
-impl Repairing {
+impl RepairContext {
     pub(crate) fn is_wanted(&self) -> bool {
         self.wanted.is_some()
     }
@@ -56,9 +56,9 @@ impl Repairing {
 /// What is wrong with a catalog and its blocks.
 #[derive(Clone, Debug)]
 pub struct Verification {
-    /// As far as the objects of the catalog tell.
+    /// The state as far as it can be read from the catalog's objects.
     pub state: CatalogState,
-    /// Objects of the catalog, and what is wrong with them.
+    /// The key of each damaged catalog object, and what is wrong with it.
     pub damage: Vec<(String, String)>,
     /// Complete blocks that a repair would make live.
     pub adoptable: Vec<Ulid>,
@@ -71,7 +71,7 @@ pub struct Verification {
 impl CatalogStore {
     /// Compares the catalog with the blocks. Unlike a load, it writes nothing.
     pub async fn verify(&self, tenant: &TenantId) -> Result<Verification, CatalogError> {
-        let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut MetIds::new()).await?;
+        let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         let mut survey = self.survey(tenant, &state, self.take_inventory(tenant).await?, damage.is_empty()).await?;
         self.confirm_duplicates(tenant, &mut survey, |_| true).await?;
         if let Some(proof) = self.proof_of_loss(&state, &survey).filter(|_| damage.is_empty()) {
@@ -84,8 +84,8 @@ impl CatalogStore {
         Ok(Verification { state, damage: damage.objects, adoptable, incomplete: survey.incomplete, kept: survey.kept })
     }
 
-    /// Complete blocks that `state` does not list, although no live block holds their rows: a flush has not committed them, or their
-    /// commit is lost. One request if there are none.
+    /// Returns the complete blocks that `state` does not list and whose rows are in no live block. Either their flush has not committed
+    /// yet, or their commit was lost. Takes a single request if no block is unlisted.
     pub async fn uncommitted(
         &self,
         tenant: &TenantId,
@@ -98,42 +98,43 @@ impl CatalogStore {
         Ok(self.survey(tenant, state, self.take_inventory(tenant).await?, true).await?.adoptable)
     }
 
-    /// Makes every block live that can be, without waiting for its commit. Returns these blocks and the new state.
+    /// Makes every adoptable block live without waiting for its commit. Returns these blocks and the new state.
     pub async fn rebuild(&self, tenant: &TenantId) -> Result<RepairOutcome, CatalogError> {
-        let (mut adopted, state) = self.repair_for(tenant, None).await?;
+        let (mut adopted, state) = self.repair_with_cause(tenant, None).await?;
         if !self.survey(tenant, &state, self.take_inventory(tenant).await?, true).await?.changes_state() {
             return Ok((adopted, state));
         }
-        let (more, state) = self.repair_for(tenant, Some(Cause::Uncommitted)).await?;
+        let (more, state) = self.repair_with_cause(tenant, Some(RepairCause::Uncommitted)).await?;
         adopted.extend(more);
         Ok((adopted, state))
     }
 
-    /// Repairs a catalog of which the caller knows that it has lost commits. Returns the blocks that became live, and the new state.
+    /// Repairs a catalog that the caller knows to have lost commits. Returns the blocks that became live, and the new state.
     pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<RepairOutcome, CatalogError> {
-        self.repair_for(tenant, Some(Cause::Loss(evidence))).await
+        self.repair_with_cause(tenant, Some(RepairCause::Loss(evidence))).await
     }
 
-    /// Boxed, so that callers do not compile the work once more.
-    pub(crate) fn repair_for<'a>(
+    /// Returns a boxed future, so that its code is not compiled again into each caller.
+    pub(crate) fn repair_with_cause<'a>(
         &'a self,
         tenant: &'a TenantId,
-        wanted: Option<Cause>,
+        wanted: Option<RepairCause>,
     ) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
-            let mut repairing = Repairing { wanted, ..Repairing::default() };
-            let confirmed = self.load_anew(tenant, &mut MetIds::new(), &mut repairing).await?;
+            let mut repairing = RepairContext { wanted, ..RepairContext::default() };
+            let confirmed = self.load_from_checkpoint(tenant, &mut CommitIds::new(), &mut repairing).await?;
             self.inner.cache.lock().put(tenant, confirmed.clone());
             confirmed.unstored.map_or(Ok((repairing.adopted, confirmed.state)), Err)
         })
     }
 
-    /// Notes the damage that leaves no trace among the objects of the catalog.
+    /// Records damage that the catalog's own objects do not show: a chain that ends below a known version, or is absent although blocks
+    /// exist.
     pub(crate) async fn note_losses(
         &self,
         tenant: &TenantId,
         chain: &mut Chain,
-        repairing: &Repairing,
+        repairing: &RepairContext,
     ) -> Result<(), CatalogError> {
         let (state, folder) = (&chain.state, keys::catalog_folder(tenant));
         let known = repairing.known.as_ref().map_or(0, |known| known.version);
@@ -156,26 +157,26 @@ impl CatalogStore {
         if state.version > 0 {
             return survey.proof_of_loss(state);
         }
-        // Without a catalog, anything but the first flush of a new tenant is evidence.
+        // Without a catalog, any block is evidence of a loss, except for the first flush of a new tenant.
         let is_old = survey.inventory.blocks().any(|block| self.is_commit_overdue(block, Duration::ZERO));
         let is_damaged = survey.proof_of_loss(state).is_some() || (is_old && survey.changes_state());
         is_damaged.then(|| format!("it is absent, and {} blocks exist", survey.inventory.blocks().count()))
     }
 
-    /// Has the block's commit had enough time, by the block's id or by how long it was seen unlisted?
+    /// Whether the block's commit should have arrived by now, judged by the time in its id or by how long it was seen unlisted.
     pub(crate) fn is_commit_overdue(&self, block: Ulid, seen_for: Duration) -> bool {
         let within = COMMIT_WITHIN.min(self.inner.config.orphan_grace);
         seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.ms_before(within))
     }
 
-    /// Seals the chain and stores the repaired state. `None`: the caller reads the catalog again, whichever process was first. Otherwise
-    /// the result could not be stored, and is only good for queries.
+    /// Seals the chain and stores the repaired state. Returns `None` if the caller should read the catalog again, whichever process stored
+    /// its repair first. `Some` is a result that could not be stored, and is only good for queries.
     pub(crate) async fn repair_chain(
         &self,
         tenant: &TenantId,
         chain: Chain,
-        repairing: &mut Repairing,
-    ) -> Result<Option<Confirmed>, CatalogError> {
+        repairing: &mut RepairContext,
+    ) -> Result<Option<ConfirmedState>, CatalogError> {
         let Chain { mut state, mut damage, seal, listed_at, .. } = chain;
         let known = repairing.known.clone().unwrap_or_default();
         let now_seconds = u64::try_from(self.now_ms() / 1000).unwrap_or(0);
@@ -185,15 +186,15 @@ impl CatalogStore {
             Some(_) => Ok(PutOutcome::Created),
             None => self.inner.bucket.put_if_absent(&keys::commit(tenant, next), own_seal.to_bytes().into()).await,
         };
-        // A process that was suspended may have put its seal into a deleted name.
+        // If this process was suspended, it may have put its seal under a version that was already deleted.
         if matches!(sealed, Ok(PutOutcome::AlreadyExists)) || self.is_stale(listed_at) {
             return Ok(None);
         }
         let survey = self.survey(tenant, &state, self.take_inventory(tenant).await?, damage.is_empty()).await?;
         if damage.is_empty()
             && let Some(proof) = survey.proof_of_loss(&state).or(match repairing.wanted.clone() {
-                Some(Cause::Loss(evidence)) => Some(evidence),
-                Some(Cause::Uncommitted) | None => None,
+                Some(RepairCause::Loss(evidence)) => Some(evidence),
+                Some(RepairCause::Uncommitted) | None => None,
             })
         {
             damage.note(keys::catalog_folder(tenant), proof);
@@ -217,12 +218,12 @@ impl CatalogStore {
         warn!(%tenant, error = &error as &dyn std::error::Error, "the repaired catalog could not be stored");
         // Whichever repair is stored later must have a higher version than this one.
         state.version = (next - 1).max(known.version);
-        Ok(Some(Confirmed { unstored: Some(error.into()), ..Confirmed::listed(state, listed_at) }))
+        Ok(Some(ConfirmedState { unstored: Some(error.into()), ..ConfirmedState::listed(state, listed_at) }))
     }
 
     fn apply_survey(&self, state: &mut CatalogState, survey: &Survey, damage: &Damage, known: &CatalogState) {
         for block in &survey.displaced {
-            // Not into `removed`: as an unlisted block, it is destroyed only with proof.
+            // Do not add it to `removed`. As an unlisted block, it is destroyed only with proof.
             state.blocks.remove(block);
         }
         for meta in &survey.adoptable {
@@ -238,7 +239,7 @@ impl CatalogStore {
             *covered = (*to).max(*covered);
         }
         if damage.base_lost {
-            // Which rows had expired before is not known.
+            // Without the start of the chain, lost rows cannot be told apart from expired ones.
             state.lost.clear();
         } else {
             let skipped = before.into_iter().map(|(log, from)| LogRange { to: state.covered_of(&log), log, from });
@@ -249,8 +250,8 @@ impl CatalogStore {
         let stored: BTreeSet<Ulid> = survey.inventory.blocks().collect();
         state.unexplained.retain(|block| stored.contains(block) && !state.blocks.contains_key(block));
         if !damage.is_empty() {
-            state.unexplained.extend(survey.without_description());
-            // A lost commit may have raised the floor. The newest block limits what a wrong clock can do to it.
+            state.unexplained.extend(survey.blocks_without_meta());
+            // A lost commit may have raised the floor. Capping it at the newest block limits the effect of a wrong clock.
             let floor_ms = u64::try_from(self.ms_before(self.inner.config.orphan_grace)).unwrap_or(0);
             let newest = stored.last().copied().unwrap_or(Ulid::nil());
             state.floor = state.floor.max(Ulid::from_parts(floor_ms, 0).min(newest));

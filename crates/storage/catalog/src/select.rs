@@ -1,7 +1,7 @@
-//! Selects blocks so that no row counts twice and as few as possible are left out (docs/design/catalog.md#repair). Does no I/O.
+//! Selects blocks so that no row counts twice and as few rows as possible are left out (docs/design/catalog.md#repair). Does no I/O.
 //!
-//! The blocks that were live held every row once, and every other block repeats some of their rows. So a block with rows of its own was
-//! live, and selecting such blocks first finds the old set again, or one with the same rows.
+//! The blocks that were live held every row exactly once, and every other block repeats some of their rows. A block with rows that no other
+//! block holds must therefore have been live. Selecting such blocks first recovers the old set, or one with the same rows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,8 @@ pub(crate) struct Candidate {
     pub(crate) is_eligible: bool,
 }
 
-/// The candidates with their rivals, and which of them are selected. All indexes refer to `candidates`.
+/// The candidates, their rivals, and which of them are selected. Two blocks are rivals if they hold some of the same rows. All indexes
+/// refer to `candidates`.
 #[derive(Debug)]
 pub(crate) struct Selection {
     pub(crate) candidates: Vec<Candidate>,
@@ -34,12 +35,12 @@ enum Choice {
     Open,
     Selected,
     Excluded,
-    /// It holds rows that a delete has removed.
+    /// The block holds rows that a delete has removed.
     Erased,
 }
 
 impl Selection {
-    /// With `trusts_live`, live blocks are no rivals of each other: an undamaged chain has checked that they are not.
+    /// With `trusts_live`, live blocks are never rivals of each other, because an undamaged chain has already ruled that out.
     pub(crate) fn new(candidates: Vec<Candidate>, erasures: &Erasures, trusts_live: bool) -> Self {
         let rivals = find_rivals(&candidates, trusts_live);
         let mut selection = Self { choices: vec![Choice::Open; candidates.len()], candidates, rivals };
@@ -62,23 +63,23 @@ impl Selection {
         self.choices[at] == Choice::Erased
     }
 
-    /// The blocks that hold some of the same rows.
+    /// Returns the candidates that hold some of the same rows.
     pub(crate) fn rivals(&self, at: usize) -> impl Iterator<Item = usize> + '_ {
         self.rivals[at].iter().copied()
     }
 
-    /// The rows of a candidate that no selected block holds.
+    /// Returns the rows of a candidate that no selected block holds.
     pub(crate) fn rows_left_out(&self, at: usize) -> Vec<LogRange> {
-        self.rows_beside(at, Choice::Selected)
+        self.rows_not_held_by(at, Choice::Selected)
     }
 
-    /// The rows of a candidate that none of its rivals with this choice holds.
-    fn rows_beside(&self, at: usize, choice: Choice) -> Vec<LogRange> {
+    /// Returns the rows of a candidate that are not held by any rival with the given choice.
+    fn rows_not_held_by(&self, at: usize, choice: Choice) -> Vec<LogRange> {
         let rivals = self.rivals(at).filter(|rival| self.choices[*rival] == choice);
         subtract(&self.candidates[at].meta.log_ranges, rivals.flat_map(|rival| &self.candidates[rival].meta.log_ranges))
     }
 
-    /// A delete replaced it, or it is older than the result of a rewrite of the same rows.
+    /// Whether a delete replaced the candidate, or rewrote the same rows into a newer block.
     fn holds_deleted_rows(&self, at: usize, erasures: &Erasures) -> bool {
         let meta = &self.candidates[at].meta;
         let is_later_rewrite = |rival: &BlockMeta| {
@@ -96,15 +97,15 @@ impl Selection {
 
     fn decide(&mut self) {
         let mut order: Vec<usize> = (0..self.candidates.len()).collect();
-        // The latest id first: the result of a merge or of a delete is later than the blocks that it replaces.
+        // Live blocks first, then the latest id, because the result of a merge or delete has a later id than the blocks that it replaces.
         order.sort_by_key(|at| (!self.candidates[*at].is_live, Reverse(self.candidates[*at].meta.ulid)));
         let ranks: BTreeMap<usize, usize> = order.iter().enumerate().map(|(rank, at)| (*at, rank)).collect();
-        // The ranks of the candidates that may have rows of their own. That changes only when a rival is excluded.
+        // The ranks of the candidates that may have rows that no open rival holds. This changes only when a rival is excluded.
         let mut unchecked: BTreeSet<usize> = (0..order.len()).collect();
         let mut ties = order.iter().copied();
         loop {
             let next = match unchecked.pop_first() {
-                Some(rank) => Some(order[rank]).filter(|at| !self.rows_beside(*at, Choice::Open).is_empty()),
+                Some(rank) => Some(order[rank]).filter(|at| !self.rows_not_held_by(*at, Choice::Open).is_empty()),
                 None => match ties.next() {
                     None => return,
                     next => next,
@@ -140,7 +141,7 @@ fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usiz
     rivals
 }
 
-/// The blocks of one flush have the same ranges. They hold different services, except for the one at which they are cut.
+/// The blocks of one flush have the same ranges but different services. They share at most the service at which they were split.
 fn are_parts_of_one_flush(a: &BlockMeta, b: &BlockMeta) -> bool {
     if !is_part_of_a_flush(a) && !is_part_of_a_flush(b) {
         return false;

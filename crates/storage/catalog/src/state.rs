@@ -1,4 +1,4 @@
-//! What a catalog says at one version, and which commits are valid on it.
+//! The state of a catalog at one version, and which commits are valid on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,21 +12,21 @@ use crate::ranges::subtract;
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
-    /// Rises by one with each commit, and jumps at a repair.
+    /// Increases by one with each commit, and jumps at a repair.
     pub version: u64,
     /// Live blocks.
     pub blocks: BTreeMap<Ulid, Arc<BlockMeta>>,
-    /// Watermarks: rows of log `<ingester>/<epoch>` up to and including this `seq` lie in blocks. Absent = 0.
+    /// The watermark of each log `<ingester>/<epoch>`: rows up to and including this `seq` are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
     /// No block with an id at or below it can be added.
     pub floor: Ulid,
-    /// Blocks removed lately, with the Unix milliseconds of their removal; their files are still there.
+    /// Recently removed blocks whose files still exist, with the time of removal in Unix milliseconds.
     pub removed: BTreeMap<Ulid, i64>,
-    /// Rows below a watermark that no known block holds: their commit was lost, and so was their block.
+    /// Rows below a watermark that no known block holds, because both their commit and their block were lost.
     pub lost: Vec<LogRange>,
-    /// Why blocks of `removed` were removed, if their commit says so.
+    /// Why each block in `removed` was removed, if its commit gave a reason.
     pub reasons: BTreeMap<Ulid, Removal>,
-    /// Folders that had no `block.json` at a repair. They may have been live, so they are not unfinished uploads for sure.
+    /// Folders that had no `block.json` during a repair. They may have been live blocks, so they must not be treated as unfinished uploads.
     pub unexplained: BTreeSet<Ulid>,
 }
 
@@ -48,7 +48,7 @@ impl Default for CatalogState {
 /// Why a commit is not valid on a state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCommit {
-    /// A block to remove is not live: somebody else removed it.
+    /// A block to remove is not live, because another commit removed it.
     #[error("block {block} to be removed is not live")]
     NotLive {
         /// The block.
@@ -60,35 +60,35 @@ pub enum InvalidCommit {
         /// The block.
         block: Ulid,
     },
-    /// A block came so late that the sweeper may have taken it for garbage: build it again.
+    /// The commit came so late that the sweeper may have deleted the block as garbage. The block must be built again.
     #[error("block {block} to be added is below the floor {floor}: build it again")]
     BelowFloor {
         /// The block.
         block: Ulid,
-        /// The floor.
+        /// The catalog's floor.
         floor: Ulid,
     },
-    /// The watermark is not where the commit starts.
+    /// The commit's range is empty or does not start at the log's watermark.
     #[error("log {log} is covered up to {at}, the commit covers it from {from} to {to}")]
     Watermark {
         /// `<ingester>/<epoch>`.
         log: String,
-        /// The watermark.
+        /// The log's current watermark.
         at: u64,
-        /// Where the commit starts.
+        /// Start of the commit's range, exclusive.
         from: u64,
-        /// Where it ends.
+        /// End of the commit's range, inclusive.
         to: u64,
     },
 }
 
 impl CatalogState {
-    /// The watermark of a log, 0 if there is none.
+    /// Returns the watermark of a log, or 0 for an unknown log.
     pub fn covered_of(&self, log: &str) -> u64 {
         self.covered.get(log).copied().unwrap_or(0)
     }
 
-    /// Is this commit valid here?
+    /// Checks that a commit is valid on this state.
     pub fn check(&self, commit: &Commit) -> Result<(), InvalidCommit> {
         for (log, (from, to)) in &commit.covered {
             let at = self.covered_of(log);
@@ -113,19 +113,19 @@ impl CatalogState {
         Ok(())
     }
 
-    /// Takes the step to the next version. The commit is checked, and must be the next one.
+    /// Advances to the next version. Fails unless the commit is valid and has the next version number.
     pub(crate) fn apply(&mut self, stored: &StoredCommit) -> Result<(), String> {
         if stored.version != self.version + 1 {
             return Err(format!("it says version {}, its name says {}", stored.version, self.version + 1));
         }
         self.check(&stored.commit).map_err(|invalid| invalid.to_string())?;
-        self.take(stored);
+        self.apply_unchecked(stored);
         Ok(())
     }
 
-    /// Takes a step that may not fit, because the one before it was lost: what it adds is live, what it removes is not, watermarks
-    /// never sink. Rows that only the lost one covered are noted as lost until a block turns up that holds them.
-    pub(crate) fn apply_behind_damage(&mut self, stored: &StoredCommit) {
+    /// Applies a commit without checking it, because an earlier commit was lost. Blocks are added and removed as usual, and watermarks
+    /// never decrease. Rows that only the lost commit covered are recorded as lost until a block that holds them is found.
+    pub(crate) fn apply_after_damage(&mut self, stored: &StoredCommit) {
         let mut stored = stored.clone();
         for (log, (from, to)) in &mut stored.commit.covered {
             let at = self.covered_of(log);
@@ -134,20 +134,20 @@ impl CatalogState {
             }
             *to = at.max(*to);
         }
-        self.take(&stored);
+        self.apply_unchecked(&stored);
     }
 
-    /// Why a block of `removed` was removed.
+    /// Returns why a block in `removed` was removed.
     pub(crate) fn reason_of(&self, block: Ulid) -> Removal {
         self.reasons.get(&block).copied().unwrap_or(Removal::Unknown)
     }
 
-    /// Is the block live, or removed and not yet destroyed?
+    /// Whether the block is live, or removed but not yet destroyed.
     pub(crate) fn lists(&self, block: Ulid) -> bool {
         self.blocks.contains_key(&block) || self.removed.contains_key(&block)
     }
 
-    fn take(&mut self, stored: &StoredCommit) {
+    fn apply_unchecked(&mut self, stored: &StoredCommit) {
         let commit = &stored.commit;
         for block in &commit.remove {
             self.blocks.remove(block);
@@ -170,7 +170,7 @@ impl CatalogState {
         self.version = stored.version;
     }
 
-    /// The checkpoint object.
+    /// Serialises the state as a checkpoint.
     pub(crate) fn to_checkpoint(&self) -> Vec<u8> {
         let Self { version, blocks, covered, floor, removed, lost, reasons, unexplained } = self.clone();
         let blocks = blocks.into_values().collect();
@@ -179,7 +179,7 @@ impl CatalogState {
         with_checksum(&serde_json::to_vec(&checkpoint).expect("strings and numbers only"))
     }
 
-    /// Reads a checkpoint object; for any bytes, an error at worst.
+    /// Parses a checkpoint. Never panics, whatever the input.
     pub(crate) fn from_checkpoint(bytes: &[u8]) -> Result<Self, String> {
         check_format(bytes)?;
         let checkpoint: Checkpoint = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;

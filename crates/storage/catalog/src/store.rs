@@ -1,4 +1,4 @@
-//! The handle on all catalogs of a bucket.
+//! The entry point to the catalogs of all tenants in a bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::grace::Countdowns;
 use crate::metrics::Metrics;
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
-/// Cheap to clone; clones share what they have read.
+/// Reads and writes the catalogs of all tenants in a bucket. It is cheap to clone, and clones share one cache.
 #[derive(Clone, Debug)]
 pub struct CatalogStore {
     pub(crate) inner: Arc<Inner>,
@@ -33,7 +33,7 @@ pub(crate) struct Inner {
 }
 
 impl CatalogStore {
-    /// Catalogs in this bucket, which must have passed the probe.
+    /// Uses `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(config.cached_tenants_max, config.cached_blocks_max));
         let metrics = Metrics::register(registry);
@@ -43,35 +43,36 @@ impl CatalogStore {
         }
     }
 
-    /// The last state seen, without asking the store; it may be old.
+    /// Returns the cached state without sending a request. It may be outdated.
     pub fn cached(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.inner.cache.lock().get(tenant).map(|confirmed| confirmed.state)
     }
 
-    /// All tenants with anything in the bucket, sorted.
+    /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
 
-    /// An id for a block to be added to this state: above the floor, whatever the clock says.
+    /// Generates an id for a block that will be added to this state. The id is above the floor even if the clock is wrong.
     pub fn next_block_id(&self, state: &CatalogState) -> Ulid {
         self.next_block_id_after(state, &[])
     }
 
-    /// The same for a block that replaces `sources`. Its id is later than theirs, by which a repair tells what a delete has replaced.
+    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `sources`. Its id is later than theirs, which is how a repair
+    /// recognises what a delete has replaced.
     pub fn next_block_id_after(&self, state: &CatalogState, sources: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
         let after = sources.iter().copied().fold(state.floor, Ulid::max);
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
-    /// Unix milliseconds.
+    /// Returns the wall-clock time in Unix milliseconds.
     pub(crate) fn now_ms(&self) -> i64 {
         self.inner.clock.unix_nanos() / 1_000_000
     }
 
-    /// The Unix milliseconds of this long ago, by the wall clock.
+    /// Returns the wall-clock time `ago` before now, in Unix milliseconds.
     pub(crate) fn ms_before(&self, ago: Duration) -> i64 {
         self.now_ms().saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX))
     }

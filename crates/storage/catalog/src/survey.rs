@@ -1,6 +1,6 @@
-//! Compares a state of the catalog with the files of blocks, and says what may happen to each block (docs/design/catalog.md#deleting-files).
+//! Compares a catalog state with the stored block files, and classifies each block (docs/design/catalog.md#deleting-files).
 //!
-//! The sweeper, the repair and `catalog verify` all act on this one judgement. A survey writes nothing.
+//! The sweeper, the repair and `catalog verify` all act on this one classification. A survey does not write anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
 use flamelake_model::TenantId;
 
 use crate::erasures::Erasures;
-use crate::inventory::{Description, Inventory};
+use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{is_part_of_a_flush, subtract};
 use crate::select::{Candidate, Selection};
 use crate::{CatalogError, CatalogState, CatalogStore, Removal};
@@ -52,34 +52,35 @@ impl fmt::Display for KeepReason {
 
 /// Why an unlisted block can be destroyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Garbage {
+pub(crate) enum GarbageReason {
     Unfinished,
     Duplicate,
     Deleted,
 }
 
-/// The judgement of all blocks that are not simply live.
+/// The classification of all blocks other than the intact live ones.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     pub(crate) inventory: Inventory,
     /// Complete blocks that should be live.
     pub(crate) adoptable: Vec<Arc<BlockMeta>>,
-    /// Live blocks that adoptable ones or a delete have replaced.
+    /// Live blocks that an adoptable block or a delete has replaced.
     pub(crate) displaced: Vec<Ulid>,
     /// Rows of displaced blocks that no other block holds.
     pub(crate) left_out: Vec<LogRange>,
     /// Live blocks with missing files.
     pub(crate) incomplete: Vec<Ulid>,
-    pub(crate) garbage: BTreeMap<Ulid, Garbage>,
+    pub(crate) garbage: BTreeMap<Ulid, GarbageReason>,
     /// The duplicates among the garbage, each with the blocks that should hold its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
     pub(crate) kept: BTreeMap<Ulid, KeepReason>,
-    /// Rows that deletes have removed altogether.
+    /// Log ranges whose rows were all removed by deletes.
     pub(crate) erased: Vec<LogRange>,
 }
 
 impl CatalogStore {
-    /// The inventory must show the files of all blocks that `state` has committed. `trusts_live` is false for a state from a damaged chain.
+    /// Classifies the blocks. The inventory must be recent enough to contain the files of all blocks in `state`. Pass `trusts_live = false`
+    /// for a state from a damaged chain.
     pub(crate) async fn survey(
         &self,
         tenant: &TenantId,
@@ -98,7 +99,7 @@ impl CatalogStore {
             let was_merged = |block: &Ulid| matches!(state.reason_of(*block), Removal::Merged | Removal::Unknown);
             reads.extend(inventory.blocks().filter(|block| state.removed.contains_key(block)).filter(was_merged));
         }
-        let (found, erasures) = futures::try_join!(self.describe_all(tenant, reads), self.read_erasures(tenant))?;
+        let (found, erasures) = futures::try_join!(self.read_metas(tenant, reads), self.read_erasures(tenant))?;
         Ok(Survey::new(state, inventory, &found, erasures, trusts_live))
     }
 }
@@ -107,7 +108,7 @@ impl Survey {
     pub(crate) fn new(
         state: &CatalogState,
         inventory: Inventory,
-        found: &BTreeMap<Ulid, Description>,
+        found: &BTreeMap<Ulid, StoredMeta>,
         erasures: Erasures,
         trusts_live: bool,
     ) -> Self {
@@ -116,33 +117,33 @@ impl Survey {
         survey.incomplete = incomplete.map(|meta| meta.ulid).collect();
         let selection = Selection::new(survey.candidates(state, found), &erasures, trusts_live);
         for at in 0..selection.candidates.len() {
-            survey.judge(state, &selection, at, &erasures);
+            survey.classify(state, &selection, at, &erasures);
         }
         for (block, description) in found.iter().filter(|(block, _)| !state.lists(**block)) {
             let reason = match description {
-                Description::Read(_) => continue,
-                Description::Unreadable(reason) => Some(KeepReason::Unreadable(reason.clone())),
-                Description::Absent => state.unexplained.contains(block).then_some(KeepReason::Unexplained),
+                StoredMeta::Read(_) => continue,
+                StoredMeta::Unreadable(reason) => Some(KeepReason::Unreadable(reason.clone())),
+                StoredMeta::Absent => state.unexplained.contains(block).then_some(KeepReason::Unexplained),
             };
             match reason {
-                _ if erasures.replaced.contains(block) => drop(survey.garbage.insert(*block, Garbage::Deleted)),
+                _ if erasures.replaced.contains(block) => drop(survey.garbage.insert(*block, GarbageReason::Deleted)),
                 Some(reason) => drop(survey.kept.insert(*block, reason)),
-                None => drop(survey.garbage.insert(*block, Garbage::Unfinished)),
+                None => drop(survey.garbage.insert(*block, GarbageReason::Unfinished)),
             }
         }
         Self { erased: erasures.ranges, ..survey }
     }
 
-    fn candidates(&self, state: &CatalogState, found: &BTreeMap<Ulid, Description>) -> Vec<Candidate> {
+    fn candidates(&self, state: &CatalogState, found: &BTreeMap<Ulid, StoredMeta>) -> Vec<Candidate> {
         let read = found.values().filter_map(|description| match description {
-            Description::Read(meta) => Some(meta),
-            Description::Absent | Description::Unreadable(_) => None,
+            StoredMeta::Read(meta) => Some(meta),
+            StoredMeta::Absent | StoredMeta::Unreadable(_) => None,
         });
         let has_missing_successor =
             |meta: &BlockMeta| self.incomplete.iter().any(|live| share_rows(meta, &state.blocks[live]));
         let others = read.filter(|meta| !state.removed.contains_key(&meta.ulid) || has_missing_successor(meta));
         let all: Vec<&Arc<BlockMeta>> = state.blocks.values().chain(others).collect();
-        // The last block of a flush is uploaded last. Without it, the watermark must not move.
+        // The last block of a flush is uploaded last. The watermark must not move while that block is missing.
         let is_flush_complete = |meta: &BlockMeta| {
             !is_part_of_a_flush(meta)
                 || meta.log_ranges.iter().all(|range| range.to <= state.covered_of(&range.log))
@@ -161,7 +162,7 @@ impl Survey {
         all.iter().map(candidate).collect()
     }
 
-    fn judge(&mut self, state: &CatalogState, selection: &Selection, at: usize, erasures: &Erasures) {
+    fn classify(&mut self, state: &CatalogState, selection: &Selection, at: usize, erasures: &Erasures) {
         let Candidate { meta, is_live, is_eligible } = &selection.candidates[at];
         if selection.is_selected(at) {
             self.adoptable.extend((!is_live).then(|| Arc::clone(meta)));
@@ -179,9 +180,9 @@ impl Survey {
         } else if state.removed.contains_key(&meta.ulid) {
             self.kept.extend((!is_replaced).then_some((meta.ulid, KeepReason::SuccessorMissing)));
         } else if erasures.replaced.contains(&meta.ulid) || (is_replaced && selection.is_erased(at)) {
-            self.garbage.insert(meta.ulid, Garbage::Deleted);
+            self.garbage.insert(meta.ulid, GarbageReason::Deleted);
         } else if is_replaced {
-            self.garbage.insert(meta.ulid, Garbage::Duplicate);
+            self.garbage.insert(meta.ulid, GarbageReason::Duplicate);
             let holders = selection.rivals(at).filter(|rival| selection.is_selected(*rival));
             self.duplicates
                 .push((Arc::clone(meta), holders.map(|rival| selection.candidates[rival].meta.ulid).collect()));
@@ -194,12 +195,14 @@ impl Survey {
         }
     }
 
-    /// Does the state differ from what the blocks say? Until it is repaired, no garbage may be destroyed: its rows may be in adoptable blocks.
+    /// Whether a repair would change the state. No garbage may be destroyed before that repair, because its rows may be only in adoptable
+    /// blocks.
     pub(crate) fn changes_state(&self) -> bool {
         !self.adoptable.is_empty() || !self.displaced.is_empty()
     }
 
-    /// Why the catalog must have lost a commit. `None` if every adoptable block can be from a flush whose commit is on the way.
+    /// Returns evidence that the catalog has lost a commit. Returns `None` if every adoptable block could be from a flush that has yet to
+    /// commit.
     pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
         let continues = |range: &LogRange| range.from == state.covered_of(&range.log);
         let was_committed = |meta: &&Arc<BlockMeta>| !meta.sources.is_empty() || !meta.log_ranges.iter().all(continues);
@@ -209,9 +212,9 @@ impl Survey {
         self.displaced.first().map(|block| format!("it lists block {block}, which has been replaced"))
     }
 
-    /// Blocks that have no `block.json`.
-    pub(crate) fn without_description(&self) -> BTreeSet<Ulid> {
-        let unfinished = self.garbage.iter().filter(|(_, garbage)| **garbage == Garbage::Unfinished);
+    /// Returns the unlisted blocks that have no `block.json` and are classified as unfinished.
+    pub(crate) fn blocks_without_meta(&self) -> BTreeSet<Ulid> {
+        let unfinished = self.garbage.iter().filter(|(_, garbage)| **garbage == GarbageReason::Unfinished);
         unfinished.map(|(block, _)| *block).collect()
     }
 }

@@ -1,5 +1,5 @@
-//! Destroys the files that nothing needs: removed blocks, garbage among the unlisted ones, and old commits
-//! (docs/design/catalog.md#deleting-files). Every block is destroyed by `destroy`, which logs it.
+//! The sweeper deletes files that are no longer needed: removed blocks, unlisted blocks that are garbage, and old commits
+//! (docs/design/catalog.md#deleting-files). Every block is deleted through `destroy`, which logs it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,16 +8,16 @@ use flamelake_block::meta::{META_FILE, Ulid};
 use flamelake_model::{Coded, ErrorCode, TenantId};
 use tracing::{info, warn};
 
-use crate::chain::MetIds;
+use crate::chain::CommitIds;
 use crate::commit::Commit;
 use crate::inventory::Inventory;
-use crate::keys::{self, Listed};
-use crate::load::Listing;
-use crate::repair::Cause;
-use crate::survey::{Garbage, Survey};
+use crate::keys::{self, CatalogListing};
+use crate::load::ListingPolicy;
+use crate::repair::RepairCause;
+use crate::survey::{GarbageReason, Survey};
 use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, Condition, Removal, Wait};
 
-/// Checkpoints kept, however old.
+/// Number of checkpoints that are kept regardless of their age.
 const CHECKPOINTS_KEPT: usize = 2;
 
 /// What one sweep did.
@@ -27,14 +27,14 @@ pub struct SweepReport {
     pub orphans: usize,
     /// Blocks that were destroyed because a commit removed them long enough ago.
     pub removed: usize,
-    /// Commits and checkpoints that no reader needs.
+    /// Commits and checkpoints that were deleted because no reader needs them.
     pub commits: usize,
     /// Blocks that are neither live nor garbage, and wait for an operator.
     pub kept: usize,
 }
 
 impl CatalogStore {
-    /// Sweeps one tenant. May run at any time, in several processes.
+    /// Sweeps one tenant. It is safe to run at any time, and in several processes at once.
     pub async fn sweep(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
         let mut report = Box::pin(self.sweep_blocks(tenant)).await?;
         report.commits = self.sweep_commits(tenant).await?;
@@ -44,7 +44,8 @@ impl CatalogStore {
         Ok(report)
     }
 
-    /// Removes expired blocks and destroys their files at once, for a disk that is nearly full. No query reads them. Returns how many.
+    /// Removes expired blocks and destroys their files immediately, to free a nearly full disk. No query reads them. Returns the number of
+    /// removed blocks.
     pub async fn evict(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
         let commit = Commit { remove: expired.to_vec(), reason: Some(Removal::Expired), ..Commit::default() };
@@ -52,7 +53,8 @@ impl CatalogStore {
         let state = loop {
             match self.commit(tenant, commit.clone()).await {
                 Ok(outcome) => break Arc::clone(outcome.state()),
-                // Not even a commit fits. If the process stops in between, a live block has no files until the next round.
+                // There is not even room for a commit, so destroy a block first. If the process stops before the commit, a live block has
+                // no files until the next round.
                 Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
                     Some(block) => self.destroy(tenant, &inventory, *block, reason_name(Removal::Expired)).await?,
                     None => return Err(error),
@@ -77,7 +79,7 @@ impl CatalogStore {
         let seen_for = |block: Ulid| waits.get(&block).copied().unwrap_or_default().elapsed();
         let is_overdue = survey.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
         if survey.proof_of_loss(&state).is_some() || is_overdue {
-            self.repair_for(tenant, Some(Cause::Uncommitted)).await?;
+            self.repair_with_cause(tenant, Some(RepairCause::Uncommitted)).await?;
             (state, survey) = self.survey_newest(tenant).await?;
         }
         let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
@@ -85,17 +87,18 @@ impl CatalogStore {
         for (block, reason) in survey.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
             warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/operations/runbooks/FlamelakeBlocksKept.md");
         }
-        // The rows of garbage can be in adoptable blocks, which must become live first.
-        let is_due = |(block, garbage): &(&Ulid, &Garbage)| {
-            !survey.changes_state() && (**garbage == Garbage::Deleted || has_waited(**block))
+        // The rows of garbage blocks may be only in adoptable blocks, which must become live first.
+        let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
+            !survey.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
         };
-        let orphans: BTreeMap<Ulid, Garbage> = survey.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
+        let orphans: BTreeMap<Ulid, GarbageReason> =
+            survey.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
         let forget = self.removed_long_ago(&state, &survey, &waits);
         for block in &forget {
             self.destroy(tenant, &survey.inventory, *block, reason_name(state.reason_of(*block))).await?;
         }
         let mut report = SweepReport { removed: forget.len(), kept: survey.kept.len(), ..SweepReport::default() };
-        // Only once the floor is part of the chain, no late commit can make an orphan live.
+        // Commit the floor before destroying orphans, so that a late commit cannot make one of them live.
         let floor = orphans.keys().last().map(|last| state.floor.max(*last));
         if let CommitOutcome::Committed(newest) =
             self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
@@ -108,10 +111,10 @@ impl CatalogStore {
         Ok(report)
     }
 
-    /// The state is compared with a listing, so that a process never destroys anything by a chain that the bucket has lost. It is read again
-    /// after the files, so that a block that was committed meanwhile does not look unlisted.
+    /// Surveys the newest state. The state is checked against a listing, so that nothing is destroyed on the basis of a chain that the
+    /// bucket has lost. It is loaded again after the files are listed, so that a block committed meanwhile does not look unlisted.
     async fn survey_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Survey), CatalogError> {
-        let before = self.load_confirmed(tenant, &mut MetIds::new(), Listing::Now).await?;
+        let before = self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?;
         if let Some(error) = before.unstored {
             return Err(error);
         }
@@ -129,14 +132,14 @@ impl CatalogStore {
         survey: &Survey,
     ) -> Result<BTreeMap<Ulid, Wait>, CatalogError> {
         let unlisted = survey.inventory.blocks().filter(|block| !state.lists(*block));
-        // The clock was ahead when these were removed, so their time says nothing.
+        // These blocks were removed while a clock was ahead, so their removal time is useless. Measure their wait instead.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(survey.kept.keys().copied()).map(|block| (block, false)).collect();
         self.observe(tenant, Condition::Unlisted, seen, self.inner.config.orphan_grace).await
     }
 
-    /// Removed blocks that no query plans with any more, and that no repair needs.
+    /// Returns the removed blocks that neither a running query nor a repair can still need.
     fn removed_long_ago(&self, state: &CatalogState, survey: &Survey, waits: &BTreeMap<Ulid, Wait>) -> Vec<Ulid> {
         let delay = self.inner.config.delete_delay;
         let before_ms = self.ms_before(delay);
@@ -147,7 +150,7 @@ impl CatalogStore {
         due.map(|(block, _)| *block).filter(|block| !is_needed(block)).collect()
     }
 
-    /// Deletes a block's files, `block.json` first, so that the rest is not taken for a block.
+    /// Deletes a block's files. `block.json` goes first, so that the remaining files are not mistaken for a block.
     async fn destroy(
         &self,
         tenant: &TenantId,
@@ -167,9 +170,9 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// The two newest checkpoints and all commits above the older of them stay.
+    /// Deletes old commits and checkpoints. The two newest checkpoints stay, with all commits above the older of the two.
     async fn sweep_commits(&self, tenant: &TenantId) -> Result<usize, CatalogError> {
-        let Listed { commits, checkpoints } = self.list_catalog(tenant).await?;
+        let CatalogListing { commits, checkpoints } = self.list_catalog(tenant).await?;
         let Some(oldest_kept) = checkpoints.len().checked_sub(CHECKPOINTS_KEPT).map(|at| checkpoints[at].0) else {
             return Ok(0);
         };
@@ -192,10 +195,10 @@ fn reason_name(removal: Removal) -> &'static str {
     }
 }
 
-fn garbage_name(garbage: Garbage) -> &'static str {
+fn garbage_name(garbage: GarbageReason) -> &'static str {
     match garbage {
-        Garbage::Unfinished => "unfinished",
-        Garbage::Duplicate => "duplicate",
-        Garbage::Deleted => "deleted",
+        GarbageReason::Unfinished => "unfinished",
+        GarbageReason::Duplicate => "duplicate",
+        GarbageReason::Deleted => "deleted",
     }
 }

@@ -1,4 +1,4 @@
-//! Writing: put the next version, and judge by the state whatever the answer was.
+//! Writes commits. If a put fails or loses a race, the outcome is derived from the stored state, not from the response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,36 +10,36 @@ use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
 
-use crate::cache::Confirmed;
-use crate::chain::MetIds;
+use crate::cache::ConfirmedState;
+use crate::chain::CommitIds;
 use crate::commit::{Commit, FORMAT, StoredCommit};
-use crate::load::Listing;
+use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
 
-/// A commit that loses so many races gives up.
+/// A commit fails after losing this many races.
 const ATTEMPTS_MAX: u32 = 64;
-/// Unclear answers in a row after which the caller is told.
+/// A commit fails after this many consecutive puts with an unknown outcome.
 const UNCLEAR_MAX: u32 = 5;
 
-/// What became of a commit; each with the newest state.
+/// The outcome of a commit. Every variant has the newest state.
 #[derive(Clone, Debug)]
 pub enum CommitOutcome {
-    /// It is part of the chain.
+    /// The commit is part of the chain.
     Committed(Arc<CatalogState>),
-    /// What it wanted is so already, whoever did it. An own block that is not live in the state can be deleted.
+    /// The change had already been made, by this writer or another. If the caller's block is not live in the state, it can be deleted.
     AlreadyDone(Arc<CatalogState>),
-    /// A log is covered further than `from` and not yet to `to`: build the block again from the rest.
+    /// A log's watermark is above `from`, but the commit is not covered completely. Build the block again from the remaining rows.
     Rebuild {
         /// The newest state.
         state: Arc<CatalogState>,
-        /// Watermarks of the commit's logs.
+        /// The current watermarks of the commit's logs.
         watermarks: BTreeMap<String, u64>,
     },
-    /// It can never be part of the chain.
+    /// The commit can never become part of the chain.
     Invalid {
-        /// The newest state.
+        /// Returns the newest state.
         state: Arc<CatalogState>,
-        /// The first thing that is wrong.
+        /// The first rule that the commit violates.
         why: InvalidCommit,
     },
 }
@@ -64,33 +64,34 @@ impl CommitOutcome {
 }
 
 impl CatalogStore {
-    /// Makes a change the next version of the catalog. After an error it is open whether it did; committing the same again is safe.
+    /// Commits a change as the next version of the catalog. After an error, the commit may or may not have been stored, and it is safe to
+    /// repeat it.
     pub fn commit<'a>(
         &'a self,
         tenant: &'a TenantId,
         commit: Commit,
     ) -> BoxFuture<'a, Result<CommitOutcome, CatalogError>> {
-        // Boxed, so that callers do not compile the work once more.
+        // The future is boxed, so that its code is not compiled again into each caller.
         Box::pin(async move {
-            let outcome = self.commit_until_clear(tenant, commit).await?;
+            let outcome = self.commit_until_resolved(tenant, commit).await?;
             self.inner.metrics.commits.with_label_values(&[outcome.name()]).inc();
             Ok(outcome)
         })
     }
 
-    async fn commit_until_clear(&self, tenant: &TenantId, commit: Commit) -> Result<CommitOutcome, CatalogError> {
+    async fn commit_until_resolved(&self, tenant: &TenantId, commit: Commit) -> Result<CommitOutcome, CatalogError> {
         let mut stored = StoredCommit { format: FORMAT, version: 0, id: Ulid::nil(), at_ms: self.now_ms(), commit };
         stored.id = Ulid::from_parts(u64::try_from(stored.at_ms).unwrap_or(0), self.inner.clock.random());
         let mut unclear = 0;
-        // Ids are looked for only once something of ours may be stored.
-        let mut tried = false;
+        // Our id can be in the chain only after the first put.
+        let mut has_put = false;
         for attempt in 0..ATTEMPTS_MAX {
-            let mut met = MetIds::new();
-            let confirmed = self.load_confirmed(tenant, &mut met, Listing::IfDue).await?;
-            if tried && met.contains(&stored.id) {
+            let mut commit_ids = CommitIds::new();
+            let confirmed = self.load_confirmed(tenant, &mut commit_ids, ListingPolicy::IfDue).await?;
+            if has_put && commit_ids.contains(&stored.id) {
                 return Ok(CommitOutcome::Committed(confirmed.state));
             }
-            if let Some(outcome) = judge(&confirmed.state, &stored.commit) {
+            if let Some(outcome) = outcome_from_state(&confirmed.state, &stored.commit) {
                 return Ok(outcome);
             }
             if let Some(error) = confirmed.unstored {
@@ -99,7 +100,7 @@ impl CatalogStore {
                 return Err(error);
             }
             stored.version = confirmed.state.version + 1;
-            tried = true;
+            has_put = true;
             match self.put_next(tenant, &confirmed, &stored).await {
                 Ok(Some(state)) => return Ok(CommitOutcome::Committed(state)),
                 Ok(None) => unclear = 0,
@@ -116,16 +117,16 @@ impl CatalogStore {
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
     }
 
-    /// The new state if the put counts, `None` if the chain must be looked at again.
+    /// Puts the next version. Returns the new state if the put counts, or `None` if the chain must be read again.
     async fn put_next(
         &self,
         tenant: &TenantId,
-        confirmed: &Confirmed,
+        confirmed: &ConfirmedState,
         stored: &StoredCommit,
     ) -> Result<Option<Arc<CatalogState>>, CatalogError> {
         let key = keys::commit(tenant, stored.version);
         let put = self.inner.bucket.put_if_absent(&key, Bytes::from(stored.to_bytes())).await;
-        // Whoever slept may have put into a deleted name: what counts then is what a fresh listing shows.
+        // A suspended process may have recreated a deleted version. In that case, only a fresh listing shows whether the commit counts.
         let stale = self.is_stale(confirmed.at);
         if stale {
             self.inner.cache.lock().forget(tenant);
@@ -136,7 +137,7 @@ impl CatalogStore {
         let mut state = CatalogState::clone(&confirmed.state);
         state.apply(stored).map_err(|reason| CatalogError::Broken { key, reason })?;
         let state = Arc::new(state);
-        self.inner.cache.lock().put(tenant, Confirmed { state: Arc::clone(&state), ..confirmed.clone() });
+        self.inner.cache.lock().put(tenant, ConfirmedState { state: Arc::clone(&state), ..confirmed.clone() });
         self.checkpoint_if_due(tenant, &state).await;
         Ok(Some(state))
     }
@@ -148,28 +149,28 @@ impl CatalogStore {
         let key = keys::checkpoint(tenant, state.version);
         let put = self.inner.bucket.put_if_absent(&key, Bytes::from(state.to_checkpoint())).await;
         if let Err(error) = put {
-            // The next one will do; until then catalogs are read from the one before.
+            // This is not fatal: readers use the previous checkpoint until the next one is written.
             tracing::warn!(%tenant, key, error = &error as &dyn std::error::Error, "a checkpoint of the catalog was not written");
         }
     }
 }
 
-/// What a state says about a commit that is not part of it; `None` if it can be tried.
-fn judge(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
+/// Determines the outcome of a commit from the state alone. Returns `None` if the commit is valid and should be attempted.
+fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
     let done = || Some(CommitOutcome::AlreadyDone(Arc::clone(state)));
     if commit.is_empty() || is_done_by_blocks(state, commit) {
         return done();
     }
-    let standing = |log: &String, (from, to): &(u64, u64)| match state.covered.get(log) {
-        Some(at) if at >= to => Standing::Done,
-        Some(at) if at > from => Standing::Between,
-        _ => Standing::Open,
+    let coverage = |log: &String, (from, to): &(u64, u64)| match state.covered.get(log) {
+        Some(at) if at >= to => Coverage::Done,
+        Some(at) if at > from => Coverage::Partial,
+        _ => Coverage::Open,
     };
-    let standings: Vec<Standing> = commit.covered.iter().map(|(log, range)| standing(log, range)).collect();
-    if !standings.is_empty() && standings.iter().all(|standing| *standing == Standing::Done) {
+    let coverages: Vec<Coverage> = commit.covered.iter().map(|(log, range)| coverage(log, range)).collect();
+    if !coverages.is_empty() && coverages.iter().all(|coverage| *coverage == Coverage::Done) {
         return done();
     }
-    if standings.iter().any(|standing| *standing != Standing::Open) {
+    if coverages.iter().any(|coverage| *coverage != Coverage::Open) {
         let watermarks = commit.covered.keys().map(|log| (log.clone(), state.covered_of(log))).collect();
         return Some(CommitOutcome::Rebuild { state: Arc::clone(state), watermarks });
     }
@@ -178,13 +179,14 @@ fn judge(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum Coverage {
     Done,
-    Between,
+    Partial,
     Open,
 }
 
-/// An id is drawn once: if all added blocks are (or lately were) live, or all that was to go is gone, an earlier attempt did it.
+/// Whether an earlier attempt has succeeded. Block ids are unique, so that is the case if all added blocks are listed, or if all blocks to
+/// remove are no longer live.
 fn is_done_by_blocks(state: &CatalogState, commit: &Commit) -> bool {
     if !commit.add.is_empty() {
         return commit.add.iter().all(|meta| state.lists(meta.ulid));

@@ -1,4 +1,4 @@
-//! The rules of the catalog, one by one.
+//! Tests each rule of the catalog separately.
 #![allow(missing_docs)]
 
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {
     Arc::new(serde_json::from_value(meta).unwrap())
 }
 
-/// A flush of rows in (from, to] as a block of its own.
+/// Builds a commit that flushes the rows in `(from, to]` as one block.
 fn flush(catalog: &CatalogStore, state: &CatalogState, from: u64, to: u64) -> Commit {
     let covered = BTreeMap::from([(LOG.to_owned(), (from, to))]);
     Commit { add: vec![block(catalog.next_block_id(state), from, to)], covered, ..Commit::default() }
@@ -93,15 +93,15 @@ async fn a_repeated_flush_changes_nothing() {
     assert!(matches!(one.commit(&tenant(), commit.clone()).await.unwrap(), CommitOutcome::Committed(_)));
     let again = one.commit(&tenant(), commit).await.unwrap();
     assert!(matches!(&again, CommitOutcome::AlreadyDone(state) if state.blocks.contains_key(&own)));
-    // A peer that recovers the same rows: done, and its own block is not part of it.
+    // A peer that recovers the same rows learns that the work is done, and its own block is not listed.
     let peers = flush(&two, &empty, 0, 10);
     let theirs = peers.add[0].ulid;
     let outcome = two.commit(&tenant(), peers).await.unwrap();
     assert!(matches!(&outcome, CommitOutcome::AlreadyDone(state) if !state.blocks.contains_key(&theirs)));
-    // More than what is covered: the rest must be built anew.
+    // The commit extends beyond the watermark, so the remaining rows need a new block.
     let outcome = two.commit(&tenant(), flush(&two, &empty, 0, 15)).await.unwrap();
     assert!(matches!(&outcome, CommitOutcome::Rebuild { watermarks, .. } if watermarks[LOG] == 10), "{outcome:?}");
-    // A hole is never right.
+    // A commit must not leave a gap above the watermark.
     let outcome = two.commit(&tenant(), flush(&two, &empty, 12, 15)).await.unwrap();
     assert!(
         matches!(&outcome, CommitOutcome::Invalid { why: InvalidCommit::Watermark { at: 10, .. }, .. }),
@@ -149,7 +149,7 @@ async fn a_store_that_is_away_is_said_so_and_the_same_commit_may_come_again() {
     let catalog = store_on(&bucket, SystemClock::shared());
     let commit = flush(&catalog, &CatalogState::default(), 0, 1);
     faults.next(Operation::Create, 100, Fault::LoseAnswer);
-    // Done the first time, found in the chain the second.
+    // The first attempt is stored, and the second attempt finds it in the chain.
     assert!(matches!(catalog.commit(&tenant(), commit.clone()).await.unwrap(), CommitOutcome::Committed(_)));
     faults.clear();
     faults.next(Operation::Get, 100, Fault::Fail);
@@ -163,7 +163,7 @@ fn key(version: u64) -> String {
     format!("tenants/t/catalog/{version:020}.json")
 }
 
-/// Commits six flushes of one row each, their blocks with `block.json`.
+/// Commits six flushes of one row each, and stores each block's `block.json`.
 async fn six_flushes(bucket: &Bucket) -> CatalogState {
     let catalog = store_on(bucket, SystemClock::shared());
     for step in 0..6 {
@@ -193,7 +193,7 @@ async fn what_a_later_version_wrote_is_not_damage() {
     assert!(error.to_string().contains(&key(6)) && error.to_string().contains("upgrade"), "{error}");
 }
 
-/// Any one commit damaged or gone, and any one byte of it changed: the blocks tell what it said.
+/// Whichever commit is deleted, truncated or has a flipped bit, its content is recovered from the blocks.
 #[tokio::test]
 async fn a_lost_commit_is_mended_from_the_blocks() {
     for version in 1..=6 {
@@ -212,7 +212,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
                 }
                 bucket.put(&key(version), damaged.into()).await.unwrap();
             }
-            // Of a last commit that is gone nothing tells but its block, which only the owner of the log may judge.
+            // If the last commit is deleted, only its block remains as evidence, and only the log's owner may decide about it.
             let is_gone = version == 6 && cut.is_none();
             let catalog = store_on(&bucket, SystemClock::shared());
             let state = catalog.load(&tenant()).await.unwrap();
@@ -222,7 +222,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
             if !is_gone {
                 assert_eq!(state.blocks, before.blocks, "{version} {cut:?}");
                 assert_eq!(store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap(), state);
-                // Goes on, for those who know and for those who do not know of the damage.
+                // The chain continues, both for the process that saw the damage and for a new one.
                 flushed(&catalog, 6, 7).await;
                 let fresh = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
                 assert_eq!((fresh.version, fresh.covered_of(LOG)), (state.version + 1, 7));
@@ -246,7 +246,7 @@ async fn what_no_block_holds_is_noted_as_lost() {
     }
 }
 
-/// No checkpoint can be read and the commits below it are gone: all that is left are the blocks.
+/// The only checkpoint is unreadable and the commits below it are deleted, so the state must come from the blocks.
 #[tokio::test]
 async fn a_catalog_without_a_beginning_is_built_from_the_blocks() {
     let bucket = Bucket::in_memory();
@@ -288,7 +288,7 @@ async fn a_late_block_lies_below_the_floor_and_is_built_again() {
     assert!(bucket.list("tenants/t/blocks/").await.unwrap().is_empty());
     let outcome = catalog.commit(&tenant(), late).await.unwrap();
     assert!(matches!(outcome, CommitOutcome::Invalid { why: InvalidCommit::BelowFloor { .. }, .. }));
-    // The clock falls far back: ids are drawn above the floor all the same.
+    // Even if the clock is set far back, new ids are above the floor.
     clock.jump_to_unix_nanos(1_600_000_000_000_000_000);
     let state = catalog.load(&tenant()).await.unwrap();
     assert!(catalog.next_block_id(&state) > state.floor);
@@ -325,7 +325,7 @@ async fn removed_blocks_stay_for_a_while_and_live_ones_stay() {
 #[tokio::test]
 async fn old_commits_go_and_a_sleeper_starts_anew() {
     let bucket = Bucket::in_memory();
-    // The store in memory stamps objects with the machine's time.
+    // The in-memory store timestamps objects with the system clock.
     let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
     let (catalog, sleeper) = (store_on(&bucket, clock.shared()), store_on(&bucket, clock.shared()));
     flushed(&catalog, 0, 1).await;
@@ -335,9 +335,9 @@ async fn old_commits_go_and_a_sleeper_starts_anew() {
     }
     assert_eq!(catalog.sweep(&tenant()).await.unwrap().commits, 0, "too young");
     clock.advance(Duration::from_secs(3 * 3600));
-    // Checkpoints at 4, 8, 12: what lies at or below 8 goes but for its checkpoint.
+    // There are checkpoints at 4, 8 and 12. Everything up to version 8 is deleted, except for checkpoint 8.
     assert_eq!(catalog.sweep(&tenant()).await.unwrap().commits, 9);
-    // Its version 2 is a free name again; what it commits lands at the end all the same.
+    // Version 2 is free again, but the sleeper's commit must still go to the end of the chain.
     let late = flush(&sleeper, &sleeper.cached(&tenant()).unwrap(), 13, 14);
     let outcome = sleeper.commit(&tenant(), late).await.unwrap();
     assert!(matches!(&outcome, CommitOutcome::Committed(state) if state.version == 14), "{outcome:?}");

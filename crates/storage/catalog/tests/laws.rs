@@ -1,4 +1,4 @@
-//! Whatever is interleaved and whatever answers are lost: each row of the log lies in exactly one live block.
+//! Property tests: under any interleaving and any lost responses, each row of the log is in exactly one live block.
 #![allow(missing_docs)]
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 const LOG: &str = "one/01ARZ3NDEKTSV4RRFFQ69G5FAV";
-/// Rows of the log.
+/// Number of rows in the log.
 const ROWS: u64 = 60;
 
 fn tenant() -> TenantId {
@@ -32,10 +32,10 @@ fn block(ulid: Ulid, ranges: &[LogRange]) -> Arc<BlockMeta> {
     Arc::new(serde_json::from_value(meta).unwrap())
 }
 
-/// Flushes the log to its end in steps of its own choice, as the owner or as a peer that recovers it.
+/// Flushes the whole log in random steps, like its owner or a peer that recovers it.
 async fn flusher(catalog: CatalogStore, mut random: StdRng) {
     loop {
-        // An owner may start from what it remembers.
+        // An owner may start from its cached state.
         let state = match catalog.cached(&tenant()).filter(|_| random.random_bool(0.5)) {
             Some(state) => state,
             None => match catalog.load(&tenant()).await {
@@ -55,7 +55,7 @@ async fn flusher(catalog: CatalogStore, mut random: StdRng) {
         let covered = BTreeMap::from([(LOG.to_owned(), (from, to))]);
         let commit = Commit { add: vec![block(catalog.next_block_id(&state), &[range])], covered, ..Commit::default() };
         for _ in 0..random.random_range(1..3) {
-            // Errors leave it open; both a retry and starting over must be safe.
+            // After an error the outcome is unknown. Both retrying and starting over must be safe.
             let _ = catalog.commit(&tenant(), commit.clone()).await;
             tokio::task::yield_now().await;
         }
@@ -94,7 +94,7 @@ async fn run(seed: u64) {
     for _ in 0..60 {
         let operation = [Operation::Create, Operation::Create, Operation::Get][random.random_range(0..3)];
         let fault = [Fault::Fail, Fault::LoseAnswer, Fault::Conflict][random.random_range(0..3)].clone();
-        // "Already exists" is no answer to a read.
+        // A read cannot fail with "already exists".
         let fault = if operation == Operation::Get { Fault::Fail } else { fault };
         faults.plan(operation, "", random.random_range(0..60), random.random_range(0..2), fault);
     }
@@ -116,7 +116,7 @@ async fn run(seed: u64) {
     check_every_version(&store).await;
 }
 
-/// The same must hold at each version that anybody could have read.
+/// The invariant must also hold at every version that a reader could have seen.
 async fn check_every_version(store: &Arc<FaultyStore>) {
     let bucket = Bucket::from_store(Arc::clone(store) as _, RetryPolicy::once(), BucketDeps::default());
     let (mut covered, mut blocks) = (0, BTreeMap::new());

@@ -1,4 +1,4 @@
-//! Promise P9: whatever is lost of a catalog, and whatever the clock says, the sweeper destroys no row that only one block holds.
+//! Promise P9: however much of a catalog is lost, and however wrong the clock is, the sweeper never destroys the only copy of a row.
 #![allow(missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,12 +41,12 @@ impl Installation {
         let faults = Faults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-        // The store in memory stamps objects with the machine's time.
+        // The in-memory store timestamps objects with the system clock.
         let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
         Self { catalog: open(&bucket, &clock), bucket, faults, clock }
     }
 
-    /// Each day has two flushes, their merge and a sweep. The rows are 1 to twice the days.
+    /// Simulates `days` days, each with two flushes, their merge and a sweep. The rows are numbered from 1 to `2 * days`.
     async fn after_days(days: u64) -> Self {
         let installation = Self::new();
         for _ in 0..days {
@@ -135,7 +135,7 @@ impl Installation {
         }
     }
 
-    /// Sweeps through three days, and returns the last report.
+    /// Sweeps daily for three days, and returns the last report.
     async fn sweep_for_days(&self) -> SweepReport {
         for _ in 0..3 {
             self.catalog.sweep(&tenant()).await.unwrap();
@@ -144,7 +144,7 @@ impl Installation {
         self.catalog.sweep(&tenant()).await.unwrap()
     }
 
-    /// The rows of the live blocks that have their files, as a process that starts now finds them.
+    /// Returns the rows of the live blocks whose files exist, as a newly started process sees them.
     async fn rows(&self) -> Vec<u64> {
         let state = open(&self.bucket, &self.clock).load(&tenant()).await.unwrap();
         let mut rows = Vec::new();
@@ -219,7 +219,7 @@ async fn a_running_process_notices_within_a_minute_and_all_agree_afterwards() {
     let other = open(&old.bucket, &old.clock);
     other.load(&tenant()).await.unwrap();
     old.lose("tenants/t/catalog/", |_| true).await;
-    // Into the chain that is gone.
+    // This flush extends the chain that was lost.
     old.flush().await;
     old.clock.advance(Duration::from_secs(60));
     assert_eq!(other.load(&tenant()).await.unwrap().covered_of(LOG), 7);
@@ -361,7 +361,7 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
     }
 }
 
-/// MinIO and SeaweedFS with versioning list such folders, and so does a folder on a disk.
+/// MinIO and SeaweedFS list empty folders if versioning is on, and so does a local file system.
 #[tokio::test]
 async fn empty_folders_are_no_blocks() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Blocks as text in, the selection out.
+//! Tests of the selection, with blocks written in a short text notation.
 
 use flamelake_block::writer::PARTITIONS_MAX;
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ fn id(number: u64) -> Ulid {
     Ulid::from_parts(number, 0)
 }
 
-/// `number: from-to`, optionally followed by `of` and the numbers of its sources with `+` between them.
+/// Parses `number: from-to`, optionally followed by `of` and the numbers of the sources, joined by `+`.
 fn block(text: &str) -> Arc<BlockMeta> {
     let number = |text: &str| text.trim().parse::<u64>().unwrap();
     let (own, rest) = text.split_once(':').unwrap();
@@ -54,16 +54,16 @@ fn a_block_of_a_lost_commit_is_rescued_once() {
     check(&["1: 0-5", "3: 9-12"], &["2: 5-9"], &[1, 2, 3]);
     // Two commits in a row.
     check(&["1: 0-5"], &["2: 5-9", "3: 9-11"], &[1, 2, 3]);
-    // An orphan of a crash holds rows that another block holds too.
+    // A crash left an orphan whose rows are also in another block.
     check(&["1: 0-5", "3: 5-9"], &["2: 5-9"], &[1, 3]);
     check(&["1: 0-5"], &["2: 5-9", "3: 5-11"], &[1, 3]);
-    // It was committed, or it would begin at the watermark. The rows in between are reported as lost.
+    // Block 2 must have been committed, or it would begin at the watermark. The rows in between are reported as lost.
     check(&["1: 0-5"], &["2: 7-9"], &[1, 2]);
 }
 
 #[test]
 fn a_merged_block_takes_the_place_of_its_sources() {
-    // Only if a source is missing: otherwise its commit may still be on the way.
+    // The merged block is selected only if a source is missing. Otherwise its commit may still arrive.
     check(&["1: 0-5", "2: 5-9"], &["3: 0-9 of 1+2"], &[1, 2]);
     check(&["1: 0-5"], &["3: 0-9 of 1+2"], &[3]);
     check(&["3: 0-9 of 1+2"], &["1: 0-5", "2: 5-9"], &[3]);
@@ -114,7 +114,7 @@ fn the_blocks_of_one_flush_are_no_rivals() {
 }
 
 proptest! {
-    /// The blocks that were live cut the rows at some points. Any blocks of failed merges and flushes lie beside them.
+    /// The live blocks partition the rows at random points. Random blocks from failed merges and flushes exist alongside them.
     #[test]
     fn no_row_counts_twice_and_a_live_set_is_kept(
         cuts in proptest::collection::btree_set(1..30_u64, 0..8),
