@@ -1,4 +1,4 @@
-//! What does one profile cost from gzip to frame, warm?
+//! Measures the cost of turning one gzipped profile into frames with a warm decoder.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_model::ProfileId;
@@ -16,7 +16,7 @@ fn random() -> impl FnMut() -> usize {
     }
 }
 
-/// Stacks over a random-looking call tree of `functions` functions.
+/// A gzipped profile with pseudo-random stacks over a synthetic call tree.
 fn synthetic(builder: ProfileBuilder, stacks: usize, depth: usize, columns: usize) -> Vec<u8> {
     let functions = 2000;
     let mut next = random();
@@ -36,7 +36,8 @@ fn synthetic(builder: ProfileBuilder, stacks: usize, depth: usize, columns: usiz
     gzip(&profile.plain(), 6)
 }
 
-/// The profile with its samples in other orders. A processor learns what repeats, and a single profile would seem cheaper than it is.
+/// Copies of the profile with shuffled samples. With a single input, the branch predictor would learn it and the benchmark would look too
+/// fast.
 fn shuffled(plain: &[u8]) -> Vec<Vec<u8>> {
     const ORDERS: u64 = 16;
     let (mut samples, mut others, mut rest) = (Vec::new(), Vec::new(), plain);
@@ -53,7 +54,7 @@ fn shuffled(plain: &[u8]) -> Vec<Vec<u8>> {
     (0..ORDERS).map(order).collect()
 }
 
-/// Number and length of the field at the start of a message.
+/// Field number and encoded length of the first field in a message.
 fn field(message: &[u8]) -> (u8, usize) {
     let varint = |at: usize| {
         let len = message[at..].iter().take_while(|byte| **byte >= 0x80).count() + 1;
@@ -129,7 +130,8 @@ fn decode(c: &mut Criterion) {
     }
 }
 
-/// From gzip to frame at n and 2n samples: a heap profile of Go whose stacks are cut at 32 frames and so pass through the repair.
+/// Measures how decoding scales from n to 2n samples. One case is a Go heap profile with stacks truncated at 32 frames, which triggers the
+/// repair.
 fn growth(c: &mut Criterion) {
     let limits = ProfileLimits {
         max_profile_size_bytes: 64 << 20,
@@ -154,7 +156,7 @@ fn growth(c: &mut Criterion) {
     }
 }
 
-/// Partial pprofs of n and 2n stacks into one.
+/// Measures how merging partial pprof results scales from n to 2n stacks.
 fn growth_merge(c: &mut Criterion) {
     let mut group = c.benchmark_group("growth-merge-pprof");
     for (size, stacks) in [("n", 2_000), ("2n", 4_000)] {

@@ -1,9 +1,10 @@
-//! Fields appended to messages of others.
+//! Appends fields to protobuf messages that another program wrote.
 
 use crate::write::{put_bytes, put_varint};
 
-/// Appends a field that is a text or a message to a protobuf message: what repairs of foreign profiles are made of, as of a repeated
-/// scalar the last counts.
+/// Appends a field to a protobuf message.
+///
+/// This patches a client's profile without re-encoding it: if a scalar field occurs more than once, the last value wins.
 pub fn append_field(message: &mut Vec<u8>, field: u32, value: FieldValue<'_>) {
     match value {
         FieldValue::Int(value) => {
@@ -14,11 +15,11 @@ pub fn append_field(message: &mut Vec<u8>, field: u32, value: FieldValue<'_>) {
     }
 }
 
-/// What [`append_field`] appends.
+/// The value of a field for [`append_field`].
 #[derive(Clone, Copy, Debug)]
 pub enum FieldValue<'a> {
     /// A varint.
     Int(u64),
-    /// Text or message.
+    /// A string or a nested message.
     Bytes(&'a [u8]),
 }

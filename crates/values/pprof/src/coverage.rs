@@ -1,20 +1,20 @@
-//! When the profiles behind a merged one were taken. Partial results carry it in the fields that pprof has for it.
+//! The time span and period of the profiles in a merged profile. Partial results carry them in the matching pprof fields.
 
 use crate::scan::RawProfile;
 
-/// Sums are those of `go tool pprof` when it merges files. 0 = unknown.
+/// Start, duration and period of a set of profiles, combined as `go tool pprof` does when it merges files. 0 = unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// Start of the earliest profile, nanoseconds since the epoch.
     pub time_nanos: i64,
-    /// Lengths of all profiles together, nanoseconds.
+    /// Total duration of all profiles, in nanoseconds.
     pub duration_nanos: i64,
     /// The longest sampling period.
     pub period: i64,
 }
 
 impl Coverage {
-    /// Takes in more profiles.
+    /// Extends the coverage by that of other profiles.
     pub fn add(&mut self, other: Self) {
         if self.time_nanos == 0 || (other.time_nanos != 0 && other.time_nanos < self.time_nanos) {
             self.time_nanos = other.time_nanos;

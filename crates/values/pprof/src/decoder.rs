@@ -1,4 +1,4 @@
-//! The way in, step by step: one decoder a thread, reused from profile to profile so that a warm one allocates only the frame.
+//! The steps that turn a profile into frames. Each thread reuses one decoder, so once its buffers have grown it allocates only the frame.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use crate::frame::Frame;
 use crate::go_fixes;
 use crate::inflate::Inflater;
 use crate::language::Language;
-use crate::normalise::Normalised;
+use crate::normalise::NormalisedSamples;
 use crate::prune::prune;
 use crate::sample_types;
 use crate::scan::{RawProfile, RawSample};
@@ -19,57 +19,58 @@ use crate::tables::Tables;
 use crate::texts::Texts;
 use crate::validate::{ProfileLimits, validate};
 
-/// Buffers larger than this are given back after a profile that needed them.
+/// A decompression buffer that has grown above this size is shrunk before the next profile.
 const KEPT_BYTES_MAX: usize = 16 << 20;
-/// As many samples' worth of arrays.
+/// If the arrays together have capacity for more items than this, they are freed before the next profile.
 const KEPT_ITEMS_MAX: usize = 1 << 20;
 
-/// What metrics and rate limits want to know of a decoded profile.
+/// Facts about a decoded profile, for metrics and rate limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProfileStats {
-    /// Bytes of the uncompressed message: the profile's size.
+    /// Size of the uncompressed message. Limits use this as the size of the profile.
     pub uncompressed_bytes: usize,
-    /// Samples as sent.
+    /// Number of samples before normalisation.
     pub samples: usize,
     /// `time_nanos` as sent.
     pub time_nanos: i64,
 }
 
-/// What stands for the message of a profile that came as tables.
+/// Replaces the pprof message for a profile that arrived as [`Tables`].
 #[derive(Debug)]
-struct OfTables {
+struct TableContent {
     texts: Vec<u8>,
     content_hash: [u8; 16],
 }
 
-/// One profile at a time: [`decode`](Self::decode) or [`take`](Self::take) first, then the other steps in the order they stand here.
+/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`take`](Self::take) first, then the other steps in the order listed
+/// here.
 #[derive(Debug, Default)]
 pub struct Decoder {
     inflater: Inflater,
     profile: RawProfile,
-    /// Bytes of the uncompressed message.
+    /// Size of the uncompressed message.
     bytes: usize,
-    /// `None`: the profile came as a message, which the inflater holds.
-    tables: Option<OfTables>,
+    /// `None` if the profile arrived as a pprof message, which is then in the inflater's buffer.
+    tables: Option<TableContent>,
     rewritten: Vec<u8>,
-    /// Of a stack, as the limits say.
+    /// Maximum stack depth, copied from the limits by `validate`.
     depth_max: usize,
-    normalised: Normalised,
+    normalised: NormalisedSamples,
     writer: FrameWriter,
 }
 
 impl Decoder {
-    /// An empty one.
+    /// Creates a decoder with empty buffers.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Unpacks (gzip or plain) and scans a profile of at most `limit` uncompressed bytes; `limit` 0 allows 4 GiB.
+    /// Decompresses (gzip or plain) and scans a profile of at most `limit` uncompressed bytes. A `limit` of 0 allows 4 GiB.
     ///
     /// # Errors
-    /// Too large, broken gzip, not a pprof message.
+    /// If the profile is too large, the gzip stream is damaged, or the bytes are not a pprof message.
     pub fn decode(&mut self, bytes: &[u8], limit: usize) -> Result<ProfileStats, DecodeError> {
-        self.give_back();
+        self.release_memory();
         self.rewritten.clear();
         let limit = if limit == 0 { u32::MAX as usize - 1 } else { limit };
         let message = self.inflater.run(bytes, limit)?;
@@ -78,19 +79,19 @@ impl Decoder {
         Ok(self.stats())
     }
 
-    /// Takes a profile of another format, of at most `limit` bytes as a message; `limit` 0 allows all that tables hold.
+    /// Loads a profile that was converted from another format. `limit` bounds its estimated size as a pprof message; 0 = no limit.
     ///
     /// # Errors
-    /// Too large.
+    /// If the profile is too large.
     pub fn take(&mut self, tables: Tables, limit: usize) -> Result<ProfileStats, DecodeError> {
-        self.give_back();
+        self.release_memory();
         self.rewritten.clear();
         if limit > 0 && tables.bytes() > limit {
             return Err(DecodeError::TooLarge { limit });
         }
         self.bytes = tables.bytes();
         let content_hash = tables.content_hash().to_be_bytes();
-        self.tables = Some(OfTables { texts: tables.texts, content_hash });
+        self.tables = Some(TableContent { texts: tables.texts, content_hash });
         self.profile = tables.profile;
         Ok(self.stats())
     }
@@ -103,12 +104,12 @@ impl Decoder {
         }
     }
 
-    /// What tells this profile's content from that of others: the uncompressed message, or the hash of tables.
+    /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`Tables`].
     pub fn content(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 
-    /// From the label `pyroscope_spy` of the series, else from the profile's texts.
+    /// Detects the language from the series label `pyroscope_spy`, or else from the profile's strings.
     pub fn language(&self, series_labels: &[(String, String)]) -> Language {
         let spy = series_labels.iter().find(|(name, _)| name == label_name::PYROSCOPE_SPY);
         spy.and_then(|(_, spy)| Language::from_spy(spy)).unwrap_or_else(|| {
@@ -117,20 +118,20 @@ impl Decoder {
         })
     }
 
-    /// Checks the profile, sets a missing time, cuts texts that are too long (docs/compatibility/ingest.md#profile-validation).
+    /// Checks the profile, fills in a missing time, and truncates long strings (docs/compatibility/ingest.md#profile-validation).
     ///
     /// # Errors
     /// The first check that fails.
     pub fn validate(&mut self, limits: &ProfileLimits) -> Result<(), DecodeError> {
         validate(&mut self.profile, message(&self.inflater, self.tables.as_ref()), self.bytes, limits)?;
         self.depth_max = limits.max_depth;
-        if let Some(keep) = sample_types::distinct(&self.profile, self.texts())? {
+        if let Some(keep) = sample_types::distinct_columns(&self.profile, self.texts())? {
             self.retain_sample_types(&keep);
         }
         Ok(())
     }
 
-    /// Repairs of Go profiles; only for [`Language::Go`].
+    /// Repairs a Go profile. Call it only for [`Language::Go`].
     pub fn fix_go(&mut self) {
         let message = message(&self.inflater, self.tables.as_ref());
         go_fixes::remove_type_parameters(&mut self.profile, message, &mut self.rewritten);
@@ -143,7 +144,7 @@ impl Decoder {
         self.profile.sample_types.iter().map(|t| (self.text(t.kind), self.text(t.unit)))
     }
 
-    /// Keeps the value columns whose flag is set; flags that are missing count as set.
+    /// Keeps the value columns whose flag is set. Columns beyond the end of `keep` are kept too.
     pub fn retain_sample_types(&mut self, keep: &[bool]) {
         let is_kept = |column: usize| keep.get(column).copied().unwrap_or(true);
         if (0..self.profile.sample_types.len()).all(is_kept) {
@@ -162,8 +163,8 @@ impl Decoder {
         self.profile.values = values;
     }
 
-    /// Leaves of the samples only their sums: one sample without stack and without labels. Negative values do not count, as in
-    /// [`normalise`](Self::normalise); a sum that does not fit stands at its bound.
+    /// Replaces all samples with one that holds their sums and has no stack or labels. Sums saturate. Negative values count as 0, as in
+    /// [`normalise`](Self::normalise).
     pub fn strip(&mut self) {
         let columns = self.profile.sample_types.len();
         let mut sums = vec![0_i64; columns];
@@ -177,8 +178,9 @@ impl Decoder {
         self.profile.values = sums;
     }
 
-    /// Drops the frames that the profile calls uninteresting, then empty samples, and merges the others
-    /// (docs/compatibility/ingest.md#normalisation); returns how many remain. With none left there is nothing to store, and that is no error.
+    /// Applies `drop_frames`, drops empty samples, and merges equal ones (docs/compatibility/ingest.md#normalisation).
+    ///
+    /// Returns the number of samples that remain. 0 means that there is nothing to store, which is not an error.
     pub fn normalise(&mut self) -> usize {
         if self.profile.drop_frames > 0 {
             let texts = Texts { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
@@ -188,31 +190,32 @@ impl Decoder {
         self.normalised.sample_count()
     }
 
-    /// How many negative values [`normalise`](Self::normalise) took for 0.
+    /// Number of negative values that [`normalise`](Self::normalise) replaced with 0.
     pub fn negative_values(&self) -> u64 {
         self.normalised.negatives
     }
 
-    /// Groups the remaining samples by what becomes series labels. `series_labels` may be in any order.
+    /// Groups the remaining samples by the labels of their future series. `series_labels` may be in any order.
     pub fn split(&self, series_labels: &[(String, String)]) -> Split {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
-    /// One frame for each distinct `service_name`, in order of those; groups that were removed are not written. All frames have the
-    /// same id: an ingester tells profiles apart by service and id.
+    /// Writes one frame per distinct `service_name`, sorted by that name. Groups that were removed from `split` are skipped.
+    ///
+    /// All frames get the same id, because an ingester identifies a profile by service and id together.
     ///
     /// # Errors
-    /// A group without `service_name`; more than 2³² of something.
+    /// If a group has no `service_name`, or a table needs more than 2³² entries.
     pub fn into_frames(&mut self, split: &Split, id: ProfileId) -> Result<Vec<Frame>, DecodeError> {
         let texts = Texts { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
         let source = Source { profile: &self.profile, texts, normalised: &self.normalised };
         self.writer.frames(&source, split, id)
     }
 
-    /// All steps at once, without relabel rules and label checks.
+    /// Runs all steps, without relabel rules and label checks.
     ///
     /// # Errors
-    /// As of the steps.
+    /// The error of the first step that fails.
     pub fn frames(
         &mut self,
         bytes: &[u8],
@@ -242,19 +245,19 @@ impl Decoder {
         span.map_or(Cow::Borrowed(""), |span| self.texts().str(*span))
     }
 
-    /// A worker must not hold the memory of the largest profile it ever saw.
-    fn give_back(&mut self) {
+    /// Frees oversized buffers, so that a worker does not keep the memory of the largest profile it has ever decoded.
+    fn release_memory(&mut self) {
         self.tables = None;
         self.inflater.shrink_to(KEPT_BYTES_MAX);
         if self.profile.capacity_items() > KEPT_ITEMS_MAX {
             self.profile = RawProfile::default();
-            self.normalised = Normalised::default();
+            self.normalised = NormalisedSamples::default();
             self.writer = FrameWriter::default();
         }
     }
 }
 
-/// What the profile's texts point into.
-fn message<'a>(inflater: &'a Inflater, tables: Option<&'a OfTables>) -> &'a [u8] {
+/// The bytes that the profile's string spans point into.
+fn message<'a>(inflater: &'a Inflater, tables: Option<&'a TableContent>) -> &'a [u8] {
     tables.map_or_else(|| inflater.bytes(), |tables| &tables.texts)
 }

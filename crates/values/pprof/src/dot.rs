@@ -1,21 +1,22 @@
-//! A pprof as a DOT graph of functions, laid out as pprof's own tool does (docs/compatibility/query.md#plain-routes). The text is not contractual;
-//! that it starts with `digraph`, names nodes `N1…` and draws edges is.
+//! Renders a profile as a DOT graph of functions, laid out like the output of `go tool pprof` (docs/compatibility/query.md#plain-routes).
+//!
+//! Clients may rely only on this: the text starts with `digraph`, names its nodes `N1…`, and contains edges.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use crate::merge::PprofBuilder;
 
-/// Nodes that the pprof is truncated to before it is drawn, unless more are asked for.
+/// Number of nodes that a profile is truncated to before rendering, unless the request asks for more.
 pub const DOT_SOURCE_NODES: usize = 512;
-/// Nodes drawn unless told otherwise.
+/// Default number of nodes in the graph.
 pub const DOT_NODES_DEFAULT: usize = 100;
 
-/// Functions by name id: own value, and value of the stacks they are in.
+/// The call graph. Nodes are functions, keyed by the string index of their name.
 #[derive(Debug, Default)]
 struct Graph {
     nodes: BTreeMap<u32, Weight>,
-    /// Caller and callee; the flag says that functions between them are not drawn.
+    /// Weight by caller and callee. The flag is set if the edge skips functions that are not drawn.
     edges: BTreeMap<(u32, u32), (i64, bool)>,
     total: i64,
 }
@@ -26,9 +27,9 @@ struct Weight {
     cumulative: i64,
 }
 
-/// Draws the `max_nodes` heaviest functions. Without samples the text is empty.
+/// Draws the `max_nodes` heaviest functions. Returns an empty string if the profile has no samples.
 ///
-/// `title` is the graph's name (the profile type), `unit` the unit of the values.
+/// `title` is the graph's name (the profile type), and `unit` is the unit of the values.
 pub fn dot(profile: &PprofBuilder, title: &str, unit: &str, max_nodes: usize) -> String {
     if profile.is_empty() {
         return String::new();
@@ -58,7 +59,7 @@ impl Graph {
                 let flat = &mut graph.nodes.entry(*leaf).or_default().flat;
                 *flat = flat.saturating_add(*value);
             }
-            // A recursive function counts once a stack.
+            // A recursive function counts only once per stack.
             path.sort_unstable();
             path.dedup();
             for name in &path {
@@ -135,7 +136,7 @@ impl Graph {
     }
 }
 
-/// For a double-quoted DOT text. Entities of HTML have a meaning in labels too, and control characters would break the SVG that is drawn.
+/// Escapes text for a double-quoted DOT string. Labels also interpret HTML entities, and control characters would break the rendered SVG.
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for (at, char) in text.char_indices() {
@@ -149,7 +150,7 @@ fn escape(text: &str) -> String {
     out
 }
 
-/// `lt;`, `#60;`
+/// Whether the text after an `&` completes an HTML entity, such as `lt;` or `#60;`.
 fn starts_entity(rest: &str) -> bool {
     let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '#');
     end.is_some_and(|end| end > 0 && rest[end..].starts_with(';'))

@@ -1,17 +1,17 @@
-//! Why a profile is refused, with the reason code of docs/compatibility/ingest.md#refusals.
+//! Why a profile is rejected, with the reason codes of docs/compatibility/ingest.md#refusals.
 
 use std::fmt;
 
 use flamelake_model::{Coded, ErrorCode};
 
-/// Label `reason` of the discard metrics.
+/// The value of the `reason` label in the discard metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RejectReason {
-    /// Not a pprof, or one that contradicts itself.
+    /// Not a pprof profile, or an inconsistent one.
     MalformedProfile,
     /// Too old or too new.
     NotInIngestionWindow,
-    /// Too many bytes when unpacked.
+    /// Too large after decompression.
     ProfileSizeLimit,
     /// Too many samples.
     SamplesLimit,
@@ -20,7 +20,7 @@ pub enum RejectReason {
 }
 
 impl RejectReason {
-    /// As the metric writes it.
+    /// The label value.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::MalformedProfile => "malformed_profile",
@@ -38,35 +38,35 @@ impl fmt::Display for RejectReason {
     }
 }
 
-/// A refused profile. All are the sender's fault.
+/// Why a profile was rejected. All variants are client errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The gzip stream is broken.
     #[error("profile is not valid gzip: {0}; send it whole, as gzip or as plain pprof")]
     Gzip(&'static str),
-    /// The bytes are not the protobuf message.
+    /// The bytes are not a valid protobuf encoding of a profile.
     #[error("profile is not a pprof message: {what} at byte {at}")]
     Wire {
         /// What is wrong.
         what: &'static str,
-        /// Where, in the uncompressed message.
+        /// Byte offset in the uncompressed message.
         at: usize,
     },
-    /// The bytes are something else that can be told.
+    /// The bytes were recognised as something else, such as an HTML page.
     #[error("this is {0}, not a pprof profile; check the address that it was read from")]
     Foreign(String),
-    /// The message contradicts itself.
+    /// The message is inconsistent.
     #[error("profile is malformed: {0}")]
     Malformed(String),
-    /// More bytes than allowed.
+    /// The uncompressed profile exceeds the size limit.
     #[error(
         "uncompressed profile exceeds the size limit of {limit} bytes (max_profile_size_bytes); send fewer samples a profile"
     )]
     TooLarge {
-        /// The limit.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// Outside the window of accepted times.
+    /// The profile's time is outside the ingestion window.
     #[error(
         "profile timestamp {time_ns} ns is outside the ingestion window (now {now_ns} ns; accepted from {older_s} s before \
          to {newer_s} s after; 0 = any); check the sender's clock, or reject_older_than and reject_newer_than"
@@ -74,7 +74,7 @@ pub enum DecodeError {
     NotInIngestionWindow {
         /// The profile's time.
         time_ns: i64,
-        /// The server's.
+        /// The server's time.
         now_ns: i64,
         /// `reject_older_than` in seconds.
         older_s: u64,
@@ -86,7 +86,7 @@ pub enum DecodeError {
         "profile has {samples} samples, the limit is {limit} (max_profile_stacktrace_samples); send shorter profiles or raise it"
     )]
     TooManySamples {
-        /// How many there are.
+        /// Number of samples in the profile.
         samples: usize,
         /// The limit.
         limit: usize,
@@ -96,7 +96,7 @@ pub enum DecodeError {
         "a sample of the profile has {labels} labels, the limit is {limit} (max_profile_stacktrace_sample_labels); drop some"
     )]
     TooManySampleLabels {
-        /// How many there are.
+        /// Number of labels on the sample.
         labels: usize,
         /// The limit.
         limit: usize,
@@ -104,13 +104,13 @@ pub enum DecodeError {
     /// A group of samples lost its service name.
     #[error("a group of samples has no label service_name; relabel rules must keep it")]
     NoServiceName,
-    /// An index space is full.
+    /// The named table has more entries than a 32-bit index can address.
     #[error("profile holds more {0} than 32 bits can count")]
     TooMany(&'static str),
 }
 
 impl DecodeError {
-    /// The reason code.
+    /// The reason code for the discard metrics.
     pub fn reason(&self) -> RejectReason {
         match self {
             Self::TooLarge { .. } => RejectReason::ProfileSizeLimit,
@@ -126,22 +126,22 @@ impl DecodeError {
         }
     }
 
-    /// Says what the bytes are instead of where they stop being a message, if that can be told.
+    /// Replaces the error with [`Self::Foreign`] if the bytes are recognisable. Naming their format helps more than a byte offset.
     pub fn or_foreign(self, bytes: &[u8]) -> Self {
-        foreign(bytes).map_or(self, Self::Foreign)
+        describe_foreign(bytes).map_or(self, Self::Foreign)
     }
 }
 
-/// What people send by mistake: pages and messages of a server that had no profile.
-fn foreign(bytes: &[u8]) -> Option<String> {
-    const LOOKED_AT: usize = 512;
-    const SHOWN: usize = 80;
-    /// Of texts in other encodings.
+/// Describes data that is often sent by mistake, such as the error page of a server that did not return a profile.
+fn describe_foreign(bytes: &[u8]) -> Option<String> {
+    const INSPECTED_BYTES: usize = 512;
+    const QUOTED_BYTES: usize = 80;
+    /// If the bytes are not all UTF-8, a valid prefix of this length still counts as text (in another encoding).
     const TEXT_MIN: usize = 16;
     if bytes.starts_with(b"FLR\0") {
         return Some("a JFR recording".to_owned());
     }
-    let start = &bytes[..bytes.len().min(LOOKED_AT)];
+    let start = &bytes[..bytes.len().min(INSPECTED_BYTES)];
     let start = match std::str::from_utf8(start) {
         Ok(text) => text,
         Err(error) if error.valid_up_to() >= TEXT_MIN => std::str::from_utf8(&start[..error.valid_up_to()]).ok()?,
@@ -156,7 +156,7 @@ fn foreign(bytes: &[u8]) -> Option<String> {
         return Some("an HTML page".to_owned());
     }
     let line = text.lines().next().unwrap_or_default();
-    let shown = &line[..line.floor_char_boundary(SHOWN)];
+    let shown = &line[..line.floor_char_boundary(QUOTED_BYTES)];
     let kind = match text.as_bytes()[0] {
         b'<' => "XML",
         b'{' | b'[' => "JSON",

@@ -1,15 +1,20 @@
-//! The frame: one normalised profile of one service in flat arrays, as the distributor hands it to an ingester.
+//! The frame: one normalised profile of one service in flat arrays, as the distributor sends it to an ingester.
 //!
-//! Everything past the distributor works on frames: nothing is inflated, parsed or validated twice.
+//! All code after the distributor works on frames, so no profile is decompressed, parsed or validated twice.
 //!
-//! Invariants (guaranteed by `split`): every index is in range; `strings[0]` is empty; all text is UTF-8; stacks are distinct and
-//! leaf first; no sample is all zero; values are not negative; groups are sorted by their labels and distinct; sample ranges of
-//! groups are consecutive. `decode` checks again what could make a reader panic: ranges, UTF-8, signs.
+//! `split` guarantees these invariants:
+//! - Every index is in range.
+//! - `strings[0]` is empty, and all strings are UTF-8.
+//! - Stacks are distinct and list the leaf first.
+//! - Values are not negative, and no sample is all zero.
+//! - Groups are distinct and sorted by their labels, and their sample ranges are consecutive.
+//!
+//! `decode` rechecks those whose violation could make a reader panic: ranges, UTF-8 and signs.
 
 mod codec;
 mod deltas;
 mod encode;
-mod numbers;
+mod varint_writer;
 mod unchecked;
 
 use flamelake_model::ProfileId;
@@ -20,7 +25,7 @@ pub(crate) use unchecked::UncheckedStrings;
 /// Index into [`Frame::strings`]; 0 is the empty string.
 pub type StringRef = u32;
 
-/// Texts back to back.
+/// Strings stored in one contiguous buffer and addressed by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StringTable {
     text: String,
@@ -33,14 +38,14 @@ impl StringTable {
         self.text.len() + size_of_val(&self.ends[..])
     }
 
-    /// Appends a text and tells its index.
+    /// Appends a string and returns its index.
     pub fn push(&mut self, text: &str) -> StringRef {
         self.text.push_str(text);
         self.ends.push(self.text.len() as u32);
         (self.ends.len() - 1) as u32
     }
 
-    /// The text at an index that is in range.
+    /// The string at an index, which must be in range.
     #[inline]
     pub fn get(&self, at: StringRef) -> &str {
         let at = at as usize;
@@ -48,12 +53,12 @@ impl StringTable {
         &self.text[start..self.ends[at] as usize]
     }
 
-    /// How many strings there are.
+    /// Number of strings.
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// No strings?
+    /// Whether the table has no strings.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
@@ -63,7 +68,7 @@ impl StringTable {
         (0..self.ends.len()).map(|at| self.get(at as u32))
     }
 
-    /// Bytes of text.
+    /// Total length of all strings in bytes.
     pub fn text_bytes(&self) -> usize {
         self.text.len()
     }
@@ -72,9 +77,9 @@ impl StringTable {
 /// A type and its unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ValueType {
-    /// e.g. `cpu`.
+    /// The quantity that is measured, such as `cpu`.
     pub kind: StringRef,
-    /// e.g. `nanoseconds`.
+    /// Its unit, such as `nanoseconds`.
     pub unit: StringRef,
 }
 
@@ -91,17 +96,17 @@ pub struct Mapping {
     pub filename: StringRef,
     /// Build id.
     pub build_id: StringRef,
-    /// Symbols present: functions.
+    /// Whether the locations in this binary have functions.
     pub has_functions: bool,
-    /// Symbols present: file names.
+    /// Whether their functions have file names.
     pub has_filenames: bool,
-    /// Symbols present: line numbers.
+    /// Whether they have line numbers.
     pub has_line_numbers: bool,
-    /// Symbols present: inlined frames.
+    /// Whether they list inlined functions.
     pub has_inline_frames: bool,
 }
 
-/// A function.
+/// A function of the profiled program.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Function {
     /// Human-readable name.
@@ -123,59 +128,59 @@ pub struct Line {
     pub line: i64,
 }
 
-/// A place in the program.
+/// A code location: an address, a source line, or both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Location {
     /// Index into [`Frame::mappings`].
     pub mapping: u32,
-    /// Address; 0 = unknown. Of named code it lies in the mapping as `split` has placed it.
+    /// The address; 0 = unknown. For symbolised code, `split` has rebased it together with its mapping.
     pub address: u64,
-    /// Several places were folded into one.
+    /// Whether several symbols share this address, for example after identical code folding by the linker.
     pub is_folded: bool,
-    /// First of its lines in [`Frame::lines`]; innermost inlined function first.
+    /// Index of its first line in [`Frame::lines`]. The innermost inlined function comes first.
     pub lines_start: u32,
     /// One past its last line.
     pub lines_end: u32,
 }
 
-/// The samples of one series (before it is taken apart by sample type).
+/// The samples that share a label set. Each sample type of a group becomes one series.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {
     /// Series labels sorted by name, without those derived from the sample type (`__type__`, `__unit__`, `__profile_type__`).
     /// They include `service_name`, `__service_name__`, `__name__`, and `__period_type__`/`__period_unit__` unless empty.
     pub labels: Vec<(StringRef, StringRef)>,
-    /// First sample.
+    /// Index of the first sample.
     pub samples_start: u32,
     /// One past the last sample.
     pub samples_end: u32,
 }
 
-/// See the module. All vectors are parallel arrays or index spaces of their own.
+/// One normalised profile of one service. The `sample_*` vectors run in parallel; the others are tables that are referenced by index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// The profile's id; also what recognises a retry.
+    /// The profile's id. A retried push has the same id, which is how duplicates are detected.
     pub id: ProfileId,
-    /// When it was taken, nanoseconds since the epoch.
+    /// When the profile was taken, in nanoseconds since the epoch.
     pub time_ns: i64,
-    /// How long it covers.
+    /// Duration of the profile in nanoseconds.
     pub duration_ns: i64,
     /// Sampling period in units of the period type.
     pub period: i64,
-    /// All texts.
+    /// The table that every [`StringRef`] points into.
     pub strings: StringTable,
     /// Value of label `service_name`: the partition key. Equal in all groups.
     pub service_name: StringRef,
     /// Value of label `__name__`.
     pub name: StringRef,
-    /// Period type; both 0 if the pprof has none.
+    /// Period type. Both indexes are 0 if the profile has none.
     pub period_type: ValueType,
     /// One per value column.
     pub sample_types: Vec<ValueType>,
-    /// Binaries.
+    /// The mapped binaries, indexed by [`Location::mapping`].
     pub mappings: Vec<Mapping>,
-    /// Functions.
+    /// The functions, indexed by [`Line::function`].
     pub functions: Vec<Function>,
-    /// Locations.
+    /// The locations, indexed by the entries of `stack_locations`.
     pub locations: Vec<Location>,
     /// Lines of all locations.
     pub lines: Vec<Line>,
@@ -183,11 +188,11 @@ pub struct Frame {
     pub stack_locations: Vec<u32>,
     /// End of each stack in `stack_locations`.
     pub stack_ends: Vec<u32>,
-    /// Series.
+    /// The label sets, each with its range of samples.
     pub groups: Vec<Group>,
     /// Stack of each sample.
     pub sample_stacks: Vec<u32>,
-    /// `sample_types.len()` values a sample, sample by sample.
+    /// The values in row-major order: `sample_types.len()` values per sample.
     pub sample_values: Vec<i64>,
     /// Span id of each sample, 0 = none; empty if no sample has one.
     pub sample_spans: Vec<u64>,

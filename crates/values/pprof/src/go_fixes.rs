@@ -1,4 +1,4 @@
-//! Repairs for profiles of Go programs (docs/compatibility/ingest.md#go-profiles): generic type arguments out of names, truncated stacks.
+//! Repairs for Go profiles (docs/compatibility/ingest.md#go-profiles): removes type arguments from names and completes truncated stacks.
 
 pub(crate) mod truncated;
 
@@ -13,8 +13,8 @@ type State = foldhash::fast::RandomState;
 
 const OPEN: &[u8] = b"[go.shape.";
 
-/// Removes every `[go.shape.…]` group from every text, then merges functions and locations that became equal. Rewritten texts go to
-/// the end of `rewritten`.
+/// Removes every `[go.shape.…]` group from all strings, then merges the functions and locations that have become equal. Changed strings are
+/// appended to `rewritten`.
 pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     if !may_have_groups(&profile.strings, message) {
         return;
@@ -37,7 +37,7 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
     }
 }
 
-/// Texts lie side by side, so one search covers them all; most profiles end here.
+/// A quick check that rules out most profiles. The strings are adjacent in the message, so one search covers them all.
 fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
     let start = strings.iter().map(|span| span.start).min().unwrap_or(0);
     let end = strings.iter().map(|span| span.start + span.len).max().unwrap_or(0);
@@ -45,7 +45,7 @@ fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
     texts.is_none_or(|texts| memmem::find(texts, OPEN).is_some())
 }
 
-/// `None` if there is nothing to remove. From an unbalanced group on the text stays.
+/// Returns `None` if there is nothing to remove. An unbalanced group and everything after it are left unchanged.
 fn without_type_parameters(text: &[u8]) -> Option<Vec<u8>> {
     let mut clean: Option<Vec<u8>> = None;
     let mut rest = text;
@@ -59,7 +59,7 @@ fn without_type_parameters(text: &[u8]) -> Option<Vec<u8>> {
     Some(clean)
 }
 
-/// Length of the bracket group that a text starts with.
+/// Length of the bracketed group at the start of `text`. `None` if it is unbalanced.
 fn group_len(text: &[u8]) -> Option<usize> {
     let mut depth = 0usize;
     for (at, byte) in text.iter().enumerate() {
@@ -75,7 +75,7 @@ fn group_len(text: &[u8]) -> Option<usize> {
     None
 }
 
-/// Texts, then functions, then locations: of equal ones the first stays and the others' users are sent to it.
+/// Deduplicates strings, then functions, then locations. References to a duplicate are redirected to its first occurrence.
 fn merge_equal(profile: &mut RawProfile, texts: Texts<'_>) {
     let canonical = equal_strings(profile, texts);
     profile
@@ -84,7 +84,7 @@ fn merge_equal(profile: &mut RawProfile, texts: Texts<'_>) {
     merge_locations(profile);
 }
 
-/// The first equal string of each.
+/// For each string, the index of its first occurrence.
 fn equal_strings(profile: &RawProfile, texts: Texts<'_>) -> Vec<u32> {
     let state = State::default();
     let text = |at: u32| texts.get(profile.strings[at as usize]);

@@ -1,11 +1,11 @@
-//! From the ids of a pprof table to indexes. Ids are almost always dense from 1; then this is an array.
+//! Maps the ids of a pprof table to indexes. Ids are almost always dense and start at 1, in which case the map is a plain array.
 
 use hashbrown::HashMap;
 
-/// No such id.
+/// The index of an unknown id.
 pub(crate) const ABSENT: u32 = u32::MAX;
 
-/// Reused from profile to profile.
+/// A map from ids to indexes. Its memory is reused between profiles.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IdMap {
     dense: Vec<u32>,
@@ -14,7 +14,7 @@ pub(crate) struct IdMap {
 }
 
 impl IdMap {
-    /// Indexes the ids by their position; of equal ids the last wins.
+    /// Maps each id to its position. If an id occurs more than once, the last position wins.
     pub(crate) fn build(&mut self, ids: impl Iterator<Item = u64> + Clone) {
         self.dense.clear();
         self.sparse.clear();

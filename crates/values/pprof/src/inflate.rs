@@ -1,7 +1,7 @@
-//! gzip or plain, told apart by the magic bytes, into a reused buffer that never outgrows the limit.
+//! Decompresses gzip, or copies plain input, into a reused buffer that is bounded by the size limit. The magic bytes decide which.
 //!
-//! One libdeflate call is the fast path. libdeflate stops silently after the first gzip member, so whatever may hold a second
-//! member or trailing bytes goes through a streaming decoder that reads to the end. The size in the gzip trailer is a hint only.
+//! The fast path is a single libdeflate call. libdeflate silently stops after the first gzip member. Input that may contain a second member
+//! or trailing bytes therefore goes through a streaming decoder, which reads to the end. The size in the gzip trailer is only a hint.
 
 use std::io::Read as _;
 
@@ -11,18 +11,18 @@ use memchr::memmem;
 use crate::error::DecodeError;
 
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// How a member starts: deflate is the only method.
+/// The start of a gzip member: the magic bytes and 8 for deflate, the only compression method.
 const MEMBER: [u8; 3] = [0x1f, 0x8b, 8];
-/// Header and trailer of the smallest member.
+/// Minimum size of a member's header and trailer together.
 const MEMBER_BYTES_MIN: usize = 18;
-/// DEFLATE cannot expand further than this.
+/// The highest compression ratio that DEFLATE can reach.
 const RATIO_MAX: usize = 1032;
-/// How often a body may be packed: senders that pack what a library has packed already pack it twice.
+/// Maximum number of nested gzip layers. Some clients compress a profile that their library has already compressed.
 const LAYERS_MAX: usize = 3;
 
-/// The buffer of unpacked bytes. It keeps its largest size, so that a warm one is neither allocated nor zeroed again.
+/// Owns the buffer of decompressed bytes. The buffer keeps its largest size, so later runs neither allocate nor zero it.
 pub struct Inflater {
-    /// Unpacks the first member of its input and ignores what follows.
+    /// Decompresses only the first member of its input and ignores the rest.
     libdeflate: Decompressor,
     buffer: Vec<u8>,
     used: usize,
@@ -41,20 +41,20 @@ impl std::fmt::Debug for Inflater {
 }
 
 impl Inflater {
-    /// The bytes of the last [`run`](Self::run).
+    /// The output of the last [`run`](Self::run).
     pub fn bytes(&self) -> &[u8] {
         &self.buffer[..self.used]
     }
 
-    /// Unpacks gzip, also gzip in gzip, and copies anything else. At most `limit` bytes come out of each layer, and none ever takes more
-    /// than `limit + 1`.
+    /// Decompresses gzip, including nested gzip, and copies any other input. Each layer may yield at most `limit` bytes, and the buffer
+    /// grows to at most `limit + 1`.
     ///
-    /// Bytes behind a member are found by the size that must end it and by the magic of the next one: garbage that ends in the
-    /// member's own size passes unseen, and what comes out is the member.
+    /// Bytes after a member are detected by checking the size in the trailer and searching for the next member's magic. Trailing garbage
+    /// that happens to end in the member's size goes unnoticed, and the member is returned.
     ///
     /// # Errors
-    /// [`DecodeError::TooLarge`] past the limit; [`DecodeError::Gzip`] if the stream is cut short, damaged, followed by garbage or packed
-    /// more than three times.
+    /// [`DecodeError::TooLarge`] above the limit. [`DecodeError::Gzip`] if the stream is truncated, damaged, followed by garbage, or has
+    /// more than three layers.
     pub fn run(&mut self, input: &[u8], limit: usize) -> Result<&[u8], DecodeError> {
         self.used = 0;
         if input.starts_with(&MAGIC) {
@@ -62,7 +62,7 @@ impl Inflater {
         } else {
             self.copy(input, limit)?
         }
-        // No format that is read here begins like gzip.
+        // No supported format starts with the gzip magic, so output that does is another layer.
         for layer in 1.. {
             if !self.bytes().starts_with(&MAGIC) {
                 break;
@@ -77,7 +77,7 @@ impl Inflater {
         Ok(self.bytes())
     }
 
-    /// Gives memory back when the largest profile was much larger than usual ones.
+    /// Shrinks the buffer to at most `bytes`, to free the memory after an unusually large profile.
     pub fn shrink_to(&mut self, bytes: usize) {
         if self.buffer.len() > bytes {
             self.buffer.truncate(bytes);
@@ -110,12 +110,12 @@ impl Inflater {
         let room = self.buffer.len().min(most.max(1));
         match self.libdeflate.gzip_decompress(input, &mut self.buffer[..room]) {
             Ok(used) if used > limit => Err(DecodeError::TooLarge { limit }),
-            Ok(used) if is_whole(input, used) => {
+            Ok(used) if is_single_member(input, used) => {
                 self.used = used;
                 Ok(())
             }
             Err(DecompressionError::InsufficientSpace) if room > limit => Err(DecodeError::TooLarge { limit }),
-            // Several members, bytes behind the last, or a trailer that lies.
+            // The input has several members, trailing bytes, or a wrong size in its trailer.
             Ok(_) | Err(DecompressionError::InsufficientSpace) => self.stream(input, limit),
             Err(DecompressionError::BadData) => Err(DecodeError::Gzip("it is damaged or cut short")),
         }
@@ -145,9 +145,9 @@ fn size_hint(input: &[u8]) -> Option<usize> {
     Some(u32::from_le_bytes(*trailer) as usize)
 }
 
-/// Is the first member all there is? Its size must stand at the very end, and no other member may start behind it; false alarms only cost the slow
-/// path.
-fn is_whole(input: &[u8], used: usize) -> bool {
+/// Whether the input consists of one member: it ends with that member's size and contains no other member header. A false negative only
+/// costs the slow path.
+fn is_single_member(input: &[u8], used: usize) -> bool {
     size_hint(input).is_some_and(|size| size as u32 == used as u32)
         && memmem::find(&input[MAGIC.len()..], &MEMBER).is_none()
 }

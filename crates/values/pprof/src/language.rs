@@ -1,6 +1,6 @@
-//! Which language a profile comes from (docs/compatibility/ingest.md#languages): Go profiles get repairs of their own.
+//! Detects the language of a profile (docs/compatibility/ingest.md#languages). Go profiles need extra repairs.
 
-/// A language that can be told.
+/// The language of the profiled program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "names of languages")]
 pub enum Language {
@@ -12,11 +12,11 @@ pub enum Language {
     Php,
     Python,
     Rust,
-    /// None of them.
+    /// The language was not recognised.
     Unknown,
 }
 
-/// Asked in this order for each text.
+/// Prefixes and suffixes that reveal a language. They are tried in this order for each string.
 const MARKS: [(Language, &str); 13] = [
     (Language::Go, ".go"),
     (Language::Go, "/usr/local/go/"),
@@ -32,7 +32,8 @@ const MARKS: [(Language, &str); 13] = [
     (Language::Rust, "main.rs"),
     (Language::Rust, "core.rs"),
 ];
-/// Hardly any text has a mark, and a profile has many texts: for each byte, a bit for each mark that begins or ends with it.
+/// For each byte, a bit mask of the marks that start with it. `ENDS` does the same for their last byte. A profile has many strings and few
+/// match, so most are ruled out by two lookups.
 const STARTS: [u16; 256] = marks_by_byte(true);
 const ENDS: [u16; 256] = marks_by_byte(false);
 
@@ -47,7 +48,7 @@ const fn marks_by_byte(is_first: bool) -> [u16; 256] {
 }
 
 impl Language {
-    /// As metrics and logs write it.
+    /// The name used in metrics and log messages.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Go => "go",
@@ -62,7 +63,7 @@ impl Language {
         }
     }
 
-    /// From the label `pyroscope_spy`; `None` if it says nothing known.
+    /// Maps a value of the label `pyroscope_spy` to a language. `None` if the value is unknown.
     pub fn from_spy(spy: &str) -> Option<Self> {
         Some(match spy {
             "gospy" => Self::Go,
@@ -77,7 +78,7 @@ impl Language {
         })
     }
 
-    /// From the first text that starts or ends with a mark.
+    /// Detects the language from the first string that starts or ends with a mark.
     pub(crate) fn from_texts<'a>(mut texts: impl Iterator<Item = &'a [u8]>) -> Self {
         texts.find_map(Self::of_text).unwrap_or(Self::Unknown)
     }

@@ -1,14 +1,16 @@
-//! pprof bytes to normalised frames and back. No I/O, no async.
+//! Converts pprof bytes to normalised frames, and merges samples back into pprof. No I/O, no async.
 //!
-//! The way in, one [`Decoder`] a thread, reused: `decode` (inflate, scan), or `take` for [`Tables`] of other formats → `language` → `validate` → `fix_go` → `normalise`
-//! → `split` → `into_frames`. The way out: [`PprofBuilder`].
+//! For ingestion, each thread reuses one [`Decoder`]. It starts with `decode` (decompress and scan), or with `take` for the [`Tables`] of
+//! other formats. The remaining steps are `language` → `validate` → `fix_go` → `normalise` → `split` → `into_frames`.
+//!
+//! For queries, [`PprofBuilder`] merges samples and writes pprof.
 
 mod error;
 mod texts;
 pub mod inflate;
 pub mod reader;
 pub mod scan;
-mod firsts;
+mod list_interner;
 mod short_varints;
 mod validate;
 mod language;
@@ -16,7 +18,7 @@ mod id_map;
 mod stack_ids;
 mod sample_types;
 mod go_fixes;
-mod readable;
+mod demangle;
 mod prune;
 mod unnamed;
 mod normalise;

@@ -1,8 +1,12 @@
-//! The way out: samples of many profiles merged into one pprof with one value column (docs/compatibility/query.md#merged-profiles).
+//! Merges the samples of many profiles into one pprof with a single value column (docs/compatibility/query.md#merged-profiles).
 //!
-//! Everything is interned with an equality check: functions by (start line, name, system name, file), mappings by (size in pages,
-//! offset, build id or file), locations and stacks by content. Addresses move with their mapping when two runs of a binary lay at
-//! different places. The result does not depend on how the input was cut into parts, but for the order of samples.
+//! Everything is interned by equality, never by hash alone:
+//! - functions by start line, name, system name and file
+//! - mappings by size in pages, offset, and build id or file
+//! - locations and stacks by content
+//!
+//! If two runs loaded a binary at different addresses, the addresses are rebased with their mapping. Apart from the order of samples, the
+//! result does not depend on how the input was divided into parts.
 
 use flamelake_model::query::GoPgo;
 use flamelake_model::{ProfileType, TimestampMs};
@@ -19,7 +23,7 @@ type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
-/// A binary, to be interned. Fields as in pprof.
+/// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
 pub struct MappingParts<'a> {
@@ -34,7 +38,7 @@ pub struct MappingParts<'a> {
     pub has_inline_frames: bool,
 }
 
-/// A function, to be interned. Fields as in pprof.
+/// A function to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
 pub struct FunctionParts<'a> {
@@ -44,30 +48,30 @@ pub struct FunctionParts<'a> {
     pub start_line: i64,
 }
 
-/// An interned mapping and how far addresses move to lie in it.
+/// An interned mapping, with the offset that rebases addresses into it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MappingRef {
     pub(crate) index: u32,
     pub(crate) shift: u64,
 }
 
-/// What a finished pprof says beside its samples.
+/// The profile-level fields of a final pprof result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PprofMeta {
     /// Type and unit of the values.
     pub sample_type: (String, String),
-    /// Type and unit of the period, empty texts for none.
+    /// Type and unit of the period. Both are empty if there is no period type.
     pub period_type: (String, String),
     /// Sampling period.
     pub period: i64,
     /// Time of the profile.
     pub time_nanos: i64,
-    /// How long it covers.
+    /// Duration of the profile.
     pub duration_nanos: i64,
 }
 
 impl PprofMeta {
-    /// Of an answer to a query for a profile type up to `end`, as clients of the API know it: the period goes by the name.
+    /// Metadata for the result of an API query that ends at `end`. The period is a constant per profile name, as API clients expect.
     pub fn of(profile_type: &ProfileType, end: TimestampMs) -> Self {
         let period = match profile_type.name.as_str() {
             "process_cpu" => 1_000_000_000,
@@ -83,7 +87,7 @@ impl PprofMeta {
         }
     }
 
-    /// Of a file: what is known of the profiles in it.
+    /// Metadata for a pprof file, with the real time, duration and period of the merged profiles.
     pub fn of_file(profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> Self {
         let Coverage { time_nanos, duration_nanos, period } = coverage;
         let time_nanos = if time_nanos == 0 { end.to_ns().0 } else { time_nanos };
@@ -91,7 +95,8 @@ impl PprofMeta {
     }
 }
 
-/// Collects samples. Feed symbols first, then samples that name them; [`encode`](Self::encode) writes what samples use.
+/// Collects and merges samples. Add symbols first, then the samples that refer to them. [`encode`](Self::encode) writes only the symbols
+/// that samples use.
 #[derive(Clone, Debug, Default)]
 pub struct PprofBuilder {
     pub(crate) strings: StringTable,
@@ -108,36 +113,36 @@ pub struct PprofBuilder {
     location_index: HashTable<u32>,
     stack_index: HashTable<u32>,
     go_pgo: Option<GoPgo>,
-    /// Leaf locations and what PGO shaping makes of them.
+    /// Caches the result of `callee` for each leaf location.
     callees: HashMap<u32, u32, State>,
     state: State,
     coverage: Coverage,
 }
 
 impl PprofBuilder {
-    /// Of the profiles merged so far.
+    /// The coverage of the profiles merged so far.
     pub fn coverage(&self) -> Coverage {
         self.coverage
     }
 
-    /// More profiles whose samples are added by hand.
+    /// Records the coverage of profiles whose samples are added through [`sample`](Self::sample).
     pub fn cover(&mut self, profiles: Coverage) {
         self.coverage.add(profiles);
     }
 
-    /// An empty one.
+    /// Creates an empty builder.
     pub fn new() -> Self {
         let mut builder = Self::default();
         builder.string("");
         builder
     }
 
-    /// One that shapes each stack for profile-guided optimisation.
+    /// Creates a builder that trims each stack for profile-guided optimisation (PGO), if `go_pgo` is set.
     pub fn with_go_pgo(go_pgo: Option<GoPgo>) -> Self {
         Self { go_pgo, ..Self::new() }
     }
 
-    /// No samples?
+    /// Whether the builder has no samples.
     pub fn is_empty(&self) -> bool {
         self.values.is_empty()
     }
@@ -147,7 +152,7 @@ impl PprofBuilder {
         self.values.len()
     }
 
-    /// The memory that it holds. Capacity that was never written is not resident, and does not count.
+    /// Memory in use. Capacity that was never written is not resident, so it is not counted.
     pub fn memory_bytes(&self) -> usize {
         let rows = size_of_val(&self.functions[..])
             + size_of_val(&self.locations[..])
@@ -185,7 +190,7 @@ impl PprofBuilder {
         MappingRef { index, shift: mapping.memory_start.wrapping_sub(parts.memory_start) }
     }
 
-    /// Interns a function; its index is for [`Line::function`].
+    /// Interns a function and returns its index for [`Line::function`].
     pub fn function(&mut self, parts: FunctionParts<'_>) -> u32 {
         let function = Function {
             name: self.string(parts.name),
@@ -201,10 +206,10 @@ impl PprofBuilder {
         index
     }
 
-    /// Interns a location; innermost inlined function first.
+    /// Interns a location. `lines` starts with the innermost inlined function.
     ///
     /// # Panics
-    /// If a line names a function that this builder does not have.
+    /// If a line refers to a function that is not from this builder.
     pub fn location(&mut self, mapping: MappingRef, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
         assert!(
             lines.iter().all(|line| (line.function as usize) < self.functions.len()),
@@ -214,10 +219,10 @@ impl PprofBuilder {
         self.intern_location(mapping.index, address, is_folded, lines)
     }
 
-    /// Adds a value to a stack of locations, leaf first. Zero adds nothing.
+    /// Adds a value to a stack, given leaf first. A value of 0 is ignored.
     ///
     /// # Panics
-    /// If a location is not this builder's.
+    /// If a location is not from this builder.
     pub fn sample(&mut self, stack: &[u32], value: i64) {
         if value == 0 {
             return;
@@ -232,10 +237,10 @@ impl PprofBuilder {
         self.add(&shaped, value);
     }
 
-    /// Merges the samples of a pprof with one value column, such as another builder encoded. Empty bytes are an empty pprof.
+    /// Merges a pprof with one value column, such as the output of another builder. Empty input is an empty profile.
     ///
     /// # Errors
-    /// If the bytes are not a pprof.
+    /// If the bytes are not a pprof message.
     pub fn merge_encoded(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut profile = RawProfile::default();
         profile.scan(bytes)?;
@@ -244,8 +249,10 @@ impl PprofBuilder {
         Ok(())
     }
 
-    /// Gives locations without functions a line that names their address, so that every viewer shows them. The address and the binary
-    /// stay, and so does the word that functions are missing: `go tool pprof` can still put symbols in their place.
+    /// Gives each location without a function a name made from its address, so that every viewer shows it.
+    ///
+    /// The address and the mapping stay unchanged, including the flag that functions are missing, so `go tool pprof` can still symbolise
+    /// it.
     pub fn name_addresses(&mut self) {
         for at in 0..self.locations.len() {
             let Location { mapping, address, lines_start, lines_end, .. } = self.locations[at];
@@ -261,7 +268,7 @@ impl PprofBuilder {
         }
     }
 
-    /// Replaces all samples.
+    /// Removes all samples and returns their stack locations, stack ends and values.
     pub(crate) fn take_samples(&mut self) -> (Vec<u32>, Vec<u32>, Vec<i64>) {
         self.stack_index.clear();
         (
@@ -294,7 +301,7 @@ impl PprofBuilder {
         at
     }
 
-    /// Adds to a stack as it is.
+    /// Adds a value to a stack without trimming it for PGO.
     pub(crate) fn add(&mut self, stack: &[u32], value: i64) {
         let (locations, ends, state) = (&self.stack_locations, &self.stack_ends, &self.state);
         let hash = |stack: &[u32]| std::hash::BuildHasher::hash_one(state, stack);
@@ -331,7 +338,8 @@ impl PprofBuilder {
         at
     }
 
-    /// The location with line 0 in its innermost function, and without the address, which would tell lines apart again.
+    /// A copy of the location with line 0 in its innermost function. The address is cleared too, because it would still distinguish the
+    /// lines.
     fn callee(&mut self, location: u32) -> u32 {
         if let Some(callee) = self.callees.get(&location) {
             return *callee;
@@ -353,10 +361,10 @@ fn stack_at<'a>(locations: &'a [u32], ends: &[u32], at: u32) -> &'a [u32] {
     &locations[start..ends[at] as usize]
 }
 
-/// A pprof on its way into a builder.
+/// The state of merging one pprof into a builder.
 struct Merge<'a> {
     profile: &'a RawProfile,
-    /// The builder's index of each location, [`ABSENT`] for broken ones.
+    /// The builder's index of each location. [`ABSENT`] if the location refers to an unknown function or mapping.
     locations: Vec<u32>,
 }
 
@@ -417,7 +425,7 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Samples that name a broken location are left out.
+    /// Adds the samples, skipping those that refer to an invalid location.
     fn run(self, into: &mut PprofBuilder) {
         let mut stack = Vec::new();
         for sample in &self.profile.samples {

@@ -1,46 +1,46 @@
-//! The rules of docs/compatibility/ingest.md#normalisation over a validated profile: which samples stay, and which are one.
+//! Applies the rules of docs/compatibility/ingest.md#normalisation to a validated profile: which samples are kept, and which are merged.
 //!
-//! Rules 2 and 3 decide per sample; rule 4 merges by hash table with an equality check, in order of first appearance. Rules 5
-//! to 7 and 10 (drop what nothing uses, renumber, clear) happen when `split` writes a frame, so that no table is copied twice.
+//! Equal samples are merged in order of first appearance, using a hash table with an equality check. Unused entries are dropped and the
+//! rest renumbered only when `split` writes a frame, so that no table is copied twice.
 //!
-//! Where rules 3, 8 and 9 drop whole samples, we do not: a negative value counts as 0, and what a stack lacks is a [`Stub`], so that the
-//! total is that of the file.
+//! A flawed sample is repaired rather than dropped. A negative value counts as 0 and a [`Stub`] replaces missing parts of a stack, so the
+//! total matches the file's.
 
-use crate::firsts::Firsts;
 use crate::id_map::{ABSENT, IdMap};
+use crate::list_interner::ListInterner;
 use crate::scan::{RawLocation, RawProfile, RawSample};
 
-/// Locations that no table has. Their indexes follow those of the profile's own.
+/// Placeholder locations that are not in the profile's table. Their indexes follow those of the real locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stub {
-    /// A stack names a location that is not there.
+    /// The stack refers to a location that does not exist.
     Unknown,
     /// The sample has no stack.
     NoStack,
-    /// Stands for the middle of a stack that is too deep.
+    /// Replaces the middle of a stack that is too deep.
     Truncated,
 }
 
 impl Stub {
-    /// How many there are.
+    /// Number of variants.
     pub(crate) const COUNT: usize = 3;
 
-    /// The stub that an index behind the profile's locations means.
+    /// The stub at index `at`, or `None` if that is one of the profile's `locations` real locations.
     pub(crate) fn of(at: usize, locations: usize) -> Option<Self> {
         at.checked_sub(locations).map(|stub| [Self::Unknown, Self::NoStack, Self::Truncated][stub])
     }
 }
 
-/// What remains of the samples. All arrays are reused.
+/// The samples after normalisation. All arrays are reused between profiles.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Normalised {
+pub(crate) struct NormalisedSamples {
     mapping_ids: IdMap,
     function_ids: IdMap,
     /// Index of each line's function, [`ABSENT`] for unknown ones.
     pub(crate) line_functions: Vec<u32>,
-    /// Index of each location's mapping, the number of mappings for the shared empty one.
+    /// Index of each location's mapping. One past the last mapping means the shared empty mapping.
     pub(crate) location_mappings: Vec<u32>,
-    /// Where each distinct stack lies in the profile's `stack_locations`: indexes, leaf first; see [`Stub`].
+    /// The range of each distinct stack in the profile's `stack_locations`. A stack is leaf first and may contain a [`Stub`].
     pub(crate) stack_ranges: Vec<(u32, u32)>,
     /// String indexes (key, value) of all label sets, sorted; set 0 is empty.
     pub(crate) label_pairs: Vec<[u32; 2]>,
@@ -48,26 +48,26 @@ pub(crate) struct Normalised {
     pub(crate) sample_stacks: Vec<u32>,
     pub(crate) sample_sets: Vec<u32>,
     pub(crate) sample_values: Vec<i64>,
-    stacks: Firsts,
-    label_sets: Firsts,
-    samples: Firsts,
-    /// The values at hand where some are negative.
+    stacks: ListInterner,
+    label_sets: ListInterner,
+    samples: ListInterner,
+    /// Scratch buffer for a sample's values, with negative ones replaced by 0.
     positive: Vec<i64>,
-    /// Values that counted as 0.
+    /// Number of negative values that were replaced by 0.
     pub(crate) negatives: u64,
-    /// Locations of a stack.
+    /// Maximum number of locations in a stack.
     depth_max: usize,
 }
 
-impl Normalised {
-    /// Replaces the content by what remains of a profile. Of stacks deeper than `depth_max` both ends stay; 0 = all stay. Stacks that need
-    /// a [`Stub`] are added to the profile.
+impl NormalisedSamples {
+    /// Normalises a profile, replacing the previous result. Stacks deeper than `depth_max` lose their middle; 0 = no limit. Stacks that
+    /// need a [`Stub`] are rewritten in the profile.
     pub(crate) fn run(&mut self, profile: &mut RawProfile, depth_max: usize) {
         self.clear();
         self.negatives = 0;
         self.depth_max = if depth_max == 0 { usize::MAX } else { depth_max };
         self.resolve(profile);
-        mend_stacks(profile, self.depth_max);
+        insert_stubs(profile, self.depth_max);
         let profile = &*profile;
         let with_labels = profile.labels.iter().any(|label| label.str > 0);
         self.stacks.reset(profile.samples.len());
@@ -78,7 +78,7 @@ impl Normalised {
         let columns = profile.sample_types.len();
         for sample in &profile.samples {
             let values = &profile.values[sample.values()];
-            // One pass: negative if any sign bit is set, nothing if no bit is.
+            // The OR of all values answers two questions in one pass: it is negative if any value is, and 0 if all are.
             let bits = values.iter().fold(0, |bits, value| bits | value);
             if bits == 0 || values.len() != columns {
                 continue;
@@ -86,7 +86,7 @@ impl Normalised {
             if bits > 0 {
                 self.sample(profile, sample, with_labels, values);
             } else {
-                self.with_negatives(profile, sample, with_labels, values);
+                self.add_clamped_sample(profile, sample, with_labels, values);
             }
         }
     }
@@ -106,9 +106,10 @@ impl Normalised {
         self.add(at, stack, set, at == new, values);
     }
 
-    /// The difference of two heap profiles has them wherever more was freed than allocated; its other columns are good.
+    /// Adds a sample with its negative values replaced by 0. The difference of two heap profiles is negative wherever more was freed than
+    /// allocated, but the sample's other columns are still valid.
     #[cold]
-    fn with_negatives(&mut self, profile: &RawProfile, sample: &RawSample, with_labels: bool, values: &[i64]) {
+    fn add_clamped_sample(&mut self, profile: &RawProfile, sample: &RawSample, with_labels: bool, values: &[i64]) {
         let mut positive = std::mem::take(&mut self.positive);
         positive.clear();
         positive.extend(values.iter().map(|value| (*value).max(0)));
@@ -140,14 +141,14 @@ impl Normalised {
         self.label_set_ends.push(0);
     }
 
-    /// Ids to indexes.
+    /// Resolves function and mapping ids to indexes.
     fn resolve(&mut self, profile: &RawProfile) {
         self.mapping_ids.build(profile.mappings.iter().map(|mapping| mapping.id));
         self.function_ids.build(profile.functions.iter().map(|function| function.id));
         let functions = &self.function_ids;
         self.line_functions.extend(profile.lines.iter().map(|line| functions.get(line.function_id)));
         let (mappings, none) = (&self.mapping_ids, profile.mappings.len() as u32);
-        // An unknown mapping (also [`ABSENT`]) is none.
+        // An unknown id yields `ABSENT`, which `min` turns into the shared empty mapping.
         let mapping_of = |location: &RawLocation| match location.mapping_id {
             0 => none,
             id => mappings.get(id).min(none),
@@ -155,7 +156,7 @@ impl Normalised {
         self.location_mappings.extend(profile.locations.iter().map(mapping_of));
     }
 
-    /// The stack's index and whether it is new.
+    /// Interns a sample's stack. Returns its index and whether it is new.
     #[inline(always)]
     fn stack(&mut self, locations: &[u32], sample: &RawSample) -> (u32, bool) {
         let stack = &locations[sample.locations()];
@@ -172,7 +173,7 @@ impl Normalised {
         (at, at == new)
     }
 
-    /// The index of a sample's text labels (rule 2 drops the others); the order of labels does not matter.
+    /// Interns a sample's string labels, in any order, and returns the index of the set. Numeric labels are dropped.
     fn label_set(&mut self, profile: &RawProfile, labels: std::ops::Range<usize>) -> u32 {
         let start = self.label_pairs.len();
         let texts = profile.labels[labels].iter().filter(|label| label.str > 0);
@@ -193,7 +194,7 @@ impl Normalised {
         at
     }
 
-    /// A new sample, or more of sample `at`.
+    /// Appends a new sample, or adds the values to the existing sample `at`.
     #[inline(always)]
     fn add(&mut self, at: u32, stack: u32, set: u32, is_new: bool, values: &[i64]) {
         if is_new {
@@ -207,9 +208,9 @@ impl Normalised {
     }
 }
 
-/// Puts stubs into stacks without locations, with unknown ones, and with more than `depth_max`.
-fn mend_stacks(profile: &mut RawProfile, depth_max: usize) {
-    // Without a way out of the loop several are compared at a time.
+/// Inserts stubs into stacks that are empty, refer to unknown locations, or are deeper than `depth_max`.
+fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
+    // Unlike `any`, `fold` has no early exit, so the compiler can vectorise it.
     let has_unknown = profile.stack_locations.iter().fold(false, |has, at| has | (*at == ABSENT));
     let stub = |stub: Stub| profile.locations.len() as u32 + stub as u32;
     let (unknown, no_stack, truncated) = (stub(Stub::Unknown), stub(Stub::NoStack), stub(Stub::Truncated));
@@ -226,7 +227,7 @@ fn mend_stacks(profile: &mut RawProfile, depth_max: usize) {
         if stack.is_empty() {
             stacks.push(no_stack);
         } else {
-            // The leaf says what the value is for, the root what it belongs to: recursion lies between.
+            // Keep both ends: the leaf shows where the value was spent, and the root shows for what. The middle is usually recursion.
             let leaf = (depth_max / 2).max(1);
             let root = depth_max.saturating_sub(leaf + 1);
             stacks.extend_from_within(stack.start..stack.start + leaf);
@@ -238,12 +239,12 @@ fn mend_stacks(profile: &mut RawProfile, depth_max: usize) {
     }
 }
 
-/// Adds column by column. Sums stop at the largest number: a value never turns negative.
+/// Adds column by column. Sums saturate, so a value never becomes negative.
 pub(crate) fn add_values(sums: &mut [i64], values: &[i64]) {
     sums.iter_mut().zip(values).for_each(|(sum, value)| *sum = sum.saturating_add(*value));
 }
 
-/// Item `at` of lists that lie back to back.
+/// List number `at` among consecutive lists with the given end offsets.
 #[inline(always)]
 fn range<'a, T>(items: &'a [T], ends: &[u32], at: u32) -> &'a [T] {
     let at = at as usize;

@@ -1,28 +1,28 @@
-//! `drop_frames` and `keep_frames`: what the sender calls uninteresting goes, with all that it calls.
+//! Applies `drop_frames` and `keep_frames`: removes the stack frames that the profile marks as uninteresting, and all their callees.
 //!
-//! As `go tool pprof` reads `profile.proto`: both are regular expressions over whole names of functions, without their arguments. The frames
-//! on the root side of the first function that is kept always stay, so that no stack is lost. Values never change.
+//! This follows how `go tool pprof` interprets `profile.proto`. Both fields are regular expressions that must match a whole function name,
+//! without its arguments. Frames on the root side of the first kept function always stay, so no stack is lost. Values never change.
 
 use std::borrow::Cow;
 
 use flamelake_model::function_series::FunctionRegex;
 use hashbrown::HashMap;
 
+use crate::demangle::demangle;
 use crate::id_map::IdMap;
-use crate::readable::readable;
 use crate::scan::RawProfile;
 use crate::texts::Texts;
 
-/// What becomes of a location.
+/// What pruning does to a location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
-    Stays,
-    /// Only what called the dropped function is left of it, and nothing of what it calls.
-    Last,
-    Goes,
+enum PruneAction {
+    Keep,
+    /// An inlined function is dropped. The location keeps only its callers and becomes the leaf.
+    KeepAsLeaf,
+    Remove,
 }
 
-/// Cuts the stacks of a profile that says what to drop. An expression that does not compile drops nothing.
+/// Prunes the stacks of a profile that sets `drop_frames`. An invalid expression drops nothing.
 pub(crate) fn prune(profile: &mut RawProfile, texts: Texts<'_>) {
     let regex = |at: i64| {
         let text = texts.str(*profile.strings.get(usize::try_from(at).ok()?)?);
@@ -31,13 +31,13 @@ pub(crate) fn prune(profile: &mut RawProfile, texts: Texts<'_>) {
     let Some(drop) = regex(profile.drop_frames) else { return };
     let keep = regex(profile.keep_frames);
     let is_dropped = |name: &str| drop.is_match(name) && !keep.as_ref().is_some_and(|keep| keep.is_match(name));
-    let fates = cut_locations(profile, texts, is_dropped);
-    if fates.iter().any(|fate| *fate != Fate::Stays) {
-        cut_samples(profile, &fates);
+    let actions = cut_locations(profile, texts, is_dropped);
+    if actions.iter().any(|action| *action != PruneAction::Keep) {
+        cut_samples(profile, &actions);
     }
 }
 
-fn cut_locations(profile: &mut RawProfile, texts: Texts<'_>, is_dropped: impl Fn(&str) -> bool) -> Vec<Fate> {
+fn cut_locations(profile: &mut RawProfile, texts: Texts<'_>, is_dropped: impl Fn(&str) -> bool) -> Vec<PruneAction> {
     let mut functions = IdMap::default();
     functions.build(profile.functions.iter().map(|function| function.id));
     let mut known: HashMap<i64, bool, foldhash::fast::RandomState> = HashMap::default();
@@ -47,44 +47,46 @@ fn cut_locations(profile: &mut RawProfile, texts: Texts<'_>, is_dropped: impl Fn
         *known.entry(row.name).or_insert_with(|| {
             let span = usize::try_from(row.name).ok().and_then(|at| strings.get(at)).copied().unwrap_or_default();
             let text = texts.get(span);
-            let name = readable(text).map_or_else(|| String::from_utf8_lossy(text), Cow::Owned);
+            let name = demangle(text).map_or_else(|| String::from_utf8_lossy(text), Cow::Owned);
             !name.is_empty() && is_dropped(without_arguments(&name))
         })
     };
-    let mut fate = |location: &mut crate::scan::RawLocation| {
-        // The innermost inlined function comes first: of several to drop, the outermost counts.
+    let mut action = |location: &mut crate::scan::RawLocation| {
+        // Lines are ordered innermost first, so `rposition` finds the outermost function to drop.
         let of_location = &lines[location.lines()];
         match of_location.iter().rposition(|line| is_dropped(line.function_id)) {
-            None => Fate::Stays,
-            Some(at) if at + 1 == of_location.len() => Fate::Goes,
+            None => PruneAction::Keep,
+            Some(at) if at + 1 == of_location.len() => PruneAction::Remove,
             Some(at) => {
                 location.lines_start += at as u32 + 1;
-                Fate::Last
+                PruneAction::KeepAsLeaf
             }
         }
     };
-    locations.iter_mut().map(&mut fate).collect()
+    locations.iter_mut().map(&mut action).collect()
 }
 
-fn cut_samples(profile: &mut RawProfile, fates: &[Fate]) {
-    // A location that is not there stays.
-    let fate_of = |at: u32| fates.get(at as usize).copied().unwrap_or(Fate::Stays);
+fn cut_samples(profile: &mut RawProfile, actions: &[PruneAction]) {
+    // Unknown locations are kept.
+    let action_of = |at: u32| actions.get(at as usize).copied().unwrap_or(PruneAction::Keep);
     for sample in &mut profile.samples {
         let stack = &profile.stack_locations[sample.locations()];
-        let Some(first_kept) = stack.iter().rposition(|at| fate_of(*at) == Fate::Stays) else { continue };
-        let Some(cut) = stack[..first_kept].iter().rposition(|at| fate_of(*at) != Fate::Stays) else { continue };
-        let gone = if fate_of(stack[cut]) == Fate::Goes { cut + 1 } else { cut };
+        let Some(first_kept) = stack.iter().rposition(|at| action_of(*at) == PruneAction::Keep) else { continue };
+        let Some(cut) = stack[..first_kept].iter().rposition(|at| action_of(*at) != PruneAction::Keep) else {
+            continue;
+        };
+        let gone = if action_of(stack[cut]) == PruneAction::Remove { cut + 1 } else { cut };
         sample.locations_start += gone as u32;
     }
 }
 
-/// `std::sort(int*, int*)` is `std::sort`; parentheses that belong to the name stay.
+/// Strips the arguments: `std::sort(int*, int*)` becomes `std::sort`. Parentheses that are part of the name stay.
 fn without_arguments(name: &str) -> &str {
-    const OWN: [&str; 2] = ["(anonymous namespace)", "operator()"];
+    const NAME_PARTS: [&str; 2] = ["(anonymous namespace)", "operator()"];
     let name = name.strip_prefix('.').unwrap_or(name);
     let mut from = 0;
     while let Some(at) = name[from..].find('(').map(|at| from + at) {
-        let own = OWN.iter().find_map(|own| {
+        let own = NAME_PARTS.iter().find_map(|own| {
             let start = at.checked_sub(own.find('(')?)?;
             name.get(start..)?.starts_with(own).then_some(start + own.len())
         });

@@ -1,46 +1,46 @@
-//! Protobuf wire primitives over a slice, with the strictness of common decoders: no field 0, no overlong varints, balanced groups.
+//! Reads protobuf wire primitives from a slice. It is as strict as common decoders: no field 0, no overlong varints, no unbalanced groups.
 //!
-//! What is not inlined takes the reader by value. A reference would keep every reader in memory instead of in registers.
+//! Functions that are not inlined take the reader by value. A reference would force every reader into memory instead of registers.
 
-/// What is wrong with the bytes.
+/// A description of invalid input.
 pub type Fault = &'static str;
 
 /// Wire type of integers.
 pub const VARINT: u8 = 0;
-/// Wire type of eight bytes.
+/// Wire type of 64-bit fixed-size values.
 pub const FIXED64: u8 = 1;
-/// Wire type of texts, messages and packed numbers.
+/// Wire type of strings, messages and packed numbers.
 pub const BYTES: u8 = 2;
 /// Wire type that starts a group.
 pub const GROUP: u8 = 3;
 /// Wire type that ends a group.
 pub const GROUP_END: u8 = 4;
-/// Wire type of four bytes.
+/// Wire type of 32-bit fixed-size values.
 pub const FIXED32: u8 = 5;
 
-/// Unknown groups may nest this deep.
+/// Maximum nesting depth of unknown groups.
 const GROUPS_MAX: u32 = 100;
 
-/// What is left of a message.
+/// A cursor over a protobuf message.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
-    /// Not read yet.
+    /// The unread bytes.
     pub rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// Of a whole message.
+    /// Starts at the beginning of a message.
     pub fn new(rest: &'a [u8]) -> Self {
         Self { rest }
     }
 
-    /// Is the message read?
+    /// Whether all bytes have been read.
     #[inline(always)]
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// The next integer.
+    /// Reads a varint.
     #[inline(always)]
     pub fn varint(&mut self) -> Result<u64, Fault> {
         match self.rest {
@@ -64,10 +64,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The next four integers, if none of them has more than two bytes. Without a branch for each: which of them have one byte, no
-    /// processor can tell in advance.
+    /// Reads four varints if each has at most two bytes. It does not branch on their lengths, which the CPU cannot predict.
     #[inline(always)]
-    pub fn four_short(&mut self) -> Option<[u64; 4]> {
+    pub fn four_short_varints(&mut self) -> Option<[u64; 4]> {
         let word = u64::from_le_bytes(*self.rest.first_chunk()?);
         let more = word & 0x8080_8080_8080_8080;
         if more & more << 8 != 0 {
@@ -84,7 +83,7 @@ impl<'a> Reader<'a> {
         Some(four)
     }
 
-    /// The next integer where most have more than two bytes, and not all as many.
+    /// Reads a varint. Faster than [`varint`](Self::varint) when lengths vary and most exceed two bytes.
     #[inline(always)]
     pub fn wide_varint(&mut self) -> Result<u64, Fault> {
         let Some(word) = self.rest.first_chunk() else { return self.long_varint() };
@@ -94,7 +93,7 @@ impl<'a> Reader<'a> {
             return self.long_varint();
         }
         self.rest = &self.rest[ends.trailing_zeros() as usize / 8 + 1..];
-        Ok(joined(word & (ends ^ ends.wrapping_sub(1))))
+        Ok(join_seven_bits(word & (ends ^ ends.wrapping_sub(1))))
     }
 
     #[inline(always)]
@@ -104,7 +103,7 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// Field number and wire type.
+    /// Reads a field number and wire type.
     #[inline(always)]
     pub fn tag(&mut self) -> Result<(u32, u8), Fault> {
         if let [tag @ 8..0x80, rest @ ..] = self.rest {
@@ -119,14 +118,14 @@ impl<'a> Reader<'a> {
         Ok((number, (tag & 7) as u8))
     }
 
-    /// The next bytes with their length before them.
+    /// Reads length-prefixed bytes.
     #[inline(always)]
     pub fn bytes(&mut self) -> Result<&'a [u8], Fault> {
         let len = self.varint()?;
         self.take(len)
     }
 
-    /// So many of the next bytes.
+    /// Reads the next `len` bytes.
     #[inline(always)]
     pub fn take(&mut self, len: u64) -> Result<&'a [u8], Fault> {
         let len = usize::try_from(len).unwrap_or(usize::MAX);
@@ -135,15 +134,15 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    /// A number of a field that is one varint.
+    /// Reads the value of a varint field, and checks its wire type.
     #[inline(always)]
     pub fn int(&mut self, wire: u8) -> Result<u64, Fault> {
         if wire == VARINT { self.varint() } else { Err(WRONG_TYPE) }
     }
 
-    /// The next field, if it is a varint and has this number, which must be below 16.
+    /// Reads the next field if it is a varint with this field number, which must be below 16.
     #[inline(always)]
-    pub(crate) fn int_of(&mut self, number: u8) -> Result<Option<u64>, Fault> {
+    pub(crate) fn optional_int(&mut self, number: u8) -> Result<Option<u64>, Fault> {
         match self.rest {
             [tag, rest @ ..] if *tag == number << 3 | VARINT => {
                 self.rest = rest;
@@ -153,9 +152,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The next field, if it has a length and this number, which must be below 16.
+    /// Reads the next field if it is length-delimited and has this field number, which must be below 16.
     #[inline(always)]
-    pub(crate) fn message_of(&mut self, number: u8) -> Result<Option<Reader<'a>>, Fault> {
+    pub(crate) fn optional_message(&mut self, number: u8) -> Result<Option<Reader<'a>>, Fault> {
         match self.rest {
             [tag, rest @ ..] if *tag == number << 3 | BYTES => {
                 self.rest = rest;
@@ -165,13 +164,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The message of a field.
+    /// Returns a reader for a nested message, and checks its wire type.
     #[inline(always)]
     pub fn message(&mut self, wire: u8) -> Result<Reader<'a>, Fault> {
         if wire == BYTES { self.bytes().map(Reader::new) } else { Err(WRONG_TYPE) }
     }
 
-    /// One or (packed) many numbers of a repeated field.
+    /// Reads one occurrence of a repeated varint field, packed or not, and calls `each` for every value.
     #[inline(always)]
     pub fn ints(&mut self, wire: u8, mut each: impl FnMut(u64)) -> Result<(), Fault> {
         match wire {
@@ -221,7 +220,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// An integer of any length, and what follows it.
+/// Decodes a varint of any length, and returns it with the remaining bytes.
 #[inline(never)]
 fn any_varint(bytes: &[u8]) -> Result<(u64, &[u8]), Fault> {
     let mut value = 0;
@@ -238,9 +237,9 @@ fn any_varint(bytes: &[u8]) -> Result<(u64, &[u8]), Fault> {
     Err(if bytes.len() < 10 { "a varint is cut short" } else { "a varint is longer than 10 bytes" })
 }
 
-/// The number in the lower seven bits of each byte.
+/// Concatenates the lower seven bits of each byte.
 #[inline(always)]
-fn joined(bytes: u64) -> u64 {
+fn join_seven_bits(bytes: u64) -> u64 {
     let sevens = bytes & 0x7f7f_7f7f_7f7f_7f7f;
     let pairs = sevens & 0x007f_007f_007f_007f | (sevens & 0x7f00_7f00_7f00_7f00) >> 1;
     let quads = pairs & 0x0000_3fff_0000_3fff | (pairs & 0x3fff_0000_3fff_0000) >> 2;

@@ -1,4 +1,4 @@
-//! Columns of values that a sender lists twice: they would be one series, and add up there.
+//! Removes value columns that a client lists twice. They would map to the same series and be counted double.
 
 use std::borrow::Cow;
 
@@ -6,16 +6,16 @@ use hashbrown::HashMap;
 
 use crate::error::DecodeError;
 use crate::scan::RawProfile;
-use crate::series_labels::type_word;
+use crate::series_labels::sanitise_type_part;
 use crate::texts::Texts;
 
 type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
 
-/// Which columns to keep: of those with the same type and unit, and the same values, the first. `None`: all differ.
+/// Flags the columns to keep: the first among those with the same type and unit. `None` if there are no duplicates.
 ///
 /// # Errors
-/// Two columns that say to be the same and are not.
-pub(crate) fn distinct(profile: &RawProfile, texts: Texts<'_>) -> Result<Option<Vec<bool>>, DecodeError> {
+/// If two columns have the same type and unit but different values.
+pub(crate) fn distinct_columns(profile: &RawProfile, texts: Texts<'_>) -> Result<Option<Vec<bool>>, DecodeError> {
     let columns = profile.sample_types.len();
     if columns < 2 {
         return Ok(None);
@@ -23,8 +23,8 @@ pub(crate) fn distinct(profile: &RawProfile, texts: Texts<'_>) -> Result<Option<
     let text = |at: i64| {
         let span = usize::try_from(at).ok().and_then(|at| profile.strings.get(at)).copied().unwrap_or_default();
         match texts.str(span) {
-            Cow::Borrowed(text) => type_word(text),
-            Cow::Owned(text) => Cow::Owned(type_word(&text).into_owned()),
+            Cow::Borrowed(text) => sanitise_type_part(text),
+            Cow::Owned(text) => Cow::Owned(sanitise_type_part(&text).into_owned()),
         }
     };
     let mut first_of: HashMap<Type<'_>, usize, foldhash::fast::RandomState> =

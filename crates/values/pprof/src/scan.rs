@@ -1,7 +1,7 @@
-//! A flat scanner of the pprof wire format: one pass, no object tree, arrays that are reused from profile to profile.
+//! Scans the pprof wire format in one pass into flat arrays, which are reused between profiles. It builds no object tree.
 //!
-//! Tables may come in any order, repeated numbers packed or not, unknown fields anywhere; of a repeated scalar the last wins.
-//! Nothing is checked here but the wire format itself: see `validate`.
+//! Tables may come in any order, repeated numbers may be packed or not, and unknown fields may appear anywhere. If a scalar field is
+//! repeated, the last value wins. This module checks only the wire format; `validate` checks the content.
 
 use fearless_simd::Level;
 
@@ -10,12 +10,12 @@ use crate::reader::{BYTES, Fault, Reader};
 use crate::short_varints;
 use crate::stack_ids::StackIds;
 
-/// How often the size of the tables is looked at.
-const LOOK_EVERY_BYTES: usize = 64 << 10;
-/// Tables of real profiles take up to seven times the bytes of the message. Two bytes can be an empty entry of sixty-four.
-const TABLE_BYTES_A_BYTE: usize = 10;
+/// The size of the tables is checked each time this much input has been scanned.
+const CHECK_EVERY_BYTES: usize = 64 << 10;
+/// Maximum table memory per byte of input. Real profiles need up to 7, but a two-byte empty entry can occupy 64 bytes.
+const TABLE_BYTES_PER_INPUT_BYTE: usize = 10;
 
-/// Where a text lies: in the message, or behind it among the rewritten ones.
+/// The position of a string. Offsets past the end of the message point into the rewritten strings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) start: u32,
@@ -71,7 +71,7 @@ pub(crate) struct RawLocation {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RawLabel {
     pub(crate) key: u32,
-    /// 0: its value is a number, which is not kept.
+    /// String index of the value. 0 for a numeric label, whose value is discarded.
     pub(crate) str: u32,
 }
 
@@ -96,7 +96,7 @@ pub struct RawProfile {
     pub(crate) locations: Vec<RawLocation>,
     pub(crate) lines: Vec<RawLine>,
     pub(crate) samples: Vec<RawSample>,
-    /// Indexes of locations, leaf first; `ABSENT` where no location has the id.
+    /// Location indexes, leaf first. `ABSENT` where the id matches no location.
     pub(crate) stack_locations: Vec<u32>,
     pub(crate) values: Vec<i64>,
     pub(crate) labels: Vec<RawLabel>,
@@ -105,7 +105,7 @@ pub struct RawProfile {
     pub(crate) period_type: RawValueType,
     pub(crate) period: i64,
     pub(crate) default_sample_type: i64,
-    /// Regular expressions over names of functions: see `prune`.
+    /// String index of a regular expression over function names, as is `keep_frames`. See `prune`.
     pub(crate) drop_frames: i64,
     pub(crate) keep_frames: i64,
     stack_ids: StackIds,
@@ -136,10 +136,10 @@ impl RawLocation {
 }
 
 impl RawProfile {
-    /// Replaces the content by that of a message of less than 4 GiB; keeps the memory.
+    /// Scans a message of less than 4 GiB, replacing the previous content and reusing its memory.
     ///
     /// # Errors
-    /// [`DecodeError::Wire`] if the bytes are no protobuf message of this shape.
+    /// [`DecodeError::Wire`] if the bytes are not a valid protobuf encoding of a profile.
     pub fn scan(&mut self, message: &[u8]) -> Result<(), DecodeError> {
         if u32::try_from(message.len()).is_err() {
             return Err(DecodeError::TooMany("bytes"));
@@ -147,12 +147,12 @@ impl RawProfile {
         self.clear();
         let mut reader = Reader::new(message);
         while !reader.is_empty() {
-            let next_look = reader.rest.len().saturating_sub(LOOK_EVERY_BYTES);
-            while reader.rest.len() > next_look {
+            let next_check = reader.rest.len().saturating_sub(CHECK_EVERY_BYTES);
+            while reader.rest.len() > next_check {
                 let at = message.len() - reader.rest.len();
                 self.field(&mut reader, message).map_err(|what| DecodeError::Wire { what, at })?;
             }
-            if self.table_bytes() > message.len().saturating_mul(TABLE_BYTES_A_BYTE) + LOOK_EVERY_BYTES {
+            if self.table_bytes() > message.len().saturating_mul(TABLE_BYTES_PER_INPUT_BYTE) + CHECK_EVERY_BYTES {
                 let what = "most entries of its tables are empty";
                 return Err(DecodeError::Malformed(what.to_owned()));
             }
@@ -175,7 +175,7 @@ impl RawProfile {
         self.samples.len()
     }
 
-    /// How much the largest arrays can hold.
+    /// Total capacity of the largest arrays, in items.
     pub(crate) fn capacity_items(&self) -> usize {
         self.samples.capacity()
             + self.stack_locations.capacity()
@@ -185,7 +185,7 @@ impl RawProfile {
             + self.strings.capacity()
     }
 
-    /// Sends every string reference elsewhere.
+    /// Passes every string index through `to`.
     pub(crate) fn remap_strings(&mut self, to: impl Fn(i64) -> i64) {
         let value_types = self.sample_types.iter_mut().chain([&mut self.period_type]);
         value_types.for_each(|t| (t.kind, t.unit) = (to(t.kind), to(t.unit)));
@@ -202,7 +202,7 @@ impl RawProfile {
     }
 
     fn clear(&mut self) {
-        // Exhaustive, so that a new array cannot keep the last profile's rows.
+        // Destructure without `..`, so that a new field cannot be forgotten and keep data from the previous profile.
         let Self {
             strings,
             sample_types,
@@ -242,7 +242,7 @@ impl RawProfile {
     #[inline(always)]
     fn field(&mut self, reader: &mut Reader<'_>, message: &[u8]) -> Result<(), Fault> {
         let (number, wire) = reader.tag()?;
-        // Comparisons are predicted better than the table of jumps that one `match` would become.
+        // The guard prevents a jump table, which the CPU predicts less well than a chain of comparisons.
         match number {
             6 => {
                 let len = reader.message(wire)?.rest.len() as u32;
@@ -260,7 +260,7 @@ impl RawProfile {
         Ok(())
     }
 
-    /// Returns what follows the field.
+    /// Reads one of the infrequent fields, and returns the reader positioned after it.
     #[inline(never)]
     fn rare_field<'a>(&mut self, mut reader: Reader<'a>, number: u32, wire: u8) -> Result<Reader<'a>, Fault> {
         match number {
@@ -283,7 +283,7 @@ impl RawProfile {
         Ok(reader)
     }
 
-    /// The sample ends at `end` of the message.
+    /// Reads a sample that ends at offset `end` in `message`.
     #[inline(always)]
     fn sample(&mut self, mut reader: Reader<'_>, message: &[u8], end: usize) -> Result<(), Fault> {
         let mut sample = RawSample {
@@ -300,7 +300,7 @@ impl RawProfile {
                     self.packed_ids(&message[end - reader.rest.len() - len - 1..], len)?;
                 }
                 1 => {
-                    self.stack_locations.push(self.stack_ids.short(reader.int(wire)?));
+                    self.stack_locations.push(self.stack_ids.placeholder(reader.int(wire)?));
                     reader.rest = short_varints::read_unpacked(reader.rest, 1, &mut self.stack_locations);
                 }
                 2 => reader.ints(wire, |value| self.values.push(value as i64))?,
@@ -315,13 +315,13 @@ impl RawProfile {
         Ok(())
     }
 
-    /// The ids are `bytes[1..=len]`.
+    /// Reads the packed location ids in `bytes[1..=len]`. The surrounding bytes are needed by the vectorised decoder.
     #[inline(never)]
     fn packed_ids(&mut self, bytes: &[u8], len: usize) -> Result<(), Fault> {
         if !short_varints::read(Level::new(), bytes, len, &mut self.stack_locations) {
             let mut ids = Reader::new(&bytes[1..=len]);
             while !ids.is_empty() {
-                self.stack_locations.push(self.stack_ids.short(ids.varint()?));
+                self.stack_locations.push(self.stack_ids.placeholder(ids.varint()?));
             }
         }
         Ok(())
@@ -330,17 +330,17 @@ impl RawProfile {
     #[inline(always)]
     fn location(&mut self, mut reader: Reader<'_>) -> Result<(), Fault> {
         let mut location = RawLocation {
-            id: reader.int_of(1)?.unwrap_or(0),
-            mapping_id: reader.int_of(2)?.unwrap_or(0),
-            address: reader.int_of(3)?.unwrap_or(0),
+            id: reader.optional_int(1)?.unwrap_or(0),
+            mapping_id: reader.optional_int(2)?.unwrap_or(0),
+            address: reader.optional_int(3)?.unwrap_or(0),
             lines_start: self.lines.len() as u32,
             ..RawLocation::default()
         };
-        while let Some(message) = reader.message_of(4)? {
+        while let Some(message) = reader.optional_message(4)? {
             self.lines.push(line(message)?);
         }
         // Go writes the mapping last.
-        location.mapping_id = reader.int_of(2)?.unwrap_or(location.mapping_id);
+        location.mapping_id = reader.optional_int(2)?.unwrap_or(location.mapping_id);
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;
             match number {
@@ -372,7 +372,7 @@ impl RawValueType {
     }
 }
 
-/// What no table has stays out of range.
+/// Narrows a string index to 32 bits. One that does not fit stays out of range, so that validation rejects it.
 fn text_index(at: i64) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
@@ -380,10 +380,10 @@ fn text_index(at: i64) -> u32 {
 #[inline(always)]
 fn label(mut reader: Reader<'_>) -> Result<RawLabel, Fault> {
     let mut label = RawLabel {
-        key: text_index(reader.int_of(1)?.unwrap_or(0) as i64),
-        str: text_index(reader.int_of(2)?.unwrap_or(0) as i64),
+        key: text_index(reader.optional_int(1)?.unwrap_or(0) as i64),
+        str: text_index(reader.optional_int(2)?.unwrap_or(0) as i64),
     };
-    reader.int_of(3)?;
+    reader.optional_int(3)?;
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
         match number {
@@ -419,13 +419,13 @@ fn mapping(mut reader: Reader<'_>) -> Result<RawMapping, Fault> {
 
 #[inline(always)]
 fn function(mut reader: Reader<'_>) -> Result<RawFunction, Fault> {
-    // Writers keep the order of the fields, so the loop rarely has anything left.
+    // Fast path: encoders usually write the fields in order, so the loop below rarely runs.
     let mut function = RawFunction {
-        id: reader.int_of(1)?.unwrap_or(0),
-        name: reader.int_of(2)?.unwrap_or(0) as i64,
-        system_name: reader.int_of(3)?.unwrap_or(0) as i64,
-        filename: reader.int_of(4)?.unwrap_or(0) as i64,
-        start_line: reader.int_of(5)?.unwrap_or(0) as i64,
+        id: reader.optional_int(1)?.unwrap_or(0),
+        name: reader.optional_int(2)?.unwrap_or(0) as i64,
+        system_name: reader.optional_int(3)?.unwrap_or(0) as i64,
+        filename: reader.optional_int(4)?.unwrap_or(0) as i64,
+        start_line: reader.optional_int(5)?.unwrap_or(0) as i64,
     };
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
@@ -443,13 +443,16 @@ fn function(mut reader: Reader<'_>) -> Result<RawFunction, Fault> {
 
 #[inline(always)]
 fn line(mut reader: Reader<'_>) -> Result<RawLine, Fault> {
-    let mut line = RawLine { function_id: reader.int_of(1)?.unwrap_or(0), line: reader.int_of(2)?.unwrap_or(0) as i64 };
+    let mut line = RawLine {
+        function_id: reader.optional_int(1)?.unwrap_or(0),
+        line: reader.optional_int(2)?.unwrap_or(0) as i64,
+    };
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
         match number {
             1 => line.function_id = reader.int(wire)?,
             2 => line.line = reader.int(wire)? as i64,
-            // Upstream's `column` (3) falls in here.
+            // This includes `column` (field 3) of `profile.proto`, which is not stored.
             _ => reader.skip(number, wire)?,
         }
     }

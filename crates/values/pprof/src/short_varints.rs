@@ -1,20 +1,20 @@
-//! Runs of varints with one or two bytes: the ids in stacks, which are most of a large profile.
+//! Decodes runs of one- and two-byte varints: the location ids in stacks, which make up most of a large profile.
 //!
-//! Lengths follow no pattern, so a branch for each varint is often mispredicted. Here vector instructions compute, for each byte, the number that
-//! would end there, and then keep the numbers that do end there.
+//! The lengths follow no pattern, so a branch per varint is often mispredicted. Instead, vector instructions compute for each byte the
+//! number that would end there, and then keep only the numbers that really do.
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u8x16};
 
-/// Bytes that are decoded together. Most stacks fit, so the end of the loop is predictable.
+/// Number of bytes decoded per iteration. Most stacks fit into one, which makes the loop exit predictable.
 const RUN: usize = 64;
-/// Single fields that are read in one call.
+/// Maximum number of unpacked fields that one call reads.
 const FIELDS_MAX: usize = 32;
 
-/// Appends the numbers in `bytes[1..=len]`. Returns false and appends nothing if one is longer than two bytes or is cut short.
+/// Appends the numbers in `bytes[1..=len]`. Returns false and appends nothing if one is longer than two bytes or is truncated.
 ///
-/// `bytes[0]` must end a varint, as the length before a packed field does. [`RUN`] bytes must follow the numbers, and are ignored;
-/// without them the result is false too.
+/// `bytes[0]` must be the last byte of a varint, such as the length prefix of a packed field. The result is also false unless at least
+/// [`RUN`] bytes follow the numbers. Their content is ignored.
 #[inline(always)]
 pub(crate) fn read(level: Level, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> bool {
     bytes.len() > len + RUN && bytes[len] < 0x80 && dispatch!(level, simd => read_runs(simd, bytes, len, out))
@@ -38,7 +38,7 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
     true
 }
 
-/// Writes the numbers that end in `run[1..]`. The result has a bit for each of these bytes that does not end a number.
+/// Writes the numbers that end in `run[1..]`. Returns a mask of the bytes in that range whose continuation bit is set.
 #[inline(always)]
 fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u64 {
     let (mut more, mut count) = (0, 0);
@@ -58,7 +58,8 @@ fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u6
     more
 }
 
-/// Appends some of the short numbers that follow as single fields with this number, which must be below 16. Returns the bytes after them.
+/// Appends up to [`FIELDS_MAX`] short varints from consecutive unpacked fields with this field number, which must be below 16. Returns the
+/// remaining bytes.
 #[inline(never)]
 pub(crate) fn read_unpacked<'a>(mut bytes: &'a [u8], field: u8, out: &mut Vec<u32>) -> &'a [u8] {
     let start = out.len();
@@ -89,7 +90,7 @@ mod tests {
         bytes
     }
 
-    /// The same with the instructions of this processor and with those of the oldest one.
+    /// Decodes with both the best and the baseline instruction set, and checks that the results agree.
     fn decoded(packed: &[u8], behind: &[u8]) -> Option<Vec<u32>> {
         let [best, oldest] = [Level::new(), Level::baseline()].map(|level| {
             let mut out = vec![7];

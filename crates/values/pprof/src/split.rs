@@ -1,37 +1,37 @@
-//! Sample labels become series (docs/compatibility/ingest.md#sample-labels), then series become frames, one a service.
+//! Turns sample labels into series (docs/compatibility/ingest.md#sample-labels), and series into one frame per service.
 //!
-//! In two steps, so that the caller relabels and validates the labels of each group in between: [`split`] lists the groups,
-//! `FrameWriter` merges those that ended with equal labels and writes only what their samples use.
+//! There are two steps, so that the caller can relabel and validate each group in between. [`split`] lists the groups. `FrameWriter` then
+//! merges groups whose labels have become equal, and writes only the symbols that their samples use.
 
 use std::collections::HashMap;
 
 use flamelake_model::label_name;
 
-use crate::normalise::Normalised;
+use crate::normalise::NormalisedSamples;
 use crate::scan::RawProfile;
 use crate::texts::Texts;
 
 pub(crate) mod frames;
-mod place;
+mod rebase;
 
-/// The groups of a profile's samples. Change labels and drop groups as rules demand.
+/// A profile's samples, grouped by labels. The caller may change labels and remove groups before the frames are written.
 #[derive(Clone, Debug, Default)]
 pub struct Split {
-    /// In order of first appearance.
+    /// The groups, in order of first appearance.
     pub groups: Vec<SplitGroup>,
-    /// Group of each label set.
+    /// Indexed by label set.
     pub(crate) sets: Vec<SetIds>,
 }
 
 /// Samples with equal labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SplitGroup {
-    /// Series labels and the text labels of the samples, sorted by name; names repeat where the sender repeats them.
+    /// The series labels and the samples' string labels, sorted by name. A name occurs twice if the client repeated a series label.
     pub labels: Vec<(String, String)>,
     pub(crate) number: u32,
 }
 
-/// What a label set says about its samples.
+/// The group, span id and trace id of the samples with one label set.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SetIds {
     pub(crate) group: u32,
@@ -43,11 +43,11 @@ const SPAN_ID: &[u8] = b"span_id";
 const PROFILE_ID: &[u8] = b"profile_id";
 const TRACE_ID: &[u8] = b"trace_id";
 
-/// Groups the label sets by what becomes series labels.
+/// Groups the label sets by their labels, ignoring span and trace ids.
 pub(crate) fn split(
     profile: &RawProfile,
     texts: Texts<'_>,
-    normalised: &Normalised,
+    normalised: &NormalisedSamples,
     series: &[(String, String)],
 ) -> Split {
     let text = |at: u32| texts.get(profile.strings.get(at as usize).copied().unwrap_or_default());
@@ -79,15 +79,17 @@ pub(crate) fn split(
     split
 }
 
-/// Sets that a remaining sample has.
-fn used_sets(normalised: &Normalised) -> Vec<bool> {
+/// Flags the label sets that at least one remaining sample uses.
+fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     let mut used = vec![false; normalised.label_set_ends.len()];
     normalised.sample_sets.iter().for_each(|set| used[*set as usize] = true);
     used
 }
 
-/// The series label wins; a label with an empty value goes, and with it all others of its name. A sample may have several labels of one
-/// name: their values become one, with commas between them.
+/// Combines series labels and sample labels.
+///
+/// A series label overrides sample labels with the same name. An empty value removes all labels with that name. If a sample has several
+/// labels with one name, their values are joined with commas.
 fn merged_labels<'a>(
     series: &[(String, String)],
     sample: impl Iterator<Item = (&'a [u8], &'a [u8])>,
@@ -115,7 +117,7 @@ fn merged_labels<'a>(
     labels
 }
 
-/// 16 hex characters are the bytes of a little-endian number; 0 means none.
+/// Parses 16 hex digits as the bytes of a little-endian number. An id of 0 means no span.
 fn span_id(text: &[u8]) -> Option<u64> {
     hex(text).map(u64::from_le_bytes)
 }
@@ -132,8 +134,8 @@ fn hex<const N: usize>(text: &[u8]) -> Option<[u8; N]> {
     Some(bytes)
 }
 
-/// Labels that the server sets or removes: what a client sent under these names is not stored.
-const NOT_THE_CLIENTS: [&str; 8] = [
+/// Labels that the server sets or removes. A client's values for them are not stored.
+const SERVER_LABELS: [&str; 8] = [
     label_name::DELTA,
     label_name::ORDER,
     label_name::SERVICE_NAME_PRIVATE,

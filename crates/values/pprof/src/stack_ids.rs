@@ -1,17 +1,19 @@
-//! From the ids in stacks to indexes of locations. Stacks come before the table that they name, and are most of a profile: so ids wait as 32 bits,
-//! and are resolved once.
+//! Resolves the location ids in stacks to indexes.
+//!
+//! Stacks make up most of a profile and come before the location table. Their ids are therefore stored as 32-bit placeholders and resolved
+//! in one pass at the end.
 
 use hashbrown::HashMap;
 
 use crate::id_map::{ABSENT, IdMap};
 
-/// Smaller ids stand for themselves.
+/// Ids below this value are their own placeholder.
 const WIDE_FROM: u64 = 1 << 31;
 
-/// What is known of the ids of one profile. Reused from profile to profile.
+/// The state for resolving the ids of one profile. Its memory is reused between profiles.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StackIds {
-    /// Numbers of ids that do not fit: some agents send addresses.
+    /// Placeholders of the ids that are too large. Some agents use addresses as ids.
     wide: HashMap<u64, u32, foldhash::fast::RandomState>,
     indexes: IdMap,
 }
@@ -21,22 +23,22 @@ impl StackIds {
         self.wide.clear();
     }
 
-    /// What stands for an id until [`resolve`](Self::resolve).
+    /// The 32-bit placeholder of an id, which is valid until [`resolve`](Self::resolve).
     #[inline(always)]
-    pub(crate) fn short(&mut self, id: u64) -> u32 {
-        if id < WIDE_FROM { id as u32 } else { self.short_of_wide(id) }
+    pub(crate) fn placeholder(&mut self, id: u64) -> u32 {
+        if id < WIDE_FROM { id as u32 } else { self.wide_placeholder(id) }
     }
 
     #[cold]
-    fn short_of_wide(&mut self, id: u64) -> u32 {
-        // A message of 4 GiB cannot hold as many wide ids as there are numbers for.
+    fn wide_placeholder(&mut self, id: u64) -> u32 {
+        // This cannot overflow: a message below 4 GiB holds fewer than 2³¹ wide ids.
         let next = WIDE_FROM as u32 + self.wide.len() as u32;
         *self.wide.entry(id).or_insert(next)
     }
 
-    /// Makes indexes of all ids; [`ABSENT`] where no location has the id.
+    /// Replaces all placeholders with location indexes, or with [`ABSENT`] where no location has the id.
     pub(crate) fn resolve(&mut self, stacks: &mut [u32], locations: impl ExactSizeIterator<Item = u64> + Clone) {
-        // As nearly always: then it is a subtraction, and several ids at a time.
+        // Fast path: ids are nearly always 1, 2, 3, …, so resolving them is a subtraction that the compiler vectorises.
         let count = locations.len() as u32;
         if locations.clone().eq(1..=u64::from(count)) {
             for id in stacks {
@@ -46,8 +48,8 @@ impl StackIds {
             return;
         }
         let wide = &self.wide;
-        let short = |id: u64| if id < WIDE_FROM { id } else { wide.get(&id).copied().unwrap_or(ABSENT).into() };
-        self.indexes.build(locations.map(short));
+        let placeholder = |id: u64| if id < WIDE_FROM { id } else { wide.get(&id).copied().unwrap_or(ABSENT).into() };
+        self.indexes.build(locations.map(placeholder));
         stacks.iter_mut().for_each(|id| *id = self.indexes.get((*id).into()));
     }
 }
@@ -70,7 +72,7 @@ mod tests {
             ),
         ] {
             let mut ids = StackIds::default();
-            let mut stack: Vec<u32> = stack.into_iter().map(|id| ids.short(id)).collect();
+            let mut stack: Vec<u32> = stack.into_iter().map(|id| ids.placeholder(id)).collect();
             ids.resolve(&mut stack, locations.into_iter());
             assert_eq!(stack, indexes);
         }

@@ -1,10 +1,10 @@
-//! Profiles added up, for the mergers of `model`, which cannot read them.
+//! Implements `ProfileSum` for the merge code in `model`, which cannot parse pprof itself.
 
 use flamelake_model::merge::ProfileSum;
 
 use crate::PprofBuilder;
 
-/// Samples of profiles, added up.
+/// The running sum of encoded pprof profiles.
 #[derive(Debug)]
 pub struct PprofSum(PprofBuilder);
 

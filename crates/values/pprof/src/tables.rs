@@ -1,7 +1,8 @@
-//! A profile as tables, built sample by sample: for formats other than pprof. The decoder takes them as they are; no bytes of pprof are
-//! written to be read again.
+//! Builds a profile sample by sample as tables, for formats other than pprof. The decoder uses the tables directly, which avoids encoding
+//! pprof only to parse it again.
 //!
-//! What the profile would take as a pprof message is counted all along, and bounds it: limits mean the same in every format.
+//! The builder keeps an estimate of the profile's size as a pprof message and applies the size limit to that. Limits therefore mean the
+//! same in every format.
 
 mod encode;
 
@@ -17,40 +18,40 @@ use crate::texts::Texts;
 
 type Hash = foldhash::fast::RandomState;
 
-/// Numbers of 32 bits count everything in a profile of so many bytes.
+/// Hard size limit, which keeps every index and offset within 32 bits.
 const BYTES_MAX: usize = 1 << 30;
-/// Tag, length, id and two references.
+/// Estimated encoded size of a table row: tag, length, id and two references.
 const ROW_BYTES: usize = 8;
 
-/// What a profile says of all its samples.
+/// The profile-level fields, which apply to all samples.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProfileHead {
     /// Type and unit of each column of values.
     pub sample_types: Vec<(String, String)>,
-    /// Empty: none.
+    /// Type and unit of the period. Both are empty if there is no period type.
     pub period_type: (String, String),
-    /// In units of the period type.
+    /// Sampling period, in units of the period type.
     pub period: i64,
     /// Start, nanoseconds since the epoch.
     pub time_nanos: i64,
-    /// Length.
+    /// Duration in nanoseconds.
     pub duration_nanos: i64,
-    /// Locations without a mapping belong to one whose functions are known, instead of to none.
+    /// If true, locations without a mapping are assigned to one that has `has_functions` set.
     pub has_mapping: bool,
 }
 
-/// A profile that never was a message.
+/// A profile that was built in memory instead of scanned from a pprof message.
 #[derive(Clone, Debug, Default)]
 pub struct Tables {
     pub(crate) profile: RawProfile,
-    /// What the spans of its strings point into.
+    /// The bytes that the profile's string spans point into.
     pub(crate) texts: Vec<u8>,
     bytes: usize,
     content_hash: u128,
 }
 
 impl Tables {
-    /// About what the profile takes as an uncompressed pprof message.
+    /// Estimated size of the profile as an uncompressed pprof message.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -60,12 +61,12 @@ impl Tables {
         self.profile.samples.len()
     }
 
-    /// Equal for equal profiles, on every machine and in every release.
+    /// A hash of the content that is stable across machines and releases.
     pub fn content_hash(&self) -> u128 {
         self.content_hash
     }
 
-    fn take(&mut self, bytes: usize, limit: usize) -> Result<(), DecodeError> {
+    fn count_bytes(&mut self, bytes: usize, limit: usize) -> Result<(), DecodeError> {
         self.bytes += bytes;
         if self.bytes > limit { Err(DecodeError::TooLarge { limit }) } else { Ok(()) }
     }
@@ -107,23 +108,23 @@ impl Tables {
     }
 }
 
-/// Numbers that count rows and texts fit 32 bits, see [`BYTES_MAX`]; others are written as two halves.
+/// Splits a 64-bit number for hashing. Row and string indexes do not need this, because [`BYTES_MAX`] keeps them within 32 bits.
 fn halves(number: u64) -> [u32; 2] {
     [number as u32, (number >> 32) as u32]
 }
 
 struct TableHasher {
     hasher: Xxh3,
-    /// Reused from table to table.
+    /// Scratch buffer, reused for each table.
     rows: Vec<[u8; 4]>,
 }
 
 impl TableHasher {
-    /// Each table is led by its length, so that no two profiles write the same bytes.
+    /// Hashes a table, prefixed with its length so that different profiles never produce the same input.
     fn table<T, const FIELDS: usize>(&mut self, rows: &[T], fields: impl Fn(&T) -> [u32; FIELDS]) {
         self.rows.clear();
         self.rows.resize(rows.len() * FIELDS, [0; 4]);
-        // Room first, then plain writes: every profile of these formats goes through here.
+        // Resizing first avoids a capacity check per field. This loop runs for every converted profile.
         for (row, out) in rows.iter().zip(self.rows.as_chunks_mut::<FIELDS>().0) {
             for (field, out) in fields(row).into_iter().zip(out) {
                 *out = field.to_le_bytes();
@@ -139,86 +140,87 @@ fn flags(mapping: &RawMapping) -> u32 {
     flags.iter().fold(0, |bits, flag| bits << 1 | u32::from(*flag))
 }
 
-/// A function, its texts by their numbers.
+/// A function. Its strings are indexes from [`TablesBuilder::text`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FunctionRow {
-    /// As people read it.
+    /// Human-readable name.
     pub name: u32,
-    /// As the linker knows it.
+    /// Mangled name.
     pub system_name: u32,
     /// Source file.
     pub filename: u32,
-    /// 0 = unknown.
+    /// First line of the function; 0 = unknown.
     pub start_line: i64,
 }
 
-/// A mapped file, its texts by their numbers.
+/// A mapped file. Its strings are indexes from [`TablesBuilder::text`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MappingRow {
-    /// First address.
+    /// Start address.
     pub memory_start: u64,
-    /// First address behind it.
+    /// End address, exclusive.
     pub memory_limit: u64,
-    /// Where in the file it starts.
+    /// Offset of the mapping in the file.
     pub file_offset: u64,
-    /// Path.
+    /// Path of the file.
     pub filename: u32,
-    /// As the agent writes it.
+    /// Build id, as the agent sent it.
     pub build_id: u32,
 }
 
-/// What is known of the lines of a mapping's locations.
+/// Which symbol information the locations of a mapping have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Known {
-    /// All have functions.
+    /// All locations have functions.
     pub functions: bool,
-    /// All functions have files.
+    /// All functions have file names.
     pub filenames: bool,
-    /// All lines have numbers.
+    /// All lines have line numbers.
     pub line_numbers: bool,
-    /// Some location has several lines.
+    /// At least one location has inlined functions.
     pub inline_frames: bool,
 }
 
-/// Tables in the making. Ids count from 1.
+/// Builds [`Tables`]. Ids start at 1.
 #[derive(Clone, Debug)]
 pub struct TablesBuilder {
     tables: Tables,
     bytes_max: usize,
     hash: Hash,
-    /// Texts by content, each with its hash.
+    /// The hash and index of each interned string.
     known: HashTable<(u64, u32)>,
-    /// Of each text.
-    frames: Vec<Frame>,
-    /// By function and line; those of line 0 are in `frames`.
+    /// Indexed by string.
+    frames: Vec<NameIds>,
+    /// Location ids by function and line. Locations with line 0 are in `frames` instead.
     locations: HashMap<(u64, i64), u64, Hash>,
 }
 
-/// What [`TablesBuilder::location`] made of a text; ids, 0 = none.
+/// The ids that [`TablesBuilder::location`] created for a function name. 0 = not created yet.
 #[derive(Clone, Copy, Debug, Default)]
-struct Frame {
+struct NameIds {
     function: u64,
-    /// Of line 0.
+    /// The location with line 0.
     location: u64,
 }
 
 impl TablesBuilder {
-    /// Empty tables of a profile of at most `bytes_max` bytes, and of 1 GiB.
+    /// Creates empty tables for a profile of at most `bytes_max` bytes, capped at 1 GiB.
     pub fn new(bytes_max: usize) -> Self {
         let mut builder = Self {
             tables: Tables::default(),
             bytes_max: bytes_max.min(BYTES_MAX),
             hash: Hash::default(),
             known: HashTable::new(),
-            frames: vec![Frame::default()],
+            frames: vec![NameIds::default()],
             locations: HashMap::default(),
         };
-        // Text 0 is the empty one.
+        // String 0 is always the empty string.
         builder.tables.profile.strings.push(Span::default());
         builder
     }
 
-    /// Makes room for so many different frames with texts of so many bytes together: growing step by step costs as much as filling.
+    /// Reserves capacity for `frames` distinct stack frames with `text_bytes` of names in total. Growing incrementally costs as much as
+    /// filling the tables.
     pub fn reserve(&mut self, frames: usize, text_bytes: usize) {
         let (frames, text_bytes) = (frames.min(self.bytes_max / ROW_BYTES), text_bytes.min(self.bytes_max));
         self.tables.texts.reserve(text_bytes);
@@ -231,19 +233,19 @@ impl TablesBuilder {
         profile.lines.reserve(frames);
     }
 
-    /// Makes room for so many samples with so many locations together.
+    /// Reserves capacity for `samples` samples whose stacks have `locations` entries in total.
     pub fn reserve_samples(&mut self, samples: usize, locations: usize) {
         let (samples, locations) = (samples.min(self.bytes_max / 4), locations.min(self.bytes_max));
         self.tables.profile.samples.reserve(samples);
         self.tables.profile.stack_locations.reserve(locations);
     }
 
-    /// Samples so far.
+    /// Number of samples added so far.
     pub fn samples(&self) -> usize {
         self.tables.samples()
     }
 
-    /// The number of a text; 0 for none.
+    /// Interns a string and returns its index. The empty string has index 0.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
@@ -258,17 +260,17 @@ impl TablesBuilder {
             Entry::Occupied(known) => return Ok(known.get().1),
             Entry::Vacant(new) => new,
         };
-        self.tables.take(text.len() + 2, self.bytes_max)?;
+        self.tables.count_bytes(text.len() + 2, self.bytes_max)?;
         let (at, span) =
             (self.frames.len() as u32, Span { start: self.tables.texts.len() as u32, len: text.len() as u32 });
         new.insert((hash, at));
         self.tables.texts.extend_from_slice(text);
         self.tables.profile.strings.push(span);
-        self.frames.push(Frame::default());
+        self.frames.push(NameIds::default());
         Ok(at)
     }
 
-    /// The id of a frame, for [`sample`](Self::sample): the same for the same name and line.
+    /// Interns the location of a function name and line, and returns its id for [`sample`](Self::sample).
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
@@ -277,12 +279,12 @@ impl TablesBuilder {
         self.location_of(name, line)
     }
 
-    /// As [`location`](Self::location), by the number that [`text`](Self::text) gave the function's name.
+    /// Like [`location`](Self::location), for a name that [`text`](Self::text) has already interned.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
     pub fn location_of(&mut self, name: u32, line: i64) -> Result<u64, DecodeError> {
-        let Frame { function, location } = self.frames[name as usize];
+        let NameIds { function, location } = self.frames[name as usize];
         if line == 0 && location != 0 {
             return Ok(location);
         }
@@ -292,7 +294,7 @@ impl TablesBuilder {
         };
         if line == 0 {
             let location = self.address(0, 0, std::iter::once((function, line)))?;
-            self.frames[name as usize] = Frame { function, location };
+            self.frames[name as usize] = NameIds { function, location };
             return Ok(location);
         }
         self.frames[name as usize].function = function;
@@ -304,12 +306,12 @@ impl TablesBuilder {
         Ok(location)
     }
 
-    /// Adds a function; its id.
+    /// Adds a function and returns its id.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
     pub fn function(&mut self, row: FunctionRow) -> Result<u64, DecodeError> {
-        self.take(ROW_BYTES)?;
+        self.count_bytes(ROW_BYTES)?;
         let id = self.tables.profile.functions.len() as u64 + 1;
         self.tables.profile.functions.push(RawFunction {
             id,
@@ -321,12 +323,12 @@ impl TablesBuilder {
         Ok(id)
     }
 
-    /// Adds a mapping; its id.
+    /// Adds a mapping and returns its id.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
     pub fn mapping(&mut self, row: MappingRow, known: Known) -> Result<u64, DecodeError> {
-        self.take(4 * ROW_BYTES)?;
+        self.count_bytes(4 * ROW_BYTES)?;
         let id = self.tables.profile.mappings.len() as u64 + 1;
         self.tables.profile.mappings.push(RawMapping {
             id,
@@ -343,7 +345,8 @@ impl TablesBuilder {
         Ok(id)
     }
 
-    /// One more location of a mapping: it knows what all of them know.
+    /// Updates a mapping's flags for one more location. A flag stays set only if all locations have it, except `inline_frames`, where one
+    /// is enough.
     pub fn narrow(&mut self, mapping: u64, known: Known) {
         let at = usize::try_from(mapping).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
@@ -354,7 +357,7 @@ impl TablesBuilder {
         }
     }
 
-    /// Adds a location with its lines (function, line; innermost first); its id.
+    /// Adds a location and returns its id. `lines` holds pairs of function id and line number, innermost first.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
@@ -370,11 +373,11 @@ impl TablesBuilder {
         profile.lines.extend(lines.map(|(function_id, line)| RawLine { function_id, line }));
         let lines_end = profile.lines.len() as u32;
         profile.locations.push(RawLocation { id, mapping_id, address, is_folded: false, lines_start, lines_end });
-        self.take(ROW_BYTES + (lines_end - lines_start) as usize * ROW_BYTES)?;
+        self.count_bytes(ROW_BYTES + (lines_end - lines_start) as usize * ROW_BYTES)?;
         Ok(id)
     }
 
-    /// Adds a sample: locations leaf first, one value a sample type, keys and values of labels.
+    /// Adds a sample with its locations (leaf first), one value per sample type, and the string indexes of its label keys and values.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
@@ -398,12 +401,12 @@ impl TablesBuilder {
         sample.values_end = profile.values.len() as u32;
         sample.labels_end = profile.labels.len() as u32;
         profile.samples.push(sample);
-        // Most ids take two bytes, values three.
+        // When encoded, most ids take two bytes and most values three.
         let (locations, labels) = (sample.locations().len() * 2, sample.labels().len() * ROW_BYTES);
-        self.take(4 + locations + values.len() * 3 + labels)
+        self.count_bytes(4 + locations + values.len() * 3 + labels)
     }
 
-    /// Adds to the values of an earlier sample, counted from 0.
+    /// Adds to the values of an earlier sample, given by its index from 0.
     pub fn add_to_sample(&mut self, sample: usize, values: &[i64]) {
         let profile = &mut self.tables.profile;
         if let Some(sample) = profile.samples.get(sample) {
@@ -414,7 +417,7 @@ impl TablesBuilder {
         }
     }
 
-    /// The tables.
+    /// Adds the profile-level fields and returns the finished tables.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
@@ -448,8 +451,8 @@ impl TablesBuilder {
         hasher.finish()
     }
 
-    fn take(&mut self, bytes: usize) -> Result<(), DecodeError> {
-        self.tables.take(bytes, self.bytes_max)
+    fn count_bytes(&mut self, bytes: usize) -> Result<(), DecodeError> {
+        self.tables.count_bytes(bytes, self.bytes_max)
     }
 }
 
@@ -512,7 +515,7 @@ mod tests {
         let other = builder.finish(&head()).unwrap();
         assert_eq!(tables().content_hash(), tables().content_hash());
         assert_ne!(tables().content_hash(), other.content_hash());
-        // A distributor of another release may see the retry.
+        // The hash must never change, because a retry may reach a distributor of another release.
         assert_eq!(format!("{:032x}", other.content_hash()), "d33303add8ec14a8ccf2141c6637f24e");
     }
 

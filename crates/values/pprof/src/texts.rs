@@ -1,10 +1,10 @@
-//! Texts of a scanned profile: spans of the message, or of the rewritten texts that stand behind it in index space.
+//! Access to the strings of a scanned profile. Span offsets address the message, followed by a buffer of rewritten strings.
 
 use std::borrow::Cow;
 
 use crate::scan::Span;
 
-/// Where spans point.
+/// The two buffers that spans point into.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Texts<'a> {
     pub(crate) message: &'a [u8],
@@ -21,11 +21,11 @@ impl<'a> Texts<'a> {
         }
     }
 
-    /// As text; a profile that passed `validate` is never changed by this.
+    /// The string as UTF-8, with invalid bytes replaced.
     #[inline]
     pub(crate) fn str(&self, span: Span) -> Cow<'a, str> {
         let bytes = self.get(span);
-        // Several times faster than the lossy way, which goes character by character.
+        // `from_utf8` is several times faster than `from_utf8_lossy`, which checks one character at a time.
         std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
     }
 }

@@ -1,7 +1,8 @@
-//! `max_nodes` for pprof answers (docs/compatibility/query.md#merged-profiles): light leaf parts become one location `other`.
+//! Applies `max_nodes` to pprof results (docs/compatibility/query.md#merged-profiles). The leaf ends of light stacks become one location,
+//! `other`.
 //!
-//! Weight is counted by paths of function names, inlined ones included, as in a flame graph. The threshold is that of flame graphs: the
-//! total of the n-th heaviest node; equal ones all stay.
+//! As in a flame graph, weights are summed per path of function names, including inlined ones. The threshold is also the same: the total of
+//! the n-th heaviest node. All nodes that tie with it are kept.
 
 use hashbrown::HashMap;
 
@@ -10,7 +11,7 @@ use crate::merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder};
 
 const OTHER: &str = "other";
 
-/// Paths of names with their totals. Node 0 is the root.
+/// A tree of function names with the total of each node. Node 0 is the root.
 struct Paths {
     children: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
     totals: Vec<i64>,
@@ -37,7 +38,7 @@ impl Paths {
         paths
     }
 
-    /// The least total that stays; `None` if all do.
+    /// The smallest total that is kept. `None` if all nodes fit.
     fn threshold(&self, max_nodes: usize) -> Option<i64> {
         let mut totals = self.totals[1..].to_vec();
         if totals.len() <= max_nodes {
@@ -49,7 +50,7 @@ impl Paths {
 }
 
 impl PprofBuilder {
-    /// Keeps the heaviest `max_nodes` paths of names; 0 keeps all.
+    /// Keeps the `max_nodes` heaviest paths of function names. 0 keeps all.
     pub fn truncate(&mut self, max_nodes: usize) {
         if max_nodes == 0 || self.is_empty() {
             return;
@@ -73,7 +74,7 @@ impl PprofBuilder {
         }
     }
 
-    /// How many root-side locations of a sample have no name below the threshold.
+    /// Counts a sample's locations from the root up to the first one with a node below the threshold.
     fn kept_locations(&self, sample: usize, paths: &Paths, least: i64) -> usize {
         let stack = self.stack(sample);
         let mut node = 0;
@@ -89,7 +90,7 @@ impl PprofBuilder {
         stack.len()
     }
 
-    /// A new location, and so the last one, unless a program really has a function of this name without lines.
+    /// Interns the location `other`. It is new and therefore last, unless the program has a function of that name without a file or line.
     fn other_location(&mut self) -> u32 {
         let function = self.function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
         if self.mappings.is_empty() {

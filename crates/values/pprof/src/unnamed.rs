@@ -1,12 +1,13 @@
-//! What a frame is called that has no function: by its address and binary, else by what is known.
+//! Names a stack frame that has no function, using whichever of its binary and address are known.
 
-/// `shop!0x401136`; without an address `[shop]`, without both `[unknown]`. `binary` is the path that the mapping has.
+/// Returns a name such as `shop!0x401136`, or `[shop]` without an address, or `[unknown]` if both are missing. `binary` is the mapping's
+/// path.
 pub fn unnamed_frame(binary: &str, address: u64) -> String {
     let file = binary.rsplit(['/', '\\']).next().unwrap_or(binary);
     match (file, address) {
         ("", 0) => "[unknown]".to_owned(),
         ("", address) => format!("{address:#x}"),
-        // The kernel's own, such as `[vdso]`.
+        // Kernel mappings such as `[vdso]` already have brackets.
         (file, 0) if file.starts_with('[') => file.to_owned(),
         (file, 0) => format!("[{file}]"),
         (file, address) => format!("{file}!{address:#x}"),

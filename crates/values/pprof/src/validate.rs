@@ -1,36 +1,37 @@
-//! The checks of docs/compatibility/ingest.md#profile-validation in their order, over the profile as sent.
+//! Runs the checks of docs/compatibility/ingest.md#profile-validation on the profile as sent.
 //!
-//! The order matters: it decides which of several faults is told. Stacks that are too deep (in `normalise`) and texts that are too long are
-//! cut, not refused; bytes that are no UTF-8 are replaced when they are read. The profile's size is that of the uncompressed message as sent.
+//! The order of the checks matters, because it decides which of several errors is reported. Long strings are truncated rather than
+//! rejected, as are deep stacks (in `normalise`). Invalid UTF-8 is replaced when it is read. The size of a profile is that of its
+//! uncompressed message.
 
 use std::time::Duration;
 
 use crate::error::DecodeError;
 use crate::scan::{RawProfile, Span};
 
-/// What a tenant allows. 0 switches a limit off.
+/// A tenant's limits for one profile. 0 = no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProfileLimits {
-    /// Bytes of the uncompressed message.
+    /// Maximum size of the uncompressed message.
     pub max_profile_size_bytes: usize,
-    /// Samples of a profile (`max_profile_stacktrace_samples`).
+    /// Maximum number of samples in a profile (`max_profile_stacktrace_samples`).
     pub max_samples: usize,
-    /// Labels of a sample (`max_profile_stacktrace_sample_labels`).
+    /// Maximum number of labels on a sample (`max_profile_stacktrace_sample_labels`).
     pub max_sample_labels: usize,
-    /// Locations of a stack (`max_profile_stacktrace_depth`); deeper ones lose their middle.
+    /// Maximum number of locations in a stack (`max_profile_stacktrace_depth`). Deeper stacks lose their middle.
     pub max_depth: usize,
-    /// Bytes of a text (`max_profile_symbol_value_length`); longer ones lose their start.
+    /// Maximum length of a string in bytes (`max_profile_symbol_value_length`). Longer strings lose their start.
     pub max_symbol_length: usize,
-    /// Age at which profiles are refused.
+    /// Profiles that are at least this old are rejected.
     pub reject_older_than: Duration,
-    /// How far in the future profiles are refused.
+    /// Profiles that are at least this far in the future are rejected.
     pub reject_newer_than: Duration,
-    /// The present, nanoseconds since the epoch; also the time of profiles that have none.
+    /// The current time in nanoseconds since the epoch. Profiles without a time get this one.
     pub now_ns: i64,
 }
 
 impl Default for ProfileLimits {
-    /// The defaults of the configuration, at the epoch.
+    /// The defaults of the configuration, with `now_ns` set to 0.
     fn default() -> Self {
         Self {
             max_profile_size_bytes: 4 << 20,
@@ -45,7 +46,7 @@ impl Default for ProfileLimits {
     }
 }
 
-/// `message` is what spans point into, `bytes` the size of the profile.
+/// Validates a profile of `bytes` uncompressed bytes whose string spans point into `message`.
 pub(crate) fn validate(
     profile: &mut RawProfile,
     message: &[u8],
@@ -55,23 +56,23 @@ pub(crate) fn validate(
     if profile.sample_types.is_empty() {
         return malformed("empty profile (no sample type)");
     }
-    time(profile, limits)?;
+    check_time(profile, limits)?;
     if exceeds(bytes, limits.max_profile_size_bytes) {
         return Err(DecodeError::TooLarge { limit: limits.max_profile_size_bytes });
     }
     if exceeds(profile.samples.len(), limits.max_samples) {
         return Err(DecodeError::TooManySamples { samples: profile.samples.len(), limit: limits.max_samples });
     }
-    sample_labels(profile, limits)?;
+    check_sample_labels(profile, limits)?;
     cut_texts(&mut profile.strings, message, limits.max_symbol_length);
-    ids(profile)?;
+    check_ids(profile)?;
     if profile.samples.iter().any(|sample| sample.values().len() != profile.sample_types.len()) {
         return malformed("sample value length mismatch (each sample needs one value per sample type)");
     }
     if profile.strings.first().is_some_and(|span| span.len != 0) {
         return malformed("string 0 should be empty string");
     }
-    indexes(profile)
+    check_indexes(profile)
 }
 
 fn exceeds(count: usize, limit: usize) -> bool {
@@ -82,7 +83,7 @@ fn malformed<T>(what: impl Into<String>) -> Result<T, DecodeError> {
     Err(DecodeError::Malformed(what.into()))
 }
 
-fn time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
+fn check_time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
     if profile.time_nanos <= 0 {
         profile.time_nanos = limits.now_ns;
         return Ok(());
@@ -102,7 +103,7 @@ fn time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), DecodeEr
     Ok(())
 }
 
-fn sample_labels(profile: &RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
+fn check_sample_labels(profile: &RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
     let most = profile.samples.iter().map(|sample| sample.labels().len()).max().unwrap_or(0);
     if exceeds(most, limits.max_sample_labels) {
         return Err(DecodeError::TooManySampleLabels { labels: most, limit: limits.max_sample_labels });
@@ -110,7 +111,7 @@ fn sample_labels(profile: &RawProfile, limits: &ProfileLimits) -> Result<(), Dec
     Ok(())
 }
 
-/// Keeps the end of long texts, cut where a character starts.
+/// Keeps only the end of each long string, starting at a character boundary.
 fn cut_texts(strings: &mut [Span], message: &[u8], max: usize) {
     for span in strings.iter_mut().filter(|span| exceeds(span.len as usize, max)) {
         let end = (span.start + span.len) as usize;
@@ -122,7 +123,7 @@ fn cut_texts(strings: &mut [Span], message: &[u8], max: usize) {
     }
 }
 
-fn ids(profile: &RawProfile) -> Result<(), DecodeError> {
+fn check_ids(profile: &RawProfile) -> Result<(), DecodeError> {
     if profile.locations.iter().any(|location| location.id == 0) {
         return malformed("location id is 0");
     }
@@ -132,9 +133,9 @@ fn ids(profile: &RawProfile) -> Result<(), DecodeError> {
     Ok(())
 }
 
-fn indexes(profile: &RawProfile) -> Result<(), DecodeError> {
+fn check_indexes(profile: &RawProfile) -> Result<(), DecodeError> {
     let count = profile.strings.len() as u64;
-    // A negative index is a huge one here.
+    // The cast turns a negative index into a huge one, so one comparison catches both.
     let is_off = |at: i64| at as u64 >= count;
     let check = |off: bool, what: &str| {
         if off { malformed(format!("{what} is outside the string table of {count} strings")) } else { Ok(()) }

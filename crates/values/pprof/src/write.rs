@@ -1,18 +1,19 @@
-//! Writes a builder as `google.v1.Profile`: only what samples use, ids dense from 1, `string_table[0]` empty.
+//! Encodes a builder as `google.v1.Profile`. Only symbols that samples use are written, ids are dense from 1, and `string_table[0]` is
+//! empty.
 
 use crate::coverage::Coverage;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMeta};
 
 impl PprofBuilder {
-    /// The uncompressed message. Without `meta` it is a partial result, to be merged by
-    /// [`merge_encoded`](Self::merge_encoded). Without samples it is empty: no bytes.
+    /// Returns the uncompressed message, which is empty if there are no samples. Without `meta`, it is a partial result for
+    /// [`merge_encoded`](Self::merge_encoded).
     pub fn encode(&self, meta: Option<&PprofMeta>) -> Vec<u8> {
         if self.is_empty() { Vec::new() } else { Writer::new(self).write(meta) }
     }
 }
 
-/// New numbers of what is used; [`ABSENT`] for the rest.
+/// Maps the builder's indexes to the ids in the output. Unused entries map to [`ABSENT`].
 struct Writer<'a> {
     builder: &'a PprofBuilder,
     locations: Vec<u32>,
@@ -43,7 +44,9 @@ impl<'a> Writer<'a> {
             writer.mappings[builder.locations[at].mapping as usize] = 0;
             builder.location_lines(at as u32).iter().for_each(|line| writer.functions[line.function as usize] = 0);
         }
-        [&mut writer.locations, &mut writer.functions, &mut writer.mappings].into_iter().for_each(|used| number(used));
+        [&mut writer.locations, &mut writer.functions, &mut writer.mappings]
+            .into_iter()
+            .for_each(|used| assign_ids(used));
         writer
     }
 
@@ -155,7 +158,7 @@ impl<'a> Writer<'a> {
         put_int(&mut self.out, 12, period as u64);
     }
 
-    /// A message whose fields are numbers, from field 1 on.
+    /// Writes a nested message whose varint fields are numbered from 1.
     fn message(&mut self, number: u32, fields: &[u64]) {
         self.scratch.clear();
         for (field, value) in (1..).zip(fields) {
@@ -172,7 +175,7 @@ impl<'a> Writer<'a> {
         self.strings[at as usize].into()
     }
 
-    /// Appends a text.
+    /// Appends a string to the string table and returns its index.
     fn text(&mut self, text: &'a str) -> u64 {
         if text.is_empty() {
             return 0;
@@ -182,8 +185,8 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Numbers from 1 in order.
-fn number(used: &mut [u32]) {
+/// Assigns consecutive ids from 1 to the entries that are not [`ABSENT`].
+fn assign_ids(used: &mut [u32]) {
     let mut next = 0;
     for at in used.iter_mut().filter(|at| **at != ABSENT) {
         next += 1;
@@ -199,7 +202,7 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-/// Zero is the default and is left out.
+/// Writes a varint field. Omits it if the value is 0, the protobuf default.
 pub(crate) fn put_int(out: &mut Vec<u8>, field: u32, value: u64) {
     if value != 0 {
         put_varint(out, u64::from(field) << 3);

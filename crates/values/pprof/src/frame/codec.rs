@@ -1,8 +1,10 @@
-//! Frame bytes: what travels from distributor to ingester and lies in the journal. Neither compressed nor checksummed here.
+//! The binary encoding of a frame, as sent to ingesters and stored in the write-ahead log. This layer adds no compression and no checksum.
 //!
-//! Version byte, header (id, service name, time), texts, then the arrays in the order of [`Frame`]. Numbers are LEB128; those that
-//! run in sequences are deltas, those that may be negative are zigzag. Counts stand before their items, and a count is believed only
-//! as far as the bytes left could hold that many items, so that a lying count cannot make the reader allocate.
+//! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`Frame`]. Numbers
+//! are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.
+//!
+//! A count precedes its items. The reader accepts it only if the remaining bytes could hold that many items, so a forged count cannot cause
+//! a large allocation.
 
 use flamelake_model::{Coded, ErrorCode, ProfileId};
 
@@ -12,16 +14,16 @@ use crate::reader::Reader;
 
 pub(super) const VERSION: u8 = 1;
 
-/// Bytes that are not a frame.
+/// Why bytes could not be decoded as a frame.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// Written by a newer program, or not a frame at all.
+    /// The bytes were written by a newer release, or are not a frame at all.
     #[error("frame version {found} is unknown, this program reads {}; upgrade it first", VERSION)]
     Version {
         /// The first byte.
         found: u8,
     },
-    /// The bytes contradict themselves.
+    /// The bytes are truncated or inconsistent.
     #[error("frame is damaged: {0}")]
     Damaged(&'static str),
 }
@@ -32,7 +34,7 @@ impl Coded for FrameError {
     }
 }
 
-/// What stands at the start of a frame.
+/// The leading fields of an encoded frame, which can be read without decoding the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrameHeader<'a> {
     /// Id of the profile.
@@ -44,20 +46,20 @@ pub struct FrameHeader<'a> {
 }
 
 impl Frame {
-    /// Reads what [`encode`](Self::encode) wrote. Every index is in range afterwards; that stacks are distinct is taken on trust.
+    /// Reads what [`encode`](Self::encode) wrote. Checks that every index is in range, but not that the stacks are distinct.
     ///
     /// # Errors
-    /// Another version, or bytes that are damaged.
+    /// If the version is unknown or the bytes are damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let mut input = Input::new(bytes);
         let frame = Self::decode_all(&mut input).map_err(|what| input.error(what))?;
         if input.reader.is_empty() { Ok(frame) } else { Err(FrameError::Damaged("bytes are left over")) }
     }
 
-    /// Reads the header only.
+    /// Reads only the header.
     ///
     /// # Errors
-    /// Another version, or a damaged header.
+    /// If the version is unknown or the header is damaged.
     pub fn peek_header(bytes: &[u8]) -> Result<FrameHeader<'_>, FrameError> {
         let mut input = Input::new(bytes);
         input.header().map_err(|what| input.error(what))
@@ -208,7 +210,7 @@ fn decode_locations(
     let line_count = input.count(2)?;
     let mut lines: Vec<Line> = Vec::with_capacity(line_count);
     let (mut address, mut last_function, mut last_line) = (0u64, 0i64, 0i64);
-    let locations = input.believed(count, 3, |input| {
+    let locations = input.counted_items(count, 3, |input| {
         let mapping = input.index(mappings, "a location names a mapping that is not there")?;
         address = address.wrapping_add(input.signed()? as u64);
         let of_location = input.number()?;
@@ -230,7 +232,7 @@ fn decode_stacks(input: &mut Input<'_>, locations: usize) -> Result<(Vec<u32>, V
     let count = input.number()?;
     let total = input.count(1)?;
     let mut end = 0u32;
-    let ends = input.believed(count, 1, |input| {
+    let ends = input.counted_items(count, 1, |input| {
         let len = u32::try_from(input.number()?).map_err(|_| STACKS)?;
         end = end.checked_add(len).ok_or(STACKS)?;
         Ok(end)
@@ -242,7 +244,7 @@ fn decode_stacks(input: &mut Input<'_>, locations: usize) -> Result<(Vec<u32>, V
     Ok((stacks, ends))
 }
 
-/// A reader that remembers which version byte it met.
+/// A reader that records an unknown version byte, so that the error can report it.
 struct Input<'a> {
     reader: Reader<'a>,
     unknown_version: Option<u8>,
@@ -289,14 +291,14 @@ impl<'a> Input<'a> {
         Ok((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// An index below `len`.
+    /// Reads an index and checks that it is below `len`.
     #[inline(always)]
     fn index(&mut self, len: usize, fault: Fault) -> Result<u32, Fault> {
         let at = self.number()?;
         if at < len as u64 && at <= u64::from(u32::MAX) { Ok(at as u32) } else { Err(fault) }
     }
 
-    /// An index below `len`, written as the distance from `base`.
+    /// Reads an index that is stored as a delta from `base`, and checks that it is below `len`.
     #[inline(always)]
     fn delta(&mut self, base: i64, len: usize, fault: Fault) -> Result<u32, Fault> {
         let at = base.wrapping_add(self.signed()?) as u64;
@@ -307,29 +309,29 @@ impl<'a> Input<'a> {
         Ok(ValueType { kind: self.index(texts, STRING)?, unit: self.index(texts, STRING)? })
     }
 
-    /// A count of items that take at least `bytes_min` each.
+    /// Reads a count and checks that the remaining bytes can hold that many items of at least `bytes_min` each.
     fn count(&mut self, bytes_min: usize) -> Result<usize, Fault> {
         let count = self.number()?;
-        self.possible(count, bytes_min)
+        self.check_count(count, bytes_min)
     }
 
-    fn possible(&self, count: u64, bytes_min: usize) -> Result<usize, Fault> {
+    fn check_count(&self, count: u64, bytes_min: usize) -> Result<usize, Fault> {
         let most = (self.reader.rest.len() / bytes_min).min(u32::MAX as usize);
         usize::try_from(count).ok().filter(|count| *count <= most).ok_or("a count is larger than the bytes that follow")
     }
 
     fn items<T>(&mut self, bytes_min: usize, item: impl FnMut(&mut Self) -> Result<T, Fault>) -> Result<Vec<T>, Fault> {
         let count = self.number()?;
-        self.believed(count, bytes_min, item)
+        self.counted_items(count, bytes_min, item)
     }
 
-    fn believed<T>(
+    fn counted_items<T>(
         &mut self,
         count: u64,
         bytes_min: usize,
         item: impl FnMut(&mut Self) -> Result<T, Fault>,
     ) -> Result<Vec<T>, Fault> {
-        let count = self.possible(count, bytes_min)?;
+        let count = self.check_count(count, bytes_min)?;
         self.exactly(count, bytes_min, item)
     }
 
@@ -339,7 +341,7 @@ impl<'a> Input<'a> {
         bytes_min: usize,
         mut item: impl FnMut(&mut Self) -> Result<T, Fault>,
     ) -> Result<Vec<T>, Fault> {
-        let count = self.possible(count as u64, bytes_min)?;
+        let count = self.check_count(count as u64, bytes_min)?;
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
             items.push(item(self)?);

@@ -1,14 +1,15 @@
-//! The locations of all stacks as distances from one to the next: most of a heap profile's frame.
+//! Delta encoding of the location indexes of all stacks, which make up most of a heap profile's frame.
 //!
-//! Several at a time, because nearly all have one byte or two, and which has how many is anybody's guess: a branch for each would often be guessed wrong.
+//! Nearly all deltas take one or two bytes, in no predictable pattern. A branch per delta would often be mispredicted, so they are
+//! processed in batches.
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u16x8};
 
-use super::numbers::Numbers;
+use super::varint_writer::VarintWriter;
 use crate::reader::{Fault, Reader};
 
-/// Items that are written together.
+/// Number of items that are written in one batch.
 const RUN: usize = 64;
 const OUT_OF_RANGE: Fault = "a stack names a location that is not there";
 
@@ -24,14 +25,15 @@ pub(super) fn write(level: Level, out: &mut Vec<u8>, items: &[u32]) {
 }
 
 fn write_any(out: &mut Vec<u8>, items: &[u32], before: &[u32]) {
-    Numbers::append(out, |out| {
+    VarintWriter::append(out, |out| {
         for (item, before) in items.iter().zip(before) {
             out.put_signed(i64::from(*item) - i64::from(*before));
         }
     });
 }
 
-/// Appends a whole run, unless one of its distances needs more than two bytes. The compiler turns the first loop into vector instructions.
+/// Appends a full run. Returns false and appends nothing if the run is shorter or a delta needs more than two bytes. The compiler
+/// vectorises the first loop.
 #[inline(always)]
 fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32]) -> bool {
     let (Some(items), Some(before)) = (items.first_chunk::<RUN>(), before.first_chunk::<RUN>()) else { return false };
@@ -50,7 +52,7 @@ fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32
     let (bytes, mut len) = (&mut out[start..], 0);
     for pairs in pairs.as_chunks::<8>().0 {
         let pairs = u16x8::from_slice(simd, pairs);
-        // The first byte of each pair, and the second unless it is 0.
+        // Keep the first byte of each pair, and the second unless it is 0.
         let kept = (pairs | 1).to_bytes().simd_ne(0);
         pairs.to_bytes().compress(kept).store_slice(&mut bytes[len..len + 16]);
         len += kept.to_bitmask().count_ones() as usize;
@@ -59,13 +61,13 @@ fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32
     true
 }
 
-/// Reads so many items, each below `len`.
+/// Reads `count` items and checks that each is below `len`.
 pub(super) fn read(reader: &mut Reader<'_>, count: usize, len: usize) -> Result<Vec<u32>, Fault> {
-    // Each takes a byte at least: a count that lies cannot make this allocate.
+    // Each item takes at least one byte, so a forged count cannot cause a large allocation.
     let mut items = Vec::with_capacity(count.min(reader.rest.len()));
     let mut last = 0i64;
     while items.len() < count {
-        let four = if items.len() + 4 <= count { reader.four_short() } else { None };
+        let four = if items.len() + 4 <= count { reader.four_short_varints() } else { None };
         let mut next = |delta: u64| {
             last = last.wrapping_add((delta >> 1) as i64 ^ -((delta & 1) as i64));
             last as u64

@@ -1,19 +1,19 @@
-//! Writes the bytes of a frame. `codec` describes and reads them.
+//! Encodes a frame. `codec` describes the layout and decodes it.
 
 use fearless_simd::Level;
 
 use super::codec::VERSION;
-use super::numbers::Numbers;
+use super::varint_writer::VarintWriter;
 use super::{Frame, Function, Mapping, ValueType, deltas};
 
 impl Frame {
-    /// Appends the bytes.
+    /// Appends the encoded frame to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.reserve(self.bytes_estimate());
         out.push(VERSION);
         out.extend_from_slice(&self.id.0);
         encode_text(self.strings.get(self.service_name), out);
-        Numbers::append(out, |out| {
+        VarintWriter::append(out, |out| {
             out.put_signed(self.time_ns);
             out.put_signed(self.duration_ns);
             out.put_signed(self.period);
@@ -21,7 +21,7 @@ impl Frame {
             encode_lengths(&self.strings.ends, out);
         });
         encode_text(&self.strings.text, out);
-        Numbers::append(out, |out| {
+        VarintWriter::append(out, |out| {
             self.encode_types(out);
             encode_mappings(&self.mappings, out);
             encode_functions(&self.functions, out);
@@ -29,7 +29,7 @@ impl Frame {
             self.encode_stack_lengths(out);
         });
         deltas::write(Level::new(), out, &self.stack_locations);
-        Numbers::append(out, |out| {
+        VarintWriter::append(out, |out| {
             self.encode_groups(out);
             self.encode_samples(out);
         });
@@ -37,7 +37,7 @@ impl Frame {
         out.extend_from_slice(self.sample_traces.as_flattened());
     }
 
-    /// About how many bytes it will take, rather too many than too few.
+    /// Estimates the encoded size, erring on the high side.
     fn bytes_estimate(&self) -> usize {
         let texts = self.strings.text_bytes() + 2 * self.strings.len();
         let symbols = 8 * self.functions.len() + 8 * self.locations.len() + 4 * self.lines.len();
@@ -47,7 +47,7 @@ impl Frame {
     }
 
     #[inline(always)]
-    fn encode_types(&self, out: &mut Numbers<'_>) {
+    fn encode_types(&self, out: &mut VarintWriter<'_>) {
         out.put(self.service_name.into());
         out.put(self.name.into());
         encode_value_type(self.period_type, out);
@@ -58,7 +58,7 @@ impl Frame {
     }
 
     #[inline(always)]
-    fn encode_locations(&self, out: &mut Numbers<'_>) {
+    fn encode_locations(&self, out: &mut VarintWriter<'_>) {
         out.put(self.locations.len() as u64);
         out.put(self.lines.len() as u64);
         let (mut address, mut function, mut line) = (0u64, 0i64, 0i64);
@@ -77,14 +77,14 @@ impl Frame {
     }
 
     #[inline(always)]
-    fn encode_stack_lengths(&self, out: &mut Numbers<'_>) {
+    fn encode_stack_lengths(&self, out: &mut VarintWriter<'_>) {
         out.put(self.stack_ends.len() as u64);
         out.put(self.stack_locations.len() as u64);
         encode_lengths(&self.stack_ends, out);
     }
 
     #[inline(always)]
-    fn encode_groups(&self, out: &mut Numbers<'_>) {
+    fn encode_groups(&self, out: &mut VarintWriter<'_>) {
         out.put(self.groups.len() as u64);
         for group in &self.groups {
             out.put(group.labels.len() as u64);
@@ -97,7 +97,7 @@ impl Frame {
     }
 
     #[inline(always)]
-    fn encode_samples(&self, out: &mut Numbers<'_>) {
+    fn encode_samples(&self, out: &mut VarintWriter<'_>) {
         out.put(self.sample_stacks.len() as u64);
         let mut expected = 0i64;
         for stack in &self.sample_stacks {
@@ -112,19 +112,19 @@ impl Frame {
 }
 
 fn encode_text(text: &str, out: &mut Vec<u8>) {
-    Numbers::append(out, |out| out.put(text.len() as u64));
+    VarintWriter::append(out, |out| out.put(text.len() as u64));
     out.extend_from_slice(text.as_bytes());
 }
 
 #[inline(always)]
-fn encode_value_type(value_type: ValueType, out: &mut Numbers<'_>) {
+fn encode_value_type(value_type: ValueType, out: &mut VarintWriter<'_>) {
     out.put(value_type.kind.into());
     out.put(value_type.unit.into());
 }
 
-/// Of lists that lie back to back.
+/// Writes the lengths of consecutive lists, given their end offsets.
 #[inline(always)]
-fn encode_lengths(ends: &[u32], out: &mut Numbers<'_>) {
+fn encode_lengths(ends: &[u32], out: &mut VarintWriter<'_>) {
     let mut start = 0;
     for end in ends {
         out.put((end - start).into());
@@ -133,7 +133,7 @@ fn encode_lengths(ends: &[u32], out: &mut Numbers<'_>) {
 }
 
 #[inline(always)]
-fn encode_mappings(mappings: &[Mapping], out: &mut Numbers<'_>) {
+fn encode_mappings(mappings: &[Mapping], out: &mut VarintWriter<'_>) {
     out.put(mappings.len() as u64);
     for mapping in mappings {
         out.put(mapping.memory_start);
@@ -151,7 +151,7 @@ fn encode_mappings(mappings: &[Mapping], out: &mut Numbers<'_>) {
 }
 
 #[inline(always)]
-fn encode_functions(functions: &[Function], out: &mut Numbers<'_>) {
+fn encode_functions(functions: &[Function], out: &mut VarintWriter<'_>) {
     out.put(functions.len() as u64);
     let (mut name, mut filename) = (0i64, 0i64);
     for function in functions {

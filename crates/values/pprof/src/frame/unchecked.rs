@@ -1,8 +1,8 @@
-//! The texts of a frame while it is written. Checking UTF-8 once for all of them is several times faster than once for each.
+//! The string table of a frame under construction. Validating UTF-8 once for the whole table is several times faster than once per string.
 
 use super::{StringRef, StringTable};
 
-/// Any bytes, back to back.
+/// Concatenated strings that may not be valid UTF-8.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UncheckedStrings {
     bytes: Vec<u8>,
@@ -16,7 +16,7 @@ impl UncheckedStrings {
         self.bytes.reserve(bytes);
     }
 
-    /// Appends a text and returns its index.
+    /// Appends a string and returns its index.
     #[inline]
     pub(crate) fn push(&mut self, text: impl AsRef<[u8]>) -> StringRef {
         self.bytes.extend_from_slice(text.as_ref());
@@ -24,7 +24,7 @@ impl UncheckedStrings {
         (self.ends.len() - 1) as u32
     }
 
-    /// The same texts at the same indexes. Bytes that are not UTF-8 are replaced.
+    /// Converts to a validated table with the same indexes. Invalid UTF-8 is replaced.
     pub(crate) fn check(self) -> StringTable {
         let Self { bytes, ends } = self;
         let bytes = match String::from_utf8(bytes) {

@@ -1,20 +1,20 @@
-//! Stacks that the Go runtime cut off at the root side, completed from other stacks of the same profile.
+//! Completes stacks that the Go runtime truncated at the root, using other stacks of the same profile.
 //!
-//! The rule of docs/compatibility/ingest.md#go-profiles. A stack that was cut shows 16 consecutive locations at its root end which
-//! another stack has a few places before its own root; what stands behind them there is what is missing here.
+//! This implements the rule in docs/compatibility/ingest.md#go-profiles. If the 16 outermost locations of a stack also occur in another
+//! stack, a few positions before its root, then the locations from there to that root are the missing ones.
 
 use std::ops::Range;
 
-use crate::firsts::Firsts;
 use crate::id_map::ABSENT;
+use crate::list_interner::ListInterner;
 use crate::scan::{RawProfile, RawSample};
 use crate::texts::Texts;
 
-/// Root-side locations that put stacks into one group.
+/// Stacks whose outermost `WINDOW` locations are equal form one group.
 const WINDOW: usize = 24;
-/// Locations that recognise a place.
+/// Number of consecutive locations that two stacks must share to match.
 const KEY: usize = 16;
-/// How far before the root a key may end.
+/// Maximum distance between the end of a key and the root.
 const SHIFT_MAX: usize = WINDOW - KEY;
 const LINKS_MAX: usize = 56;
 
@@ -32,24 +32,24 @@ fn is_candidate(profile: &RawProfile, texts: Texts<'_>) -> bool {
         let kinds = profile.sample_types.iter().filter_map(|t| profile.strings.get(usize::try_from(t.kind).ok()?));
         kinds.map(|span| texts.get(*span)).any(|kind| wanted.contains(&kind))
     };
-    // The depths at which runtimes cut: 32 in heap profiles, 64 in CPU profiles; some frames may have been dropped since.
+    // Go truncates stacks at depth 32 in heap profiles and 64 in CPU profiles. The lower bounds allow for frames that were dropped later.
     if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
 }
 
-/// Where a truncated group's missing part starts: `shift` root-most locations of `group`.
+/// Where to find the missing part of a truncated group: the `shift` outermost locations of `group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     group: u32,
     shift: usize,
 }
 
-/// Leaf side first.
+/// The outermost locations of a stack, with the root last.
 type Window = [u32; WINDOW];
 type Key = [u32; KEY];
 
-/// Groups of stacks by window.
+/// The stacks, grouped by their window.
 struct Windows<'a> {
-    /// Of each group, in order of first appearance.
+    /// The window of each group, in order of first appearance.
     windows: Vec<&'a Window>,
     /// Group of each sample, or [`ABSENT`].
     of_sample: Vec<u32>,
@@ -58,7 +58,7 @@ struct Windows<'a> {
 impl<'a> Windows<'a> {
     fn new(profile: &'a RawProfile) -> Self {
         let mut windows: Vec<&Window> = Vec::with_capacity(profile.samples.len());
-        let mut known = Firsts::new(profile.samples.len());
+        let mut known = ListInterner::new(profile.samples.len());
         let group_of = |sample: &RawSample| {
             let Some(window) = profile.stack_locations[sample.locations()].last_chunk::<WINDOW>() else {
                 return ABSENT;
@@ -74,16 +74,17 @@ impl<'a> Windows<'a> {
         Self { windows, of_sample }
     }
 
-    /// Has `a` the better claim to a key? The largest shift comes first, then group order: by location from the root towards the leaf.
+    /// Whether `a` takes precedence over `b` as the owner of a key. The larger shift wins. Ties are broken by comparing the windows from
+    /// the root.
     fn is_before(&self, a: Owner, b: Owner) -> bool {
         let from_root = |owner: Owner| self.windows[owner.group as usize].iter().rev();
         a.shift > b.shift || (a.shift == b.shift && from_root(a).lt(from_root(b)))
     }
 
-    /// The owner of the key that each group's root end is; `None` for whole groups.
+    /// For each group, the owner of the key at its root end. `None` if the group is not truncated.
     fn owners(&self) -> Vec<Option<Owner>> {
-        // Only root ends are ever looked for: one entry for each distinct one, named by the first group that has it.
-        let mut wanted = Firsts::new(self.windows.len());
+        // Only keys at root ends are looked up. Each distinct key gets one entry, identified by the first group that ends in it.
+        let mut wanted = ListInterner::new(self.windows.len());
         let ends_in = |end| move |group: u32| key(self.windows[group as usize], 0) == end;
         let groups = || (0u32..).zip(&self.windows);
         let first_of: Vec<u32> =
@@ -101,23 +102,23 @@ impl<'a> Windows<'a> {
         (0..).zip(first_of).map(|(group, first)| owners[first as usize].filter(|owner| owner.group != group)).collect()
     }
 
-    fn into_missing(self) -> Missing {
+    fn into_missing(self) -> MissingRoots {
         let owners = self.owners();
         let mut locations = Vec::new();
-        // The last group whose chain has passed each group.
-        let mut passed_by = vec![usize::MAX; owners.len()];
+        // For each group, the last group whose chain visited it. This detects cycles without clearing the array between chains.
+        let mut visited_by = vec![usize::MAX; owners.len()];
         let follow = |group: usize| {
             let (start, mut at) = (locations.len(), group);
             for _ in 0..LINKS_MAX {
-                passed_by[at] = group;
-                let Some(owner) = owners[at].filter(|owner| passed_by[owner.group as usize] != group) else { break };
+                visited_by[at] = group;
+                let Some(owner) = owners[at].filter(|owner| visited_by[owner.group as usize] != group) else { break };
                 at = owner.group as usize;
                 locations.extend_from_slice(&self.windows[at][WINDOW - owner.shift..]);
             }
             start..locations.len()
         };
         let of_group = (0..owners.len()).map(follow).collect();
-        Missing { locations, of_group, of_sample: self.of_sample }
+        MissingRoots { locations, of_group, of_sample: self.of_sample }
     }
 }
 
@@ -126,15 +127,15 @@ fn key(window: &Window, shift: usize) -> &Key {
     window[..WINDOW - shift].last_chunk().expect("a shift leaves room for a key")
 }
 
-/// What each group misses, from where it was cut towards the root.
-struct Missing {
+/// The missing locations of each group, from the point of truncation towards the root.
+struct MissingRoots {
     locations: Vec<u32>,
     of_group: Vec<Range<usize>>,
     /// Group of each sample, or [`ABSENT`].
     of_sample: Vec<u32>,
 }
 
-impl Missing {
+impl MissingRoots {
     fn append_to(&self, profile: &mut RawProfile) {
         for (sample, group) in profile.samples.iter_mut().zip(&self.of_sample) {
             let Some(missing) = self.of_group.get(*group as usize).filter(|missing| !missing.is_empty()) else {
@@ -172,10 +173,10 @@ mod tests {
         profile.samples.iter().map(|sample| profile.stack_locations[sample.locations()].to_vec()).collect()
     }
 
-    /// The numbered rule of docs/compatibility/ingest.md#go-profiles, word by word.
+    /// A literal implementation of the numbered rules in docs/compatibility/ingest.md#go-profiles.
     fn by_the_rule(stacks: &[Vec<u32>]) -> Vec<Vec<u32>> {
         let window = |stack: &Vec<u32>| stack.len().checked_sub(WINDOW).map(|from| stack[from..].to_vec());
-        // Rule 1, by window from the root.
+        // Rule 1: groups are ordered by their window, compared from the root.
         let mut groups: Vec<Vec<u32>> = stacks.iter().filter_map(window).collect();
         groups.sort_by(|a, b| a.iter().rev().cmp(b.iter().rev()));
         groups.dedup();
@@ -206,7 +207,7 @@ mod tests {
         stacks.iter().map(repaired).collect()
     }
 
-    /// Parts of a few long call paths, with repeats: what truncation makes, and recursion.
+    /// Generates overlapping slices of a few long, repetitive call paths, which resemble truncated and recursive stacks.
     fn stacks() -> impl Strategy<Value = Vec<Vec<u32>>> {
         let path = (1u32..4, 1u32..6)
             .prop_map(|(seed, period)| (0..60u32).map(|at| 1 + (at * seed) % (7 * period + 20)).collect::<Vec<u32>>());

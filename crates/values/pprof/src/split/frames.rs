@@ -1,83 +1,83 @@
-//! Writes frames: renumbers what the samples of one service use, in order of first use, and leaves out the rest.
+//! Writes frames. Each frame gets only the symbols that its service's samples use, renumbered in order of first use.
 
 use std::collections::BTreeMap;
 
 use flamelake_model::{ProfileId, label_name};
 use hashbrown::HashMap;
 
-use super::place::Place;
-use super::{NOT_THE_CLIENTS, Split};
+use super::rebase::Rebase;
+use super::{SERVER_LABELS, Split};
+use crate::demangle::{demangle, may_be_mangled};
 use crate::error::DecodeError;
 use crate::frame::{
     Frame, Function, Group, Line, Location, Mapping, StringRef, StringTable, UncheckedStrings, ValueType,
 };
 use crate::id_map::ABSENT;
-use crate::normalise::{Normalised, Stub, add_values};
-use crate::readable::{may_be_encoded, readable};
+use crate::normalise::{NormalisedSamples, Stub, add_values};
 use crate::scan::{RawFunction, RawProfile};
 use crate::texts::Texts;
 
-/// Labels of a stored series but for those of its sample type, sorted.
+/// The sorted labels of a stored series, except those that derive from its sample type.
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
-/// Bytes of all readable names of a frame. Names beyond it stay encoded.
-const READABLE_BYTES_MAX: usize = 16 << 20;
+/// Maximum total size of the demangled names in a frame. Further names stay mangled.
+const DEMANGLED_BYTES_MAX: usize = 16 << 20;
 
-/// Names and values of labels that a frame has room for from the start.
-const OWN_STRINGS: usize = 56;
+/// Initial capacity for the label names and values of a frame.
+const LABEL_STRINGS: usize = 56;
 
-/// Reused maps from indexes of the profile to those of a frame.
+/// Maps the profile's indexes to those of the frame being written. The maps are reused between frames.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FrameWriter {
-    /// Of the frame at hand.
+    /// The string table of the current frame.
     texts: UncheckedStrings,
     strings: Vec<u32>,
-    /// Readable forms of encoded names, by the index of those.
-    readable: HashMap<i64, StringRef, foldhash::fast::RandomState>,
-    readable_bytes: usize,
-    /// Two for each: as it is sent, and for locations without functions.
+    /// Caches demangled names by the string index of the mangled name.
+    demangled: HashMap<i64, StringRef, foldhash::fast::RandomState>,
+    demangled_bytes: usize,
+    /// Two entries per mapping: one as sent, and one for its locations without functions.
     mappings: Vec<u32>,
-    /// Of the named code of each mapping that has been written.
-    places: Vec<Option<Place>>,
+    /// The rebased address range of each symbolised mapping that has been written.
+    rebases: Vec<Option<Rebase>>,
     functions: Vec<u32>,
     locations: Vec<u32>,
     stacks: Vec<u32>,
-    /// Samples by group.
+    /// Sample indexes, sorted by series.
     order: Vec<u32>,
 }
 
-/// What frames are written from.
+/// The normalised profile that frames are written from.
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
     pub(crate) profile: &'a RawProfile,
     pub(crate) texts: Texts<'a>,
-    pub(crate) normalised: &'a Normalised,
+    pub(crate) normalised: &'a NormalisedSamples,
 }
 
 impl<'a> Source<'a> {
-    /// A reference out of range is the empty text.
+    /// The string at an index. Empty if the index is out of range.
     fn text(&self, at: i64) -> &'a [u8] {
         let span = usize::try_from(at).ok().and_then(|at| self.profile.strings.get(at));
         span.map_or(&[], |span| self.texts.get(*span))
     }
 }
 
-/// How the samples of a service lie.
-struct Order {
-    /// Where each series starts, and the end.
+/// How a service's samples are arranged in `FrameWriter::order`.
+struct SampleOrder {
+    /// The start offset of each series, followed by the end of the last.
     starts: Vec<usize>,
-    /// Label sets of each series.
+    /// Number of label sets in each series.
     sets: Vec<u32>,
 }
 
-/// Which ids some sample of the profile has.
+/// Whether any sample of the profile has a span id or a trace id.
 #[derive(Clone, Copy)]
-struct Ids {
+struct IdColumns {
     spans: bool,
     traces: bool,
 }
 
-impl Ids {
+impl IdColumns {
     fn of(split: &Split) -> Self {
         Self {
             spans: split.sets.iter().any(|set| set.span != 0),
@@ -87,7 +87,7 @@ impl Ids {
 }
 
 impl FrameWriter {
-    /// One frame a service, in order of service names.
+    /// Writes one frame per service, sorted by service name.
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
@@ -116,21 +116,21 @@ impl FrameWriter {
         self.reset(source);
         let profile = source.profile;
         let mut frame = empty_frame(id, profile);
-        if series_are_all(split, series) {
+        if covers_all_groups(split, series) {
             reserve(&mut frame, &mut self.texts, source);
         }
         self.texts.push("");
-        let mut own = OwnStrings(HashMap::with_capacity_and_hasher(OWN_STRINGS, Default::default()));
-        frame.service_name = own.get(&mut self.texts, service);
+        let mut label_strings = LabelStrings(HashMap::with_capacity_and_hasher(LABEL_STRINGS, Default::default()));
+        frame.service_name = label_strings.get(&mut self.texts, service);
         let name = series.keys().next().and_then(|labels| labels.get(label_name::NAME));
-        frame.name = own.get(&mut self.texts, name.copied().unwrap_or_default());
+        frame.name = label_strings.get(&mut self.texts, name.copied().unwrap_or_default());
         frame.period_type = self.value_type(source, profile.period_type.kind, profile.period_type.unit);
         for sample_type in &profile.sample_types {
             let value_type = self.value_type(source, sample_type.kind, sample_type.unit);
             frame.sample_types.push(value_type);
         }
-        let Order { starts, sets } = self.order_samples(source.normalised, split, series.values());
-        let ids = Ids::of(split);
+        let SampleOrder { starts, sets } = self.order_samples(source.normalised, split, series.values());
+        let ids = IdColumns::of(split);
         for (number, labels) in series.keys().enumerate() {
             let samples_start = frame.sample_stacks.len() as u32;
             let samples = starts[number]..starts[number + 1];
@@ -138,7 +138,9 @@ impl FrameWriter {
             self.samples(source, split, samples, sets[number] > 1, ids, &mut frame)?;
             self.renumber(source, stacks_start, &mut frame)?;
             let labels = labels.iter();
-            let labels = labels.map(|(n, v)| (own.get(&mut self.texts, n), own.get(&mut self.texts, v))).collect();
+            let labels = labels
+                .map(|(n, v)| (label_strings.get(&mut self.texts, n), label_strings.get(&mut self.texts, v)))
+                .collect();
             frame.groups.push(Group { labels, samples_start, samples_end: frame.sample_stacks.len() as u32 });
         }
         drop_empty_ids(&mut frame);
@@ -159,19 +161,19 @@ impl FrameWriter {
             map.resize(len, ABSENT);
         }
         self.texts = UncheckedStrings::default();
-        self.places.clear();
-        self.places.resize(profile.mappings.len(), None);
-        self.readable.clear();
-        self.readable_bytes = 0;
+        self.rebases.clear();
+        self.rebases.resize(profile.mappings.len(), None);
+        self.demangled.clear();
+        self.demangled_bytes = 0;
     }
 
-    /// Fills `order` with the samples of each series, in their order.
+    /// Fills `order` with the samples sorted by series. Within a series, they keep their original order.
     fn order_samples<'a>(
         &mut self,
-        normalised: &Normalised,
+        normalised: &NormalisedSamples,
         split: &Split,
         series: impl Iterator<Item = &'a Vec<u32>> + Clone,
-    ) -> Order {
+    ) -> SampleOrder {
         let most = split.sets.iter().map(|set| set.group as usize + 1).max().unwrap_or(0);
         let mut series_of_group = vec![ABSENT; most];
         for (number, groups) in series.clone().enumerate() {
@@ -183,10 +185,10 @@ impl FrameWriter {
         let known = split.sets.iter().map(|set| series_of_group[set.group as usize]);
         known.filter(|at| *at != ABSENT).for_each(|at| sets[at as usize] += 1);
         self.order.clear();
-        // As nearly always, one series takes all samples.
+        // Fast path for the usual case that all samples belong to one series.
         if sets == [split.sets.len() as u32] {
             self.order.extend(0..normalised.sample_count() as u32);
-            return Order { starts: vec![0, self.order.len()], sets };
+            return SampleOrder { starts: vec![0, self.order.len()], sets };
         }
         for at in normalised.sample_sets.iter().map(series_of).filter(|at| *at != ABSENT) {
             starts[at as usize + 1] += 1;
@@ -203,11 +205,11 @@ impl FrameWriter {
                 next[at as usize] += 1;
             }
         }
-        Order { starts, sets }
+        SampleOrder { starts, sets }
     }
 
-    /// Writes samples of one series; those with equal stack, span and trace become one. Only where the series has several label sets, with equal ids,
-    /// can there be any.
+    /// Writes the samples of one series, merging those with equal stack, span and trace. Such duplicates can exist only if the series
+    /// combines several label sets (`has_sets`).
     #[inline(never)]
     fn samples(
         &mut self,
@@ -215,7 +217,7 @@ impl FrameWriter {
         split: &Split,
         samples: std::ops::Range<usize>,
         has_sets: bool,
-        Ids { spans, traces }: Ids,
+        IdColumns { spans, traces }: IdColumns,
         frame: &mut Frame,
     ) -> Result<(), DecodeError> {
         let normalised = source.normalised;
@@ -247,7 +249,7 @@ impl FrameWriter {
         Ok(())
     }
 
-    /// Gives the stacks the frame's indexes from position `next` on, and writes each location at its first use.
+    /// Translates `stack_locations[next..]` to the frame's indexes, and writes each location at its first use.
     #[inline(never)]
     fn renumber(&mut self, source: &Source<'_>, mut next: usize, frame: &mut Frame) -> Result<(), DecodeError> {
         while let Some(new) = translate(&mut frame.stack_locations[next..], &self.locations) {
@@ -257,7 +259,7 @@ impl FrameWriter {
         Ok(())
     }
 
-    /// A new stack has the profile's indexes until [`renumber`](Self::renumber).
+    /// Returns the frame's index of a stack. A new stack keeps the profile's location indexes until [`renumber`](Self::renumber) runs.
     fn stack(&mut self, source: &Source<'_>, stack: u32, frame: &mut Frame) -> Result<u32, DecodeError> {
         let known = self.stacks[stack as usize];
         if known != ABSENT {
@@ -282,7 +284,7 @@ impl FrameWriter {
         let lines_start = frame.lines.len() as u32;
         for line in raw.lines() {
             let function = source.normalised.line_functions[line];
-            // A function that is not there, or says nothing, is none.
+            // Skip the line if its function is unknown or empty.
             if function == ABSENT || is_empty(source, &source.profile.functions[function as usize]) {
                 continue;
             }
@@ -293,9 +295,10 @@ impl FrameWriter {
         let is_named = lines_end > lines_start;
         let sent_mapping = source.normalised.location_mappings[at] as usize;
         let mapping = self.mapping(source, sent_mapping, is_named, frame);
-        // Without a name the address is all there is, and symbols that are uploaded later need it as it was sent.
+        // Only symbolised locations are rebased. The others need their original address, so that debug information uploaded later can
+        // resolve them.
         let address = if frame.mappings[mapping as usize].has_functions {
-            self.places.get(sent_mapping).copied().flatten().map_or(0, |place| place.address(raw.address))
+            self.rebases.get(sent_mapping).copied().flatten().map_or(0, |rebase| rebase.address(raw.address))
         } else {
             raw.address
         };
@@ -323,8 +326,10 @@ impl FrameWriter {
         frame.locations.len() as u32 - 1
     }
 
-    /// `is_named`: for a location with functions. The others take the place of the binary with them, even where the mapping says that it
-    /// has functions: symbols that are uploaded later find them by it.
+    /// Returns the frame's index of a mapping. `is_named` is true for a location that has functions.
+    ///
+    /// Other locations get a copy with the original address range and `has_functions` cleared, even if the client set it. Debug information
+    /// that is uploaded later needs that copy to resolve them.
     #[inline(always)]
     fn mapping(&mut self, source: &Source<'_>, at: usize, is_named: bool, frame: &mut Frame) -> u32 {
         let raw = source.profile.mappings.get(at);
@@ -336,8 +341,8 @@ impl FrameWriter {
         let mapping = raw.map_or_else(Mapping::default, |raw| {
             let has_functions = raw.has_functions && !is_unnamed;
             let [memory_start, memory_limit, file_offset] = if has_functions {
-                self.places[at] = Place::of(raw, source.text(raw.filename), source.text(raw.build_id));
-                self.places[at].map_or([0; 3], |place| [place.start, place.limit, raw.file_offset])
+                self.rebases[at] = Rebase::of(raw, source.text(raw.filename), source.text(raw.build_id));
+                self.rebases[at].map_or([0; 3], |rebase| [rebase.start, rebase.limit, raw.file_offset])
             } else {
                 [raw.memory_start, raw.memory_limit, raw.file_offset]
             };
@@ -371,21 +376,22 @@ impl FrameWriter {
         self.functions[at]
     }
 
-    /// Name and system name. People search and read the first; the linker's form of it stays in the second.
+    /// Returns a function's name and system name. The name is demangled for searching and display, and the system name keeps the mangled
+    /// form.
     fn names(&mut self, source: &Source<'_>, raw: &RawFunction) -> (StringRef, StringRef) {
         let (name, system_name) = (self.string(source, raw.name), self.string(source, raw.system_name));
         let (sent, shown) = if name == 0 { (raw.system_name, system_name) } else { (raw.name, name) };
         if shown == 0 {
             return (self.texts.push("[unknown]"), 0);
         }
-        if !may_be_encoded(source.text(sent)) {
+        if !may_be_mangled(source.text(sent)) {
             return (shown, system_name);
         }
-        let known = match self.readable.get(&sent) {
+        let known = match self.demangled.get(&sent) {
             Some(known) => *known,
             None => {
-                let known = self.readable_name(source.text(sent)).unwrap_or(shown);
-                self.readable.insert(sent, known);
+                let known = self.add_demangled(source.text(sent)).unwrap_or(shown);
+                self.demangled.insert(sent, known);
                 known
             }
         };
@@ -393,14 +399,14 @@ impl FrameWriter {
         (known, system_name)
     }
 
-    /// The number of a name's readable form, if it has one and there is room for it.
-    fn readable_name(&mut self, name: &[u8]) -> Option<StringRef> {
-        let text = readable(name).filter(|text| self.readable_bytes + text.len() <= READABLE_BYTES_MAX)?;
-        self.readable_bytes += text.len();
+    /// Adds the demangled form of a name and returns its index. `None` if it has no such form or the frame's budget is used up.
+    fn add_demangled(&mut self, name: &[u8]) -> Option<StringRef> {
+        let text = demangle(name).filter(|text| self.demangled_bytes + text.len() <= DEMANGLED_BYTES_MAX)?;
+        self.demangled_bytes += text.len();
         Some(self.texts.push(text))
     }
 
-    /// A reference out of range is the empty string (rule 6).
+    /// Returns the frame's index of a string. An index out of range becomes the empty string.
     #[inline(always)]
     fn string(&mut self, source: &Source<'_>, at: i64) -> StringRef {
         let Some((at, span)) = usize::try_from(at).ok().and_then(|at| Some((at, source.profile.strings.get(at)?)))
@@ -418,7 +424,7 @@ impl FrameWriter {
     }
 }
 
-/// Replaces indexes up to the first one that the map lacks, and returns its position.
+/// Translates indexes in place. Stops at the first one that the map lacks, and returns its position.
 #[inline(always)]
 fn translate(indexes: &mut [u32], map: &[u32]) -> Option<usize> {
     // Four at a time, because the compiler does not unroll a loop that can end early.
@@ -440,7 +446,7 @@ fn translate(indexes: &mut [u32], map: &[u32]) -> Option<usize> {
     None
 }
 
-/// Does a function say nothing at all?
+/// Whether a function has no name, system name or file name.
 fn is_empty(source: &Source<'_>, function: &RawFunction) -> bool {
     let is_none = |at: i64| {
         let span = usize::try_from(at).ok().and_then(|at| source.profile.strings.get(at));
@@ -449,18 +455,18 @@ fn is_empty(source: &Source<'_>, function: &RawFunction) -> bool {
     is_none(function.name) && is_none(function.system_name) && is_none(function.filename)
 }
 
-/// Texts of labels, each once.
-struct OwnStrings<'a>(HashMap<&'a str, StringRef, foldhash::fast::RandomState>);
+/// Interns the label names and values of a frame.
+struct LabelStrings<'a>(HashMap<&'a str, StringRef, foldhash::fast::RandomState>);
 
-impl<'a> OwnStrings<'a> {
+impl<'a> LabelStrings<'a> {
     fn get(&mut self, strings: &mut UncheckedStrings, text: &'a str) -> StringRef {
         if text.is_empty() { 0 } else { *self.0.entry(text).or_insert_with(|| strings.push(text)) }
     }
 }
 
-/// What is stored of a group's labels: the server's own replace the client's.
+/// The labels to store for a group. Empty ones are dropped, and those that the server sets replace the client's.
 fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, period_unit: &'a str) -> Labels<'a> {
-    let kept = labels.iter().filter(|(name, value)| !value.is_empty() && !NOT_THE_CLIENTS.contains(&name.as_str()));
+    let kept = labels.iter().filter(|(name, value)| !value.is_empty() && !SERVER_LABELS.contains(&name.as_str()));
     let mut stored: Labels<'a> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
     for (name, value) in [
         (label_name::SERVICE_NAME_PRIVATE, stored.get(label_name::SERVICE_NAME).copied().unwrap_or_default()),
@@ -474,16 +480,16 @@ fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, perio
     stored
 }
 
-/// Does one service take all samples, as nearly always?
-fn series_are_all(split: &Split, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
+/// Whether these series cover all groups. That is the usual case of a profile with one service.
+fn covers_all_groups(split: &Split, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
     series.values().map(Vec::len).sum::<usize>() == split.groups.len()
 }
 
-/// Room for all that a frame with all samples may hold: growing step by step would copy most of it again.
+/// Reserves capacity for a frame that holds all samples. Growing incrementally would copy most of the data again.
 fn reserve(frame: &mut Frame, texts: &mut UncheckedStrings, source: &Source<'_>) {
     let (profile, normalised) = (source.profile, source.normalised);
     let text = profile.strings.iter().map(|span| span.len as usize).sum::<usize>();
-    texts.reserve(profile.strings.len() + OWN_STRINGS, text + 1024);
+    texts.reserve(profile.strings.len() + LABEL_STRINGS, text + 1024);
     frame.functions.reserve(profile.functions.len());
     frame.locations.reserve(profile.locations.len());
     frame.lines.reserve(profile.lines.len());
@@ -494,7 +500,7 @@ fn reserve(frame: &mut Frame, texts: &mut UncheckedStrings, source: &Source<'_>)
     frame.sample_values.reserve(normalised.sample_values.len());
 }
 
-/// Columns of ids that no sample of the service has are left out.
+/// Drops the span or trace column if no sample of this service has such an id.
 fn drop_empty_ids(frame: &mut Frame) {
     if frame.sample_spans.iter().all(|span| *span == 0) {
         frame.sample_spans = Vec::new();

@@ -1,4 +1,4 @@
-//! Tables as a pprof message, for those who want bytes.
+//! Encodes tables as a pprof message, for callers that need bytes.
 
 use super::Tables;
 use crate::scan::{RawLocation, RawSample, RawValueType};
@@ -6,7 +6,7 @@ use crate::texts::Texts;
 use crate::write::{put_bytes, put_int, put_varint};
 
 impl Tables {
-    /// The uncompressed message.
+    /// Returns the uncompressed pprof message.
     pub fn encode(&self) -> Vec<u8> {
         Encoder { tables: self, out: Vec::with_capacity(self.bytes()), scratch: Vec::new(), inner: Vec::new() }.run()
     }
@@ -51,7 +51,7 @@ impl Encoder<'_> {
         self.row(field, &[value_type.kind as u64, value_type.unit as u64]);
     }
 
-    /// A message whose fields are numbers, from field 1 on.
+    /// Writes a nested message whose varint fields are numbered from 1.
     fn row(&mut self, number: u32, fields: &[u64]) {
         self.scratch.clear();
         for (field, value) in (1..).zip(fields) {

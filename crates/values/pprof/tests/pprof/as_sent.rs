@@ -1,4 +1,4 @@
-//! What other readers drop or refuse, and we keep: names of any bytes, types of any words, frames that say little.
+//! Input that other readers drop or reject but Flamelake keeps: invalid UTF-8, unusual type names, and incomplete stack frames.
 
 use flamelake_pprof::frame::Frame;
 use flamelake_pprof::{Coverage, DecodeError, PprofBuilder, PprofMeta, series_labels};
@@ -19,7 +19,7 @@ fn samples_without_a_stack_are_in_the_total() {
 
 #[test]
 fn bytes_that_are_no_text_are_replaced() {
-    // The texts of the builder's tail stand behind its own: "", "main.go", "cpu", "nanoseconds", then these.
+    // Strings in the tail follow the builder's own four: "", "main.go", "cpu" and "nanoseconds".
     let function = [wire::int(1, 9), wire::int(2, 4)].concat();
     let location = [wire::int(1, 9), wire::bytes(4, wire::int(1, 9))].concat();
     let label = [wire::int(1, 5), wire::int(2, 6)].concat();
@@ -105,7 +105,7 @@ fn addresses_stay_where_there_is_no_function() {
     assert!(frame.mappings.iter().all(|mapping| frame.strings.get(mapping.build_id) == "ab12"));
 }
 
-/// The builder's texts begin with "", its file and its types: so both expressions have known numbers.
+/// Passes both expressions as the sample type's name and unit. The builder stores those after "" and its file name, at indexes 2 and 3.
 fn pruned(drop: &str, keep: &str, folded: &str) -> String {
     let fields = [wire::int(7, 2), wire::int(8, if keep.is_empty() { 0 } else { 3 })];
     text(&frame(&ProfileBuilder::new(&[(drop, keep)]).folded(folded).tail(&fields.concat()).plain()))

@@ -1,4 +1,4 @@
-//! The way out: merging, truncation, PGO shaping, the written message, DOT.
+//! Tests of `PprofBuilder`: merging, truncation, trimming for PGO, encoding and DOT output.
 
 use flamelake_model::query::GoPgo;
 use flamelake_model::{ProfileType, TimestampMs};
@@ -39,7 +39,7 @@ fn read(builder: &PprofBuilder) -> Profile {
 }
 
 fn folded(builder: &PprofBuilder) -> String {
-    // Written, a profile without samples is no bytes at all.
+    // A profile without samples encodes to zero bytes.
     if builder.is_empty() { String::new() } else { read(builder).folded().join("\n") }
 }
 

@@ -1,4 +1,4 @@
-//! Frame bytes: round trip, headers, and that no bytes make the reader panic.
+//! The frame encoding: round trips, headers, and that no input makes the decoder panic.
 
 use flamelake_pprof::frame::{Frame, FrameError};
 use flamelake_testkit::{FrameBuilder, ProfileBuilder};
@@ -73,7 +73,7 @@ fn short_and_long_bytes_are_damaged() {
     assert_eq!(Frame::decode(&[bytes, vec![0]].concat()), Err(FrameError::Damaged("bytes are left over")));
 }
 
-/// Uses everything a reader would index.
+/// Follows every index that a reader would use, and panics if one is out of range.
 pub(crate) fn walk(frame: &Frame) {
     frame.strings.iter().for_each(drop);
     let texts = [frame.service_name, frame.name, frame.period_type.kind, frame.period_type.unit];

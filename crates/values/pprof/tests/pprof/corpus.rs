@@ -1,4 +1,4 @@
-//! Real profiles from the shared corpus; skipped, with a printed line, where it is absent.
+//! Tests with real profiles from the shared corpus. They are skipped with a message if the corpus is missing.
 
 use std::collections::BTreeMap;
 
@@ -155,9 +155,9 @@ fn broken_files_are_refused() {
     assert!(error.to_string().contains("function id is 0"), "{error}");
 }
 
-/// The siblings hold the reference's answer: it leaves some stacks uncompleted that the rule completes, and breaks ties in another
-/// order (docs/compatibility/ingest.md#go-profiles). Most stacks are equal, most others are theirs with more at the root. Values are not
-/// compared with the siblings': those of the heap file are doubled.
+/// The `.fixed` files hold Grafana Pyroscope's results. It leaves some stacks incomplete that our rule completes, and it breaks ties
+/// differently (docs/compatibility/ingest.md#go-profiles). Most stacks are therefore equal, and most of the rest are longer at the root in
+/// our result. Values are not compared, because those in the heap file are doubled.
 #[test]
 fn truncated_go_files_are_repaired_at_least_like_their_siblings() {
     for name in ["go-cpu-truncated", "go-heap-truncated"] {
@@ -175,7 +175,7 @@ fn truncated_go_files_are_repaired_at_least_like_their_siblings() {
     }
 }
 
-/// A completed stack has the functions of another, not always its addresses.
+/// Sums by function names, because a completed stack has the functions of another stack but not always its addresses.
 fn by_names(frame: &Frame) -> BTreeMap<String, Vec<i64>> {
     let name = |frame: &str| match frame.split_once('@') {
         Some((name, _)) if !name.is_empty() => name.to_owned(),

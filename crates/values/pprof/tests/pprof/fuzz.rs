@@ -1,4 +1,4 @@
-//! Mutated pushes: what we accept, another gzip and prost read too, and it means the same; what they refuse, we refuse.
+//! Fuzzes pushes against flate2 and prost. Input that we accept must mean the same to them, and input that they reject must be rejected.
 
 use std::io::Read as _;
 
@@ -14,7 +14,7 @@ use crate::message::Profile;
 use crate::oracle::{expected, found, spy};
 use crate::support::{ID, limits};
 
-/// Most uncompressed bytes that the targets allow.
+/// The size limit of the fuzz targets, in uncompressed bytes.
 const LIMIT: usize = 1 << 20;
 
 fn messages() -> Vec<Vec<u8>> {
@@ -39,7 +39,7 @@ fn packed() -> Vec<Vec<u8>> {
     let mut corpus = Vec::new();
     for message in messages() {
         corpus.extend([0, 1, 9].map(|level| gzip(&message, level)));
-        // Members, a size that lies, what comes behind, an end that is missing.
+        // Add two members, a wrong size in the trailer, trailing bytes, and a truncated stream.
         let (first, second) = message.split_at(message.len() / 2);
         corpus.push([gzip(first, 6), gzip(second, 1)].concat());
         let mut lying = gzip(&message, 6);
@@ -55,7 +55,7 @@ fn packed() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Another library's opinion; `None`: refused, or more than the limit.
+/// Decompresses with flate2 as the oracle. `None` if it fails or the output exceeds the limit.
 fn inflated(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     if bytes.starts_with(&[0x1f, 0x8b]) {
@@ -79,7 +79,7 @@ fn fuzz_gzip() {
     fuzz::run("gzip", &packed(), |bytes| {
         let theirs = inflated(bytes);
         if let Ok(ours) = inflater.run(bytes, LIMIT) {
-            // Bytes behind a member that end in its size escape us (see `Inflater::run`); what we took is the member nevertheless.
+            // Trailing bytes that end in the member's size go unnoticed (see `Inflater::run`). The output must then be the first member.
             assert_eq!(Some(ours), theirs.or_else(|| first_member(bytes)).as_deref());
         }
     });
@@ -97,7 +97,7 @@ fn fuzz_pprof_message() {
     });
 }
 
-/// The whole way in, by one decoder that lives on, as those of the distributor do.
+/// Runs all steps with one long-lived decoder, as the distributor does.
 #[test]
 fn fuzz_pprof_push() {
     let limits = flamelake_pprof::ProfileLimits { max_profile_size_bytes: LIMIT, ..limits() };
@@ -105,7 +105,7 @@ fn fuzz_pprof_push() {
     fuzz::run("pprof push", &packed(), |bytes| {
         let Ok(frames) = decoder.frames(bytes, &spy(), &limits, ID) else { return };
         let theirs = Profile::decode(decoder.content()).expect("we read it");
-        // Which of two things with one id is meant, nobody says.
+        // The format does not define which entry a duplicate id refers to.
         if !has_distinct_ids(&theirs) {
             return;
         }
@@ -123,7 +123,7 @@ fn fuzz_pprof_push() {
     });
 }
 
-/// Deep stacks that share their middle, as the Go runtime cuts them at the root side.
+/// Profiles with deep stacks that overlap, like those that the Go runtime truncates at the root.
 fn truncated() -> Vec<Vec<u8>> {
     let stack = |from: u32, depth: u32, leaf: &str| {
         let frames: Vec<String> = (0..depth).map(|level| format!("f{}", (from + level) % 90)).collect();
@@ -142,7 +142,7 @@ fn truncated() -> Vec<Vec<u8>> {
     vec![cpu(&[0, 2, 4, 8, 12]), cpu(&[0, 0, 89, 45, 46]), heap.plain()]
 }
 
-/// The repair of Go stacks changes no value, unless it completes a stack by what does not exist.
+/// Repairing Go stacks must not change the totals, provided that ids are distinct and normalisation keeps every sample.
 #[test]
 fn fuzz_go_repair() {
     let go = crate::support::series(&[("__name__", "n"), ("service_name", "s"), ("pyroscope_spy", "gospy")]);
@@ -186,7 +186,7 @@ fn round_trip(frame: &Frame) {
     assert_eq!(Frame::decode(&bytes).as_ref(), Ok(frame));
 }
 
-/// What a store or a disk may hand an ingester.
+/// Fuzzes the frame decoder with the damaged bytes that an ingester might read from a bucket or disk.
 #[test]
 fn fuzz_frame() {
     let mut corpus: Vec<Vec<u8>> = Vec::new();
@@ -212,7 +212,7 @@ fn encoded(frame: &Frame) -> Vec<u8> {
     bytes
 }
 
-/// Partial pprofs of other servers.
+/// Fuzzes merging of the partial pprof results that other processes return.
 #[test]
 fn fuzz_merge() {
     fuzz::run("merge", &messages(), |bytes| {

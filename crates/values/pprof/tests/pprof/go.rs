@@ -1,4 +1,4 @@
-//! Go profiles: type arguments out of names, truncated stacks completed.
+//! Repairs of Go profiles: removing type arguments from names and completing truncated stacks.
 
 use flamelake_pprof::{Decoder, Language};
 use flamelake_testkit::ProfileBuilder;
@@ -18,7 +18,7 @@ fn language_is_told_by_spy_then_by_texts() {
     let of = |texts: &[&str], spy: &str| {
         let profile = texts.iter().fold(ProfileBuilder::new(&[("c", "u")]).file(""), |p, text| p.extra_string(text));
         let mut decoder = Decoder::new();
-        // The builder's own "main.go" would always say Go.
+        // Overwrite the builder's default file name, "main.go", which would always be detected as Go.
         let bytes = profile.plain();
         let at = bytes.windows(7).position(|w| w == b"main.go").unwrap();
         let bytes = [&bytes[..at], b"main.xx", &bytes[at + 7..]].concat();
@@ -83,7 +83,7 @@ fn heap(stacks: &[(String, i64)]) -> ProfileBuilder {
 
 #[test]
 fn a_truncated_heap_stack_is_completed() {
-    // f34 is the root. The first stack is whole; the second lost f34..f33 at the root because it is two deeper at the leaf.
+    // The root is f34. The first stack is complete. The second is two frames deeper, so it lost f34 and f33.
     let whole = format!("{};f3", chain(34, 4));
     let cut = chain(32, 1);
     assert_eq!(whole.split(';').count(), 32);
@@ -113,10 +113,10 @@ fn completed_stacks_may_become_equal() {
 fn profiles_without_deep_stacks_are_no_candidates() {
     let stacks = [(chain(27, 2), 1), (chain(26, 2), 2)];
     assert!(fixed(heap(&stacks)).contains(&format!("{} 2", chain(26, 2))));
-    // Deeper than a heap profile is ever cut: nothing was cut.
+    // A heap profile with stacks deeper than the runtime's limit was not truncated.
     let stacks = [(chain(40, 8), 1), (chain(39, 8), 2)];
     assert!(fixed(heap(&stacks)).contains(&format!("{} 2", chain(39, 8))));
-    // CPU profiles are cut at 64.
+    // CPU profiles are truncated at depth 64.
     let cpu = |stack: String| ProfileBuilder::cpu().stack(&stack, &[1]).stack(&chain(40, 2), &[2]);
     assert!(fixed(cpu(chain(41, 2))).contains(&format!("{} 2", chain(40, 2))));
     assert!(fixed(cpu(format!("{};{}", chain(41, 2), chain(130, 105)))).contains(&format!("{} 2", chain(41, 2))));

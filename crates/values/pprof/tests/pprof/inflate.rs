@@ -1,4 +1,4 @@
-//! What comes out of the inflater, and that nothing comes out past the limit.
+//! The inflater's output, and that it never exceeds the limit.
 
 use flamelake_pprof::DecodeError;
 use flamelake_pprof::inflate::Inflater;

@@ -1,4 +1,4 @@
-//! The crate from outside: input → output, laws, and real profiles.
+//! Tests of the public API: examples, properties, and real profiles.
 
 mod support;
 mod message;

@@ -1,4 +1,4 @@
-//! The message as prost sees it: the oracle of our scanner and the reader of what we write.
+//! The pprof message as prost types. They are the oracle for the scanner, and they decode the builder's output.
 
 use std::collections::BTreeMap;
 
@@ -153,7 +153,7 @@ impl Profile {
         format!("{} {}", stack.join(";"), values.join(" "))
     }
 
-    /// Functions that are used more than once are the same: by name.
+    /// Counts the entries of the function table by name, to detect duplicates.
     pub(crate) fn functions(&self) -> BTreeMap<String, usize> {
         let mut names = BTreeMap::new();
         self.function.iter().for_each(|function| *names.entry(self.text(function.name)).or_default() += 1);

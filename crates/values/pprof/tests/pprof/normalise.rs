@@ -4,7 +4,7 @@ use flamelake_testkit::{ProfileBuilder, wire};
 
 use crate::support::{frame, frames, series, text};
 
-/// Folded in → folded out.
+/// Checks that the profile normalises to the expected folded stacks.
 #[track_caller]
 fn check(profile: ProfileBuilder, expected: &str) {
     assert_eq!(text(&frame(&profile.plain())), expected);
@@ -103,7 +103,7 @@ fn named_code_keeps_its_addresses() {
     let (start, limit) = place("/lib/libssl");
     assert_eq!(text(&frame), format!("@0x3100 2\njit 8\nmain@0x1100 1\nread@{:#x} 4", start + 0x10));
     assert_eq!(limit - start, 0x1000);
-    // A process that has the library elsewhere brings no other locations.
+    // A process that loaded the library at another address yields the same frame.
     assert_eq!(crate::support::frame(&profile(LIBRARY + 0x5000_0000).plain()), frame);
 }
 

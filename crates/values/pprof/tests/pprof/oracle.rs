@@ -1,4 +1,4 @@
-//! Our scanner and rules against prost and a slow transcription of the rules: same meaning, or both refuse.
+//! Compares the decoder with prost plus a naive implementation of the rules. Both must produce the same result, or both must fail.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use prost::Message;
 use crate::message::{Function, Label, Line, Location, Mapping, Profile, Sample, ValueType};
 use crate::support::{ID, frames_with, limits, series, text};
 
-/// Labels, span, trace → stack in words → values.
+/// Maps labels, span id, trace id and the stack as text to the values.
 pub(crate) type Meaning = BTreeMap<(Vec<(String, String)>, u64, [u8; 16], Vec<String>), Vec<i64>>;
 
 const TEXTS: [&str; 14] = [
@@ -100,7 +100,7 @@ fn profile() -> impl Strategy<Value = Profile> {
     )
 }
 
-/// The rules, word by word, one sample at a time.
+/// Applies the rules literally, one sample at a time.
 pub(crate) fn expected(profile: &Profile) -> Meaning {
     let mut meaning = Meaning::new();
     for sample in &profile.sample {
@@ -118,7 +118,7 @@ pub(crate) fn expected(profile: &Profile) -> Meaning {
     meaning
 }
 
-/// What is not there is unknown, and never a reason to drop a value.
+/// Describes a location as text. Dangling references count as unknown and never cause a value to be dropped.
 fn location_words(profile: &Profile, id: u64) -> String {
     let location = profile.location.iter().find(|location| location.id == id).cloned().unwrap_or_default();
     let mapping = profile.mapping.iter().find(|mapping| mapping.id == location.mapping_id).cloned().unwrap_or_default();
@@ -216,7 +216,7 @@ proptest! {
     fn frames_mean_what_the_rules_say(profile in profile()) {
         let frames = frames_with(&profile.encode_to_vec(), &spy(), &limits()).unwrap();
         let mut expected = expected(&profile);
-        // The series' own label is on every group.
+        // Every group also has the series label.
         let with_spy: Meaning = std::mem::take(&mut expected).into_iter().map(|((mut labels, span, trace, words), values)| {
             labels.push(("pyroscope_spy".to_owned(), "rbspy".to_owned()));
             labels.sort();
@@ -256,7 +256,7 @@ proptest! {
         if let Ok(frames) = decoder.frames(&bytes, &spy(), &limits(), ID) {
             frames.iter().for_each(|frame| drop(text(frame)));
         }
-        // Not even without validation, as the reading side scans.
+        // Skipping validation must not cause a panic either, because the query path scans profiles without validating them.
         if decoder.decode(&bytes, 0).is_ok() {
             decoder.fix_go();
             decoder.normalise();

@@ -137,7 +137,7 @@ fn groups_that_end_equal_are_merged() {
     decoder.validate(&limits()).unwrap();
     assert_eq!(decoder.normalise(), 5);
     let mut split = decoder.split(&cpu_series());
-    // What relabel rules do: drop a group, drop a label.
+    // Simulate relabel rules: drop a group and drop a label.
     split.groups.retain(|group| !group.labels.iter().any(|(_, value)| value == "gone"));
     split.groups.iter_mut().for_each(|group| group.labels.retain(|(name, _)| name != "pod"));
     let frames = decoder.into_frames(&split, ID).unwrap();

@@ -1,4 +1,4 @@
-//! Frames as text, and decoders with the limits of a test.
+//! Helpers that decode profiles with test limits and render frames as text.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use flamelake_pprof::{DecodeError, Decoder, ProfileLimits};
 pub(crate) const NOW_NS: i64 = 1_700_000_000_000_000_000;
 pub(crate) const ID: ProfileId = ProfileId([7; 16]);
 
-/// The defaults, but for any time.
+/// The default limits, without an ingestion window.
 pub(crate) fn limits() -> ProfileLimits {
     ProfileLimits {
         reject_older_than: std::time::Duration::ZERO,
@@ -33,7 +33,7 @@ pub(crate) fn frames_with(
     limits: &ProfileLimits,
 ) -> Result<Vec<Frame>, DecodeError> {
     let frames = Decoder::new().frames(bytes, series, limits, ID)?;
-    // What is written can always be read.
+    // Every frame must survive a round trip.
     for frame in &frames {
         let mut encoded = Vec::new();
         frame.encode(&mut encoded);
@@ -76,7 +76,7 @@ pub(crate) fn group_labels(frame: &Frame, group: usize) -> Vec<(&str, &str)> {
     frame.groups[group].labels.iter().map(|(name, value)| (text(*name), text(*value))).collect()
 }
 
-/// Root first; inlined functions as `outer > inner`, an address as `@0x…`.
+/// Renders a stack root first, with inlined functions as `outer > inner` and addresses as `@0x…`.
 pub(crate) fn stack_text(frame: &Frame, stack: u32) -> String {
     let location = |at: &u32| {
         let location = &frame.locations[*at as usize];
@@ -90,7 +90,8 @@ pub(crate) fn stack_text(frame: &Frame, stack: u32) -> String {
     frame.stack(stack).iter().rev().map(location).collect::<Vec<_>>().join(";")
 }
 
-/// One `stack values…` a line, sorted, with span and trace if any; a line of labels before each group that is not the only one.
+/// Renders one sorted `stack values…` line per sample, with its span and trace if it has them. If there are several groups, each starts
+/// with a line of labels.
 pub(crate) fn text(frame: &Frame) -> String {
     let columns = frame.sample_types.len();
     let mut out = Vec::new();
@@ -118,7 +119,7 @@ pub(crate) fn text(frame: &Frame) -> String {
     out.join("\n")
 }
 
-/// Stacks by text with their summed values: the meaning of a frame without labels.
+/// Sums the values by stack text, ignoring labels.
 pub(crate) fn meaning(frame: &Frame) -> BTreeMap<String, Vec<i64>> {
     let columns = frame.sample_types.len();
     let mut meaning: BTreeMap<String, Vec<i64>> = BTreeMap::new();

@@ -27,7 +27,7 @@ fn small() -> ProfileBuilder {
     ProfileBuilder::cpu().folded("main;work 5")
 }
 
-/// A small profile with more bytes behind it.
+/// A small profile with extra fields appended.
 fn with_tail(tail: &[Vec<u8>]) -> Vec<u8> {
     small().tail(&tail.concat()).plain()
 }
@@ -197,7 +197,7 @@ fn bytes_that_are_no_message_say_where() {
 
 #[test]
 fn unknown_fields_and_odd_orders_are_taken() {
-    // Tables before samples, unpacked numbers, a group, fixed-size numbers, `doc_url`, two times of which the last wins.
+    // Covers tables before samples, unpacked numbers, a group, fixed-size numbers, `doc_url`, and two times, where the last wins.
     let location = |id, function| {
         let line = wire::bytes(4, wire::int(1, function));
         wire::bytes(4, [wire::int(1, id), line].concat())

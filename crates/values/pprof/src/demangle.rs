@@ -1,32 +1,32 @@
-//! Names that compilers have encoded, as people write them: Rust in both of its schemes, and C++.
+//! Demangles C++ symbol names and both schemes of Rust symbol names.
 //!
-//! A few characters of an encoded name can repeat what stands before them, so that it may grow without end when it is written out: what is
-//! longer than its bound stays as it is.
+//! A back-reference in a mangled name repeats an earlier part, so a short name can expand exponentially. Names that would exceed the limit
+//! stay mangled.
 
 use std::fmt;
 
-/// Bytes of a readable name.
+/// Maximum length of a demangled name.
 const NAME_BYTES_MAX: usize = 16 << 10;
 
-/// The readable name; `None` if this one is not encoded, not understood or too long when written out.
-pub(crate) fn readable(name: &[u8]) -> Option<String> {
-    if !may_be_encoded(name) {
+/// Returns the demangled name. `None` if the name is not mangled, cannot be parsed, or would be too long.
+pub(crate) fn demangle(name: &[u8]) -> Option<String> {
+    if !may_be_mangled(name) {
         return None;
     }
-    // Profilers put more behind it: `@plt`, ` [clone .cold]`, `+0x1f`.
+    // Profilers append suffixes such as `@plt`, ` [clone .cold]` and `+0x1f`.
     let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'$');
     let end = name.iter().position(|byte| !is_of_name(byte)).unwrap_or(name.len());
     let (encoded, rest) = name.split_at(end);
     let encoded = std::str::from_utf8(encoded).ok()?;
-    let mut out = Bounded(String::new());
-    rust(encoded, &mut out).or_else(|| cpp(encoded, &mut out))?;
+    let mut out = BoundedString(String::new());
+    demangle_rust(encoded, &mut out).or_else(|| demangle_cpp(encoded, &mut out))?;
     out.0.push_str(&String::from_utf8_lossy(rest));
     Some(out.0)
 }
 
-/// Tells nearly all names apart by their first bytes.
+/// A quick check of the first bytes that rules out nearly all unmangled names.
 #[inline(always)]
-pub(crate) fn may_be_encoded(name: &[u8]) -> bool {
+pub(crate) fn may_be_mangled(name: &[u8]) -> bool {
     match name {
         [b'_', b'Z' | b'R' | b'_', ..] => true,
         [b'Z', b'N', digit, ..] => digit.is_ascii_digit(),
@@ -34,25 +34,25 @@ pub(crate) fn may_be_encoded(name: &[u8]) -> bool {
     }
 }
 
-fn rust(name: &str, out: &mut Bounded) -> Option<()> {
+fn demangle_rust(name: &str, out: &mut BoundedString) -> Option<()> {
     use std::fmt::Write as _;
     let encoded = rustc_demangle::try_demangle(name).ok()?;
-    // Without the hash at its end, which differs from build to build.
+    // The alternate format omits the trailing hash, which differs between builds.
     write!(out, "{encoded:#}").ok()
 }
 
-fn cpp(name: &str, out: &mut Bounded) -> Option<()> {
+fn demangle_cpp(name: &str, out: &mut BoundedString) -> Option<()> {
     out.0.clear();
-    // Without this prefix it would read the name as that of a type.
+    // Require the `_Z` prefix. Otherwise the demangler would parse the name as a mangled type.
     name.strip_prefix('_')?.trim_start_matches('_').strip_prefix('Z')?;
     let encoded = cpp_demangle::Symbol::new(name).ok()?;
     encoded.structured_demangle(out, &cpp_demangle::DemangleOptions::new()).ok()
 }
 
-/// Fails once a name is too long.
-struct Bounded(String);
+/// A string writer that fails above [`NAME_BYTES_MAX`].
+struct BoundedString(String);
 
-impl fmt::Write for Bounded {
+impl fmt::Write for BoundedString {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         if self.0.len() + text.len() > NAME_BYTES_MAX {
             return Err(fmt::Error);
@@ -83,7 +83,7 @@ mod tests {
             ("_ZN3foo3barEv@plt", "foo::bar()@plt"),
             ("_ZN3foo3barEv+0x1f", "foo::bar()+0x1f"),
         ] {
-            assert_eq!(readable(encoded.as_bytes()).as_deref(), Some(name), "{encoded}");
+            assert_eq!(demangle(encoded.as_bytes()).as_deref(), Some(name), "{encoded}");
         }
     }
 
@@ -103,20 +103,20 @@ mod tests {
             "_RN",
             "_Z\u{e9}",
         ] {
-            assert_eq!(readable(name.as_bytes()), None, "{name}");
+            assert_eq!(demangle(name.as_bytes()), None, "{name}");
         }
-        assert_eq!(readable(b"_ZN\xff"), None);
+        assert_eq!(demangle(b"_ZN\xff"), None);
     }
 
     #[test]
     fn what_would_grow_without_end_stays() {
-        // f(A<int, int>, B<that, that>, …): each argument is twice as long as the one before, and a few characters tell it.
+        // Builds `f(A<int, int>, B<A<…>, A<…>>, …)`. Each argument takes a few characters to encode but expands to twice the previous one.
         let mut name = "_Z1f1AIiiE".to_owned();
         for (at, template) in ('B'..='Z').enumerate() {
-            // A and A<int, int> are the first two parts that can be named again; each argument adds two more.
+            // `A` and `A<int, int>` are the first two targets for back-references, and each argument adds two more.
             let last = char::from_digit(2 * at as u32 % 36, 36).unwrap_or('0').to_ascii_uppercase();
             name.push_str(&format!("1{template}IS{last}_S{last}_E"));
         }
-        assert!(name.len() < 400 && readable(name.as_bytes()).is_none_or(|out| out.len() <= NAME_BYTES_MAX));
+        assert!(name.len() < 400 && demangle(name.as_bytes()).is_none_or(|out| out.len() <= NAME_BYTES_MAX));
     }
 }

@@ -1,27 +1,29 @@
-//! Writes many varints through a small buffer. Its position stays in a register, while the length of a vector is stored and loaded for each byte.
+//! Writes many varints through a small buffer.
+//!
+//! The position in the buffer stays in a register, whereas pushing to a `Vec` would store and reload its length for each byte.
 
-/// The buffer is emptied when it holds this much.
+/// The buffer is flushed when it holds more than this.
 const FULL_BYTES: usize = 1024;
-/// Of a varint.
+/// Maximum length of a varint.
 const BYTES_MAX: usize = 10;
 
-/// Small numbers for small distances, whatever their sign.
+/// Maps numbers of small magnitude to small unsigned numbers, whatever their sign.
 fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
 
-/// See the module.
-pub(super) struct Numbers<'a> {
+/// A buffered writer of varints. [`Self::append`] creates and flushes it.
+pub(super) struct VarintWriter<'a> {
     out: &'a mut Vec<u8>,
     buffer: &'a mut [u8; FULL_BYTES + BYTES_MAX],
     len: usize,
 }
 
-impl Numbers<'_> {
-    /// Appends what `write` puts.
+impl VarintWriter<'_> {
+    /// Runs `write` and appends its varints to `out`.
     #[inline(always)]
-    pub(super) fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut Numbers<'_>)) {
-        let mut numbers = Numbers { out, buffer: &mut [0; FULL_BYTES + BYTES_MAX], len: 0 };
+    pub(super) fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut VarintWriter<'_>)) {
+        let mut numbers = VarintWriter { out, buffer: &mut [0; FULL_BYTES + BYTES_MAX], len: 0 };
         write(&mut numbers);
         numbers.flush();
     }
@@ -63,7 +65,7 @@ mod tests {
         fn numbers_are_written_as_protobuf_does(values in prop::collection::vec((any::<u64>(), 0..64), 0..600)) {
             let values = values.iter().map(|(value, shift)| value >> shift);
             let (mut ours, mut theirs) = (vec![7], vec![7]);
-            Numbers::append(&mut ours, |out| values.clone().for_each(|value| out.put(value)));
+            VarintWriter::append(&mut ours, |out| values.clone().for_each(|value| out.put(value)));
             values.for_each(|value| prost::encoding::encode_varint(value, &mut theirs));
             prop_assert_eq!(ours, theirs);
         }

@@ -1,37 +1,37 @@
-//! Finds the first of equal lists of numbers, such as stacks, within one profile.
+//! Deduplicates lists of numbers, such as stacks, within one profile.
 //!
-//! The number of lists is known in advance and nothing is removed, so one array with linear probing is enough. The lists themselves lie elsewhere.
+//! The number of lists is known in advance and none is removed, so one array with linear probing is enough. The caller stores the lists.
 
 use std::hash::BuildHasher as _;
 
 const EMPTY: u64 = u64::MAX;
 const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Indexes by content.
+/// Maps the content of a list to the index of its first occurrence.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Firsts {
-    /// The upper half of a hash, then an index. At most half of the slots are used.
+pub(crate) struct ListInterner {
+    /// Each slot holds the upper 32 bits of the hash, then the index. At most half of the slots are used.
     slots: Vec<u64>,
     /// Random, so that a sender cannot choose lists that collide.
     seed: u64,
 }
 
-impl Firsts {
+impl ListInterner {
     /// An empty table for at most `count` lists.
     pub(crate) fn new(count: usize) -> Self {
-        let mut firsts = Self::default();
-        firsts.reset(count);
-        firsts
+        let mut interner = Self::default();
+        interner.reset(count);
+        interner
     }
 
-    /// Forgets everything, and makes room for at most `count` lists.
+    /// Clears the table and sizes it for at most `count` lists.
     pub(crate) fn reset(&mut self, count: usize) {
         self.slots.clear();
         self.slots.resize((2 * count).next_power_of_two(), EMPTY);
         self.seed = foldhash::fast::RandomState::default().hash_one(count);
     }
 
-    /// The index of an equal list, or `new` after adding it. `is_same` compares the list with the one at an index.
+    /// Returns the index of an equal list, or inserts `new` and returns it. `is_same` compares the list with the one at an index.
     #[inline(always)]
     pub(crate) fn intern(&mut self, list: &[u32], new: u32, is_same: impl Fn(u32) -> bool) -> u32 {
         let hash = self.hash(list);
@@ -41,13 +41,13 @@ impl Firsts {
         })
     }
 
-    /// The index of an equal list.
+    /// Returns the index of an equal list, if there is one.
     #[inline(always)]
     pub(crate) fn find(&self, list: &[u32], is_same: impl Fn(u32) -> bool) -> Option<u32> {
         self.probe(self.hash(list), is_same).ok()
     }
 
-    /// The error is the free slot in which the list belongs.
+    /// Returns the index of the matching list, or as the error the free slot where it belongs.
     #[inline(always)]
     fn probe(&self, hash: u64, is_same: impl Fn(u32) -> bool) -> Result<u32, usize> {
         let mask = self.slots.len() - 1;
@@ -61,7 +61,7 @@ impl Firsts {
         }
     }
 
-    /// A sum of products, none of which waits for the one before.
+    /// The hash is a sum of independent products, so the CPU can compute them in parallel.
     #[inline(always)]
     fn hash(&self, list: &[u32]) -> u64 {
         let pair = |a: u32, b: u32| u64::from(a) | u64::from(b) << 32;
@@ -71,13 +71,13 @@ impl Firsts {
             sum = sum.wrapping_add(product(*four, key));
             key = key.wrapping_add(STEP);
         }
-        // The last four may overlap with those before them.
+        // The last four numbers may overlap the previous chunk. Shorter lists are padded with zeros.
         let short = || std::array::from_fn(|at| list.get(at).copied().unwrap_or(0));
         fold(sum.wrapping_add(product(list.last_chunk().copied().unwrap_or_else(short), key)), STEP)
     }
 }
 
-/// The halves of a product, as one.
+/// Multiplies to 128 bits and XORs the two halves.
 #[inline(always)]
 fn fold(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
@@ -94,22 +94,22 @@ mod tests {
     proptest! {
         #[test]
         fn each_list_finds_the_first_equal_one(lists in vec(vec(0u32..2, 0..10), 0..130)) {
-            let mut firsts = Firsts::new(lists.len());
+            let mut interner = ListInterner::new(lists.len());
             for (new, list) in (0..).zip(&lists) {
                 let first = lists.iter().position(|other| other == list).unwrap() as u32;
                 let is_same = |at: u32| lists[at as usize] == *list;
-                prop_assert_eq!(firsts.find(list, is_same), Some(first).filter(|first| *first < new));
-                prop_assert_eq!(firsts.intern(list, new, is_same), first);
+                prop_assert_eq!(interner.find(list, is_same), Some(first).filter(|first| *first < new));
+                prop_assert_eq!(interner.intern(list, new, is_same), first);
             }
-            prop_assert_eq!(firsts.find(&[2], |_| false), None);
+            prop_assert_eq!(interner.find(&[2], |_| false), None);
         }
     }
 
     #[test]
     fn every_number_of_a_list_changes_its_hash() {
-        let firsts = Firsts { slots: Vec::new(), seed: 0x243f_6a88_85a3_08d3 };
+        let interner = ListInterner { slots: Vec::new(), seed: 0x243f_6a88_85a3_08d3 };
         let lists = (0..14).flat_map(|len| (0..=len).map(move |one| (0..len).map(|at| u32::from(at == one)).collect()));
-        let hashes: Vec<u64> = lists.map(|list: Vec<u32>| firsts.hash(&list)).collect();
+        let hashes: Vec<u64> = lists.map(|list: Vec<u32>| interner.hash(&list)).collect();
         assert_eq!(hashes.iter().collect::<std::collections::HashSet<_>>().len(), hashes.len());
     }
 }

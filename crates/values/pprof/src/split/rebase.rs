@@ -1,0 +1,100 @@
+//! Rebases symbolised code to an address that is the same in every process that runs the binary.
+//!
+//! The operating system loads libraries and most programs at random addresses. If those were stored, each process would add its own
+//! locations and stacks. A relocatable binary is therefore moved to an address derived from its build id or path, much as `go tool pprof`
+//! rebases binaries when it merges files.
+//!
+//! Code without a file, such as the output of a JIT compiler, loses its address. That address differs in every process, and there is
+//! nothing to look it up in.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::scan::RawMapping;
+
+/// Programs that are linked at a fixed address are loaded below this one.
+const FIXED_BELOW: u64 = 1 << 32;
+/// Number of address slots for relocatable binaries. Each slot is [`FIXED_BELOW`] bytes long.
+const SLOTS: u64 = 1 << 14;
+/// Prefixes of mapping names that are not the path of a binary.
+const NON_FILE_PREFIXES: [&[u8]; 7] = [b"[", b"//", b"/memfd:", b"/dev/", b"/tmp/perf-", b"/SYSV", b"anon_inode:"];
+
+/// Translates the addresses of a mapping from its original range to its stable one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Rebase {
+    original_start: u64,
+    bytes: u64,
+    /// Start of the stable range, which ends before `limit`.
+    pub(super) start: u64,
+    pub(super) limit: u64,
+}
+
+impl Rebase {
+    /// Chooses the stable range of a symbolised mapping. `None` if the mapping is not backed by a file.
+    pub(super) fn of(mapping: &RawMapping, file: &[u8], build_id: &[u8]) -> Option<Self> {
+        let is_file = if file.is_empty() {
+            !build_id.is_empty()
+        } else {
+            !NON_FILE_PREFIXES.iter().any(|no| file.starts_with(no))
+        };
+        if !is_file {
+            return None;
+        }
+        let (original_start, limit) = (mapping.memory_start, mapping.memory_limit);
+        let bytes = limit.saturating_sub(original_start);
+        if original_start < FIXED_BELOW {
+            return Some(Self { original_start, bytes, start: original_start, limit });
+        }
+        let name = if build_id.is_empty() { file } else { build_id };
+        let start = (xxh3_64(name) % SLOTS + 1) * FIXED_BELOW + mapping.file_offset % FIXED_BELOW;
+        Some(Self { original_start, bytes, start, limit: start.saturating_add(bytes) })
+    }
+
+    /// Rebases an address. Returns 0 if it is outside the mapping and cannot be interpreted.
+    pub(super) fn address(self, address: u64) -> u64 {
+        match address.checked_sub(self.original_start).filter(|offset| *offset < self.bytes) {
+            Some(offset) => self.start.saturating_add(offset),
+            // A low address outside the range is already relative to the file.
+            None if address < FIXED_BELOW => address,
+            None => 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rebase(memory_start: u64, file_offset: u64, file: &str, build_id: &str) -> Option<Rebase> {
+        let mapping =
+            RawMapping { memory_start, memory_limit: memory_start + 0x2000, file_offset, ..RawMapping::default() };
+        Rebase::of(&mapping, file.as_bytes(), build_id.as_bytes())
+    }
+
+    #[test]
+    fn programs_at_a_fixed_address_stay() {
+        let shop = rebase(0x40_0000, 0, "/bin/shop", "").unwrap();
+        assert_eq!((shop.start, shop.limit, shop.address(0x40_1136)), (0x40_0000, 0x40_2000, 0x40_1136));
+        // Agents that send file-relative addresses send no address range.
+        let none = Rebase::of(&RawMapping::default(), b"/bin/shop", b"").unwrap();
+        assert_eq!((none.address(0x1136), none.address(0x7f00_0000_1136)), (0x1136, 0));
+    }
+
+    #[test]
+    fn two_processes_have_one_place_for_a_library() {
+        let [a, b] = [0x7f12_0000_0000, 0x7fab_cdef_0000]
+            .map(|start| (start, rebase(start, 0x1000, "/lib/libc.so.6", "").unwrap()));
+        assert_eq!(a.1.address(a.0 + 0x136), b.1.address(b.0 + 0x136));
+        assert_eq!(a.1.address(a.0 + 0x136), a.1.start + 0x136);
+        assert_eq!((a.1.start, a.1.start % FIXED_BELOW), (b.1.start, 0x1000));
+        assert_ne!(a.1.start, rebase(a.0, 0x1000, "/lib/libm.so.6", "").unwrap().start);
+        assert_eq!(rebase(a.0, 0, "/a/shop", "ab12"), rebase(a.0, 0, "/b/shop", "ab12"));
+        assert_eq!(a.1.limit, a.1.start + 0x2000);
+    }
+
+    #[test]
+    fn code_in_no_file_has_no_place() {
+        for file in ["", "[vdso]", "//anon", "/memfd:doublemapper (deleted)", "/tmp/perf-12.map", "[kernel.kallsyms]"] {
+            assert_eq!(rebase(0x7f12_0000_0000, 0, file, ""), None, "{file}");
+        }
+    }
+}
