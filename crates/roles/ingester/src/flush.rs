@@ -43,8 +43,8 @@ pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>)
     let result = commit_blocks(shared, &tenant.tenant, &generations, &traces).instrument(span).await;
     timer.observe_duration();
     match result {
-        Ok(()) => {
-            tenant.committed(&generations, shared.clock.monotonic());
+        Ok(version) => {
+            tenant.committed(&generations, version, shared.clock.monotonic());
             *tenant.retry.lock() = FlushRetry::default();
             shared.metrics.flushes_total.inc();
             Ok(())
@@ -58,12 +58,13 @@ pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>)
     }
 }
 
+/// Returns a version of the catalog that covers all of the generations.
 async fn commit_blocks(
     shared: &Arc<Shared>,
     tenant: &TenantId,
     generations: &[Arc<Generation>],
     traces: &[Span],
-) -> Result<(), IngesterError> {
+) -> Result<u64, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
@@ -78,7 +79,7 @@ async fn commit_blocks(
         // An earlier commit whose answer was lost, a peer's recovery or a repair may have covered some of them.
         generations.retain(|generation| generation.to > state.covered_of(&generation.log));
         if generations.is_empty() {
-            return Ok(());
+            return Ok(state.version);
         }
         let ranges = log_ranges(&generations, &state);
         let blocks = encode(shared, tenant, &state, &ranges, &generations).await?;
@@ -96,9 +97,9 @@ async fn commit_blocks(
                 for span in traces.iter().chain([&Span::current()]) {
                     span.record("flamelake.block", ids.as_str());
                 }
-                return Ok(());
+                return Ok(state.version);
             }
-            CommitOutcome::AlreadyDone(_) => return Ok(()),
+            CommitOutcome::AlreadyDone(state) => return Ok(state.version),
             // An id fell below the floor, or a part of the logs is covered meanwhile: look again and build from the rest.
             other => warn!(%tenant, blocks = ids, outcome = ?other, "the block has to be built again"),
         }

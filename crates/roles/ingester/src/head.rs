@@ -15,9 +15,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_runtime::Backoff;
 use flamelake_model::TenantId;
 use flamelake_pprof::frame::Frame;
+use flamelake_runtime::Backoff;
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
 use tracing::Span;
@@ -150,6 +150,8 @@ pub(crate) struct TenantState {
     pub(crate) dropped: BTreeMap<String, u64>,
     /// Plans of older versions of the catalog may need rows that this head never had, or has no record of.
     pub(crate) first_version: u64,
+    /// The catalog version that the last flush ended with. It covers every retained and dropped row.
+    flushed_version: u64,
 }
 
 #[derive(Debug)]
@@ -214,21 +216,22 @@ impl TenantHead {
     }
 
     /// The generations are in a committed block: they leave in a while.
-    pub(crate) fn committed(&self, generations: &[Arc<Generation>], now: Duration) {
+    pub(crate) fn committed(&self, generations: &[Arc<Generation>], version: u64, now: Duration) {
         let mut state = self.state.lock();
+        state.flushed_version = version;
         state.flushing.retain(|flushing| !generations.iter().any(|done| Arc::ptr_eq(flushing, done)));
         state.retained.extend(
             generations.iter().map(|generation| Retained { generation: Arc::clone(generation), committed_at: now }),
         );
     }
 
-    /// Forgets a log that has been deleted to its last object, because the catalog may now forget its watermark. `version` covers the log.
-    pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str, version: u64) {
+    /// Forgets a log that has been deleted to its last object, because the catalog may now forget its watermark.
+    pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str) {
         let mut state = self.state.lock();
         let gone: Vec<Retained> = state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         gone.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !gone.is_empty() {
-            state.first_version = version.max(state.first_version);
+            state.first_version = state.flushed_version.max(state.first_version);
         }
     }
 

@@ -36,9 +36,7 @@ pub(crate) async fn delete_covered_logs(shared: &Shared, tenants: &[Arc<TenantHe
                 info!(log, "covered log deleted");
                 shared.forget_old_log(&log);
                 for tenant in tenants {
-                    if let Some(state) = shared.catalog.cached(&tenant.tenant) {
-                        tenant.forget_log(&shared.head.memory, &log, state.version);
-                    }
+                    tenant.forget_log(&shared.head.memory, &log);
                 }
             }
             // The end mark of a log in a bucket stays for a while.
@@ -156,9 +154,14 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
         }
     }
     // The caller is about to report damage. A chain that the bucket has lost confirms itself, and only a listing shows that.
-    for tenant in tenants(shared).await? {
-        let listed = shared.catalog.load_listed(&tenant).await;
-        if listed.map_err(|source| IngesterError::Catalog { tenant, source })?.covered_of(log) >= seq {
+    let mut listed = futures::stream::iter(tenants(shared).await?)
+        .map(|tenant| async move {
+            let state = shared.catalog.load_listed(&tenant).await;
+            state.map_err(|source| IngesterError::Catalog { tenant, source })
+        })
+        .buffer_unordered(CONCURRENT_TENANTS);
+    while let Some(state) = listed.next().await {
+        if state?.covered_of(log) >= seq {
             return Ok(true);
         }
     }
@@ -253,14 +256,42 @@ async fn restore_tenants(
     there: &BTreeSet<String>,
     whose: Whose,
 ) -> Result<(), IngesterError> {
-    let results: Vec<Result<(), IngesterError>> = futures::stream::iter(tenants(shared).await?)
-        .map(|tenant| restore_tenant(shared, ingester, epochs, there, whose, tenant))
+    let results: Vec<Result<_, IngesterError>> = futures::stream::iter(tenants(shared).await?)
+        .map(|tenant| async move {
+            let gone = restore_tenant(shared, ingester, epochs, there, whose, tenant.clone()).await?;
+            Ok((tenant, gone))
+        })
         .buffer_unordered(CONCURRENT_TENANTS)
         .collect()
         .await;
-    results.into_iter().collect()
+    drop_watermarks(shared, ingester, results.into_iter().collect::<Result<_, _>>()?).await
 }
 
+/// Removes the watermarks of deleted logs from the catalogs. `candidates` has, per tenant, the logs that the first listing did not show.
+async fn drop_watermarks(
+    shared: &Arc<Shared>,
+    ingester: &str,
+    mut candidates: Vec<(TenantId, Vec<String>)>,
+) -> Result<(), IngesterError> {
+    candidates.retain(|(_, logs)| !logs.is_empty());
+    if candidates.is_empty() {
+        return Ok(());
+    }
+    // Only a listing after the catalogs were read proves that a log is gone: another process with this name may have begun one meanwhile.
+    let existing = &logs_in_bucket(shared, ingester).await?;
+    let drop_gone = |(tenant, mut logs): (TenantId, Vec<String>)| async move {
+        logs.retain(|log| !existing.contains(log));
+        if !logs.is_empty()
+            && let Err(error) = shared.catalog.commit(&tenant, Commit { drop_logs: logs, ..Commit::default() }).await
+        {
+            warn!(%tenant, error = &error as &dyn std::error::Error, "watermarks of logs that are gone stay for now");
+        }
+    };
+    futures::stream::iter(candidates).for_each_concurrent(CONCURRENT_TENANTS, drop_gone).await;
+    Ok(())
+}
+
+/// Returns the logs of this ingester that have a watermark in the tenant's catalog and are not in `there`.
 async fn restore_tenant(
     shared: &Arc<Shared>,
     ingester: &str,
@@ -268,7 +299,7 @@ async fn restore_tenant(
     there: &BTreeSet<String>,
     whose: Whose,
     tenant: TenantId,
-) -> Result<(), IngesterError> {
+) -> Result<Vec<String>, IngesterError> {
     let mut state = load_catalog(shared, &tenant).await?;
     match adopt(shared, ingester, epochs, &tenant, &state).await {
         Ok(Some(newer)) => state = newer,
@@ -284,19 +315,7 @@ async fn restore_tenant(
     }
     let own = format!("{ingester}/");
     let is_gone = |log: &String| log.starts_with(&own) && !there.contains(log);
-    let mut gone: Vec<String> = state.covered.keys().filter(|log| is_gone(log)).cloned().collect();
-    if !gone.is_empty() {
-        // Only a listing after the catalog proves it: another process with this name may have begun a log since the first one.
-        let newest = logs_in_bucket(shared, ingester).await?;
-        gone.retain(|log| !newest.contains(log));
-    }
-    if !gone.is_empty() {
-        let commit = Commit { drop_logs: gone, ..Commit::default() };
-        if let Err(error) = shared.catalog.commit(&tenant, commit).await {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "watermarks of logs that are gone stay for now");
-        }
-    }
-    Ok(())
+    Ok(state.covered.keys().filter(|log| is_gone(log)).cloned().collect())
 }
 
 /// Has the catalog repaired if unlisted blocks hold rows of this ingester's logs, and returns the newest state then.

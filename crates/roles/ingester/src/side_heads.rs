@@ -195,7 +195,8 @@ impl SideHeads {
 /// Are the caller's watermarks of these logs still the newest?
 async fn check_watermarks(own: &Shared, missing: &str, request: &IngesterQuery) -> Result<(), IngesterError> {
     let tenant: &TenantId = &request.tenant;
-    let state = own.catalog.load(tenant).await;
+    // With a listing, because a chain of commits with a lost version looks current, and would hide blocks whose segments are deleted.
+    let state = own.catalog.load_listed(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {
         return Ok(());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery, Watermark};
-use flamelake_catalog::{CatalogConfig, CatalogStore};
+use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing};
 use flamelake_journal::{JournalConfig, open_log_store};
@@ -145,4 +145,52 @@ async fn who_cannot_answer_says_so() {
     let on_disk = Process::start("disk", &bucket, &format!("file://{}", dir.path().display()), 64 << 20).await;
     let error = on_disk.ask_for("one", on_disk.plan().await).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unimplemented, "an empty answer would be wrong: {error}");
+}
+
+#[tokio::test]
+async fn rows_of_a_log_that_is_gone_are_not_answered_twice() {
+    let bucket = Bucket::in_memory();
+    let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
+    one.push("a").await;
+    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "a");
+    one.ingester.finish().await.unwrap();
+    // Days later, the last object of the log is deleted and the catalog drops its watermark.
+    for object in bucket.list("log/one/").await.unwrap() {
+        bucket.delete(&object.key).await.unwrap();
+    }
+    let drop_logs = one.catalog.load(&tenant()).await.unwrap().covered.keys().cloned().collect();
+    one.catalog.commit(&tenant(), Commit { drop_logs, ..Commit::default() }).await.unwrap();
+
+    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap_err().code, ErrorCode::FailedPrecondition);
+    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "", "the rows are in a block");
+}
+
+#[tokio::test]
+async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
+    for has_late_put in [false, true] {
+        let bucket = Bucket::in_memory();
+        let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
+        one.push("a").await;
+        one.ingester.flush(None).await.unwrap();
+        let before = two.plan().await;
+        assert_eq!(two.ask_for("one", before.clone()).await.unwrap(), "");
+        one.push("b").await;
+        let segment = bucket.list("log/one/").await.unwrap().pop().unwrap().key;
+        let bytes = bucket.get(&segment).await.unwrap();
+        for service in ["c", "d"] {
+            one.push(service).await;
+            one.ingester.flush(None).await.unwrap();
+        }
+        one.push("e").await;
+        if has_late_put {
+            // A put that timed out arrives after all. The deleted segments are now a gap in the middle of the log.
+            bucket.put(&segment, bytes).await.unwrap();
+        }
+        // The stand-in has read version 1 of three. Without version 2, only a listing shows it the newer blocks.
+        bucket.delete(&bucket.list("tenants/t/catalog/").await.unwrap()[1].key).await.unwrap();
+
+        let error = two.ask_for("one", before).await.unwrap_err();
+        assert_eq!(error.code, ErrorCode::FailedPrecondition, "{error}");
+        assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "e");
+    }
 }

@@ -4,3 +4,4 @@
 mod process;
 mod sealed;
 mod lost_commits;
+mod watermarks;

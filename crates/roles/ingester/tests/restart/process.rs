@@ -21,7 +21,7 @@ use prometheus::Registry;
 pub(crate) struct Process {
     bucket: Bucket,
     pub(crate) logs: Arc<dyn LogStore>,
-    catalog: Arc<CatalogStore>,
+    pub(crate) catalog: Arc<CatalogStore>,
     pub(crate) ingester: Ingester,
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn logs_by(clock: SharedClock, bucket: &Bucket) -> Arc<dyn LogStore> 
     open_log_store(&journal(), bucket, clock, &Registry::new()).unwrap()
 }
 
-fn tenant() -> TenantId {
+pub(crate) fn tenant() -> TenantId {
     TenantId::parse("t").unwrap()
 }
 

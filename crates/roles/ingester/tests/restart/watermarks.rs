@@ -1,0 +1,99 @@
+//! Races between logs and their watermarks that the simulation found. Time is paused, so a delayed request fixes the order of events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_api::roles::IngesterApi as _;
+use flamelake_catalog::Commit;
+use flamelake_journal::{JournalConfig, open_log_store};
+use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_runtime::clock::SystemClock;
+use object_store::memory::InMemory;
+use prometheus::Registry;
+
+use crate::process::{Process, tenant};
+
+/// Two handles of one bucket. Through the second, the first such request on a key that contains `key_part` takes 10 seconds.
+fn plain_and_slow(operation: Operation, key_part: &str) -> (Bucket, Bucket) {
+    let (store, faults) = (Arc::new(InMemory::new()), Faults::default());
+    faults.plan(operation, key_part, 0, 1, Fault::Delay(Duration::from_secs(10)));
+    let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults));
+    let bucket = |store| Bucket::from_store(store, RetryPolicy::once(), BucketDeps::default());
+    (bucket(store as _), bucket(slow as _))
+}
+
+async fn wait_a_second() {
+    SystemClock::shared().sleep(Duration::from_secs(1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_log_that_begins_during_the_replay_is_replayed_too() {
+    let (bucket, slow) = plain_and_slow(Operation::List, "tenants");
+    let old = Process::start(&bucket).await;
+    old.push(0).await.unwrap();
+    let restart = async {
+        wait_a_second().await;
+        let other = Process::start(&bucket).await;
+        other.push(1).await.unwrap();
+        other.ingester.stop().await;
+    };
+    let (new, ()) = tokio::join!(Process::start(&slow), restart);
+    new.check(0..2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_watermark_of_a_log_that_begins_during_the_start_stays() {
+    let (bucket, slow) = plain_and_slow(Operation::List, "tenants");
+    let same_name = async {
+        wait_a_second().await;
+        let other = Process::start(&bucket).await;
+        other.push(0).await.unwrap();
+        other.ingester.flush(None).await.unwrap();
+        other.catalog.load(&tenant()).await.unwrap().covered.clone()
+    };
+    let (new, watermarks) = tokio::join!(Process::start(&slow), same_name);
+    assert_eq!(watermarks.len(), 1);
+    assert_eq!(new.catalog.load(&tenant()).await.unwrap().covered, watermarks);
+    new.check(0..1).await;
+}
+
+#[tokio::test]
+async fn rows_of_a_deleted_log_count_once_after_its_watermark_is_dropped() {
+    let (bucket, folder) = (Bucket::in_memory(), tempfile::tempdir().unwrap());
+    let config = JournalConfig { url: format!("file://{}", folder.path().display()), ..JournalConfig::default() };
+    let logs = open_log_store(&config, &bucket, SystemClock::shared(), &Registry::new()).unwrap();
+    let first = Process::start_with_logs(&bucket, Arc::clone(&logs)).await;
+    first.push(0).await.unwrap();
+    first.ingester.stop().await;
+    let second = Process::start_with_logs(&bucket, logs).await;
+    second.ingester.flush(None).await.unwrap();
+    let drop_logs = second.catalog.load(&tenant()).await.unwrap().covered.keys().cloned().collect();
+    second.catalog.commit(&tenant(), Commit { drop_logs, ..Commit::default() }).await.unwrap();
+    assert!(second.catalog.load(&tenant()).await.unwrap().covered.is_empty());
+    second.check(0..1).await;
+}
+
+/// The process has read version 1. It sees no version 2, because that one is lost, so only a listing shows it version 3.
+#[tokio::test(start_paused = true)]
+async fn a_flush_of_several_logs_notices_a_lost_commit() {
+    let bucket = Bucket::in_memory();
+    let old = Process::start(&bucket).await;
+    old.push(0).await.unwrap();
+    old.ingester.flush(None).await.unwrap();
+    old.push(1).await.unwrap();
+    let new = Process::start(&bucket).await;
+    new.push(2).await.unwrap();
+    old.ingester.flush(None).await.unwrap();
+    old.push(3).await.unwrap();
+    old.ingester.flush(None).await.unwrap();
+    let commits = bucket.list("tenants/t/catalog/").await.unwrap();
+    assert_eq!(commits.len(), 3);
+    bucket.delete(&commits[1].key).await.unwrap();
+
+    new.ingester.flush(None).await.unwrap();
+    let state = new.catalog.load(&tenant()).await.unwrap();
+    let profiles = state.blocks.values().flat_map(|block| &block.partitions).map(|partition| partition.profiles);
+    assert_eq!(profiles.collect::<Vec<_>>(), [1; 4], "each profile is in one block of its own");
+    new.check(0..4).await;
+}
