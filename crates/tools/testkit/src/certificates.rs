@@ -1,31 +1,32 @@
-//! Authorities and certificates for tests of TLS, made by `openssl` when they are needed: nothing that expires lies in the repository.
+//! Certificate authorities and certificates for TLS tests. `openssl` generates them on demand, so the repository contains nothing that
+//! expires.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::tools;
 
-/// Signs certificates; its files go with it.
+/// A certificate authority (CA). Dropping it deletes its files and those of the certificates it has issued.
 #[derive(Debug)]
 pub struct Authority {
     openssl: PathBuf,
     folder: tempfile::TempDir,
 }
 
-/// A certificate for `localhost` and `127.0.0.1`, as a server and as a client, and its key: PEM files.
+/// The PEM files of a certificate for `localhost` and `127.0.0.1`, valid for both server and client authentication.
 #[derive(Clone, Debug)]
 pub struct Issued {
-    /// The certificate.
+    /// Path of the certificate.
     pub certificate: PathBuf,
-    /// Its key.
+    /// Path of the private key.
     pub key: PathBuf,
 }
 
 impl Authority {
-    /// A new one; `None`, with a printed line, if there is no openssl on this machine.
+    /// Creates a CA. If `openssl` is not installed, reports a skip and returns `None`.
     ///
     /// # Panics
-    /// If there is one and it makes none.
+    /// If `openssl` fails.
     pub fn new(who: &str) -> Option<Self> {
         let openssl = tools::program(who, "openssl", &["version"])?;
         let folder = tempfile::Builder::new().prefix("flamelake-ca-").tempdir().expect("make a folder");
@@ -34,15 +35,15 @@ impl Authority {
         Some(authority)
     }
 
-    /// Its own certificate: what those trust who trust it.
+    /// Path of the CA certificate, which clients need in order to trust the certificates it issues.
     pub fn certificate(&self) -> PathBuf {
         self.file("ca", "pem")
     }
 
-    /// A new certificate; `name` names its files, and an older one of that name is replaced.
+    /// Issues a certificate. Its files are named after `name` and replace those of an earlier certificate with that name.
     ///
     /// # Panics
-    /// If openssl makes none.
+    /// If `openssl` fails.
     pub fn issue(&self, name: &str) -> Issued {
         let extensions = "basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\n\
             extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=DNS:localhost,IP:127.0.0.1";

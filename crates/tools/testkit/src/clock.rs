@@ -1,4 +1,4 @@
-//! A clock that stands still until a test moves it.
+//! A clock that advances only when a test advances it.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use flamelake_runtime::clock::Clock;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-/// See the module. Clones share their time.
+/// A [`Clock`] under the control of a test. Clones share the same time.
 #[derive(Clone, Debug)]
 pub struct FakeClock {
     shared: Arc<Shared>,
@@ -30,18 +30,18 @@ struct State {
 }
 
 impl FakeClock {
-    /// A clock that shows this Unix time; its monotonic time starts at zero.
+    /// Creates a clock at the given Unix time. Its monotonic time starts at zero.
     pub fn at_unix_nanos(unix_ns: i64) -> Self {
         let state = State { unix_base_ns: unix_ns, monotonic: Duration::ZERO, sleepers: Vec::new() };
         Self { shared: Arc::new(Shared { state: Mutex::new(state), slept: Notify::new() }) }
     }
 
-    /// As a handle of the trait.
+    /// Returns a clone as a trait object.
     pub fn shared(&self) -> Arc<dyn Clock> {
         Arc::new(self.clone())
     }
 
-    /// Moves both times forward and wakes who has slept enough.
+    /// Advances both the Unix time and the monotonic time, and wakes the sleepers that are now due.
     pub fn advance(&self, by: Duration) {
         let due: Vec<_> = {
             let mut state = self.shared.state.lock();
@@ -52,23 +52,23 @@ impl FakeClock {
             due
         };
         for (_, wake) in due {
-            // Nobody listens if the sleeper was dropped.
+            // Sending fails if the sleeping future was dropped, which is harmless.
             let _ = wake.send(());
         }
     }
 
-    /// Sets the Unix time alone, forward or back, as an administrator or NTP would.
+    /// Sets only the Unix time, forwards or backwards, as an administrator or NTP would.
     pub fn jump_to_unix_nanos(&self, unix_ns: i64) {
         let mut state = self.shared.state.lock();
         state.unix_base_ns = unix_ns - nanos(state.monotonic);
     }
 
-    /// How many sleep now. Sleepers that were dropped count until their time.
+    /// The number of pending sleeps. Sleeps whose future was dropped are not counted.
     pub fn sleepers(&self) -> usize {
         self.shared.state.lock().sleepers.iter().filter(|(_, wake)| !wake.is_closed()).count()
     }
 
-    /// Waits until at least so many sleep: then an [`advance`](Self::advance) cannot come too early.
+    /// Waits until at least `count` sleeps are pending, so that a following [`advance`](Self::advance) cannot come too early.
     pub async fn until_sleepers(&self, count: usize) {
         loop {
             let changed = self.shared.slept.notified();
@@ -81,7 +81,7 @@ impl FakeClock {
 }
 
 impl Default for FakeClock {
-    /// 2026-11-22T15:00:00Z, where the golden data lie.
+    /// Starts at 2026-11-22T15:00:00Z, the time of the golden data.
     fn default() -> Self {
         Self::at_unix_nanos(1_795_359_600_000_000_000)
     }
@@ -113,7 +113,7 @@ impl Clock for FakeClock {
         }
         self.shared.slept.notify_waiters();
         Box::pin(async move {
-            // An error means that the clock is gone; then time has ended.
+            // An error means that the clock was dropped. The sleep then ends, because nothing else could end it.
             let _ = woken.await;
         })
     }

@@ -1,4 +1,4 @@
-//! A real etcd on free loopback ports and a folder of its own, for tests that want to see it die.
+//! A real etcd on free loopback ports, with a temporary data folder, that a test can kill, pause and restart.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use crate::{free_port, tools};
 
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
-/// A running, stopped or killed etcd. Dropping it kills the process and deletes the folder.
+/// An etcd process that is running, paused or killed. Dropping it kills the process and deletes its folder.
 #[derive(Debug)]
 pub struct Etcd {
     binary: PathBuf,
@@ -21,16 +21,16 @@ pub struct Etcd {
     name: String,
     port: u16,
     peer_port: u16,
-    /// `name=url,…` of all members of its cluster.
+    /// All members of its cluster, as `name=url,…`.
     members: String,
     health_port: u16,
     tls: Option<Tls>,
-    /// Its cluster was there before it.
-    joins: bool,
+    /// Whether it joins an existing cluster instead of forming a new one.
+    joins_existing_cluster: bool,
     child: Option<Child>,
 }
 
-/// It speaks TLS to clients and wants a certificate of theirs, both of one authority.
+/// Mutual TLS for the client port. One CA signs both etcd's certificate and those of its clients.
 #[derive(Debug)]
 struct Tls {
     authority: PathBuf,
@@ -38,27 +38,27 @@ struct Tls {
 }
 
 impl Etcd {
-    /// Starts one and waits until it answers. `None`, with a printed line, if there is no etcd on this machine.
+    /// Starts a single etcd and waits until it is healthy. If etcd is not installed, reports a skip and returns `None`.
     ///
     /// # Panics
-    /// If there is one and it does not start.
+    /// If etcd is installed but does not start.
     pub fn start(who: &str) -> Option<Self> {
         Self::start_several(who, 1)?.pop()
     }
 
-    /// The same, with TLS both ways: clients trust this authority and have a certificate of it.
+    /// Like [`start`](Self::start), with mutual TLS. Clients must trust `authority` and present a certificate that it issued.
     ///
     /// # Panics
-    /// If there is one and it does not start.
+    /// If etcd is installed but does not start.
     pub fn start_with_tls(who: &str, authority: &Authority) -> Option<Self> {
         let tls = || Some(Tls { authority: authority.certificate(), own: authority.issue("etcd") });
         Self::start_as(who, 1, tls)?.pop()
     }
 
-    /// Starts a cluster and waits until all of its members answer; see [`start`](Self::start).
+    /// Like [`start`](Self::start), but starts a cluster of `count` members and waits until all of them are healthy.
     ///
     /// # Panics
-    /// As [`start`](Self::start).
+    /// If etcd is installed but does not start.
     pub fn start_several(who: &str, count: usize) -> Option<Vec<Self>> {
         Self::start_as(who, count, || None)
     }
@@ -73,25 +73,36 @@ impl Etcd {
             let folder = tempfile::Builder::new().prefix("flamelake-etcd-").tempdir().expect("make a folder");
             let (name, port, members) = (format!("n{at}"), free_port(), members.join(","));
             let (binary, health_port, tls) = (binary.clone(), free_port(), tls());
-            let joins = false;
-            etcds.push(Self { binary, folder, name, port, peer_port, members, health_port, tls, joins, child: None });
+            let joins_existing_cluster = false;
+            etcds.push(Self {
+                binary,
+                folder,
+                name,
+                port,
+                peer_port,
+                members,
+                health_port,
+                tls,
+                joins_existing_cluster,
+                child: None,
+            });
         }
         etcds.iter_mut().for_each(Self::spawn);
         etcds.iter_mut().for_each(Self::until_healthy);
         Some(etcds)
     }
 
-    /// Adds a member that follows and may not vote: it refuses most requests.
+    /// Adds a learner: a member that replicates the data but cannot vote, and refuses most requests.
     ///
     /// # Panics
-    /// If it does not start.
+    /// If the learner does not start.
     pub fn add_learner(&self) -> Self {
         let folder = tempfile::Builder::new().prefix("flamelake-etcd-").tempdir().expect("make a folder");
         let (port, peer_port, health_port) = (free_port(), free_port(), free_port());
         let peer = format!("http://127.0.0.1:{peer_port}");
         let body = format!(r#"{{"peerURLs":["{peer}"],"isLearner":true}}"#);
         let head = format!("POST /v3/cluster/member/add HTTP/1.0\r\nContent-Length: {}\r\n\r\n", body.len());
-        let answer = Self::ask(self.port, &format!("{head}{body}")).expect("ask for another member");
+        let answer = Self::send_http(self.port, &format!("{head}{body}")).expect("ask for another member");
         assert!(answer.contains("\"isLearner\":true"), "{answer}");
         let mut learner = Self {
             binary: self.binary.clone(),
@@ -102,42 +113,42 @@ impl Etcd {
             members: format!("{},learner={peer}", self.members),
             health_port,
             tls: None,
-            joins: true,
+            joins_existing_cluster: true,
             child: None,
         };
         learner.launch();
         learner
     }
 
-    /// Whether it leads its cluster now; false if it does not answer.
+    /// Whether this member is the current leader. Returns false if it does not respond.
     pub fn leads(&self) -> bool {
-        let status = Self::ask(self.port, "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
+        let status = Self::send_http(self.port, "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
             .unwrap_or_default();
-        // `"member_id":"1"` in the header, and `"leader":"1"`.
+        // The response contains `"member_id":"1"` in its header, and `"leader":"1"`.
         let number =
             |name: &str| status.split_once(&format!("\"{name}\":\"")).and_then(|(_, rest)| rest.split('"').next());
         number("leader").is_some_and(|leader| leader != "0" && number("member_id") == Some(leader))
     }
 
-    /// `host:port` of its client port, with `https://` if it speaks TLS.
+    /// The client endpoint as `host:port`, prefixed with `https://` if it uses TLS.
     pub fn endpoint(&self) -> String {
         let scheme = if self.tls.is_some() { "https://" } else { "" };
         format!("{scheme}127.0.0.1:{}", self.port)
     }
 
-    /// Starts it again on its folder and ports after [`kill`](Self::kill), and waits until it answers.
+    /// Restarts it after [`kill`](Self::kill), with the same folder and ports, and waits until it is healthy.
     ///
     /// # Panics
-    /// If it does not.
+    /// If it does not become healthy.
     pub fn launch(&mut self) {
         self.spawn();
         self.until_healthy();
     }
 
-    /// Starts it again on its folder and ports; alone it may be unable to answer.
+    /// Restarts it with the same folder and ports, without waiting. Use this when it cannot become healthy until another member is back.
     ///
     /// # Panics
-    /// If it cannot be run.
+    /// If the process cannot be spawned.
     pub fn launch_without_waiting(&mut self) {
         self.spawn();
     }
@@ -155,14 +166,15 @@ impl Etcd {
         let log = std::fs::File::options().create(true).append(true).open(self.log()).expect("open the log");
         let child = Command::new(&self.binary)
             .arg(format!("--name={}", self.name))
-            // A machine that is busy with tests lets nobody beat every 50 ms; leases of 2 s need elections within 1 s.
+            // A machine that is busy with tests cannot keep up a heartbeat of 50 ms. Leases of 2 s require an election timeout of at most 1
+            // s.
             .args(["--log-level=warn", "--unsafe-no-fsync", "--heartbeat-interval=100"])
             .args(["--election-timeout=1000", "--auto-tls=false"])
             .arg(format!("--data-dir={}", self.data().display()))
             .args([format!("--listen-client-urls={client}"), format!("--advertise-client-urls={client}")])
             .args([format!("--listen-peer-urls={peer}"), format!("--initial-advertise-peer-urls={peer}")])
             .arg(format!("--initial-cluster={}", self.members))
-            .arg(format!("--initial-cluster-state={}", if self.joins { "existing" } else { "new" }))
+            .arg(format!("--initial-cluster-state={}", if self.joins_existing_cluster { "existing" } else { "new" }))
             .arg(format!("--listen-metrics-urls=http://127.0.0.1:{}", self.health_port))
             .args(tls)
             .stdin(Stdio::null())
@@ -184,27 +196,27 @@ impl Etcd {
         }
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // A stopped process dies of SIGKILL as well.
+            // SIGKILL also ends a paused process.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 
-    /// SIGKILL, and its data are gone; [`launch`](Self::launch) starts an empty one.
+    /// Kills it and deletes its data, so that [`launch`](Self::launch) starts an empty etcd.
     pub fn wipe(&mut self) {
         self.kill();
         std::fs::remove_dir_all(self.data()).expect("delete the data");
     }
 
-    /// SIGSTOP: it keeps its connections and answers nobody.
+    /// Sends SIGSTOP. Connections stay open, but requests get no response.
     pub fn pause(&self) {
         self.signal("-STOP");
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT, which undoes [`pause`](Self::pause).
     pub fn resume(&self) {
         self.signal("-CONT");
     }
@@ -224,10 +236,11 @@ impl Etcd {
     }
 
     fn is_healthy(&self) -> bool {
-        Self::ask(self.health_port, "GET /health HTTP/1.0\r\n\r\n").is_ok_and(|answer| answer.contains("\"true\""))
+        Self::send_http(self.health_port, "GET /health HTTP/1.0\r\n\r\n")
+            .is_ok_and(|answer| answer.contains("\"true\""))
     }
 
-    fn ask(port: u16, request: &str) -> std::io::Result<String> {
+    fn send_http(port: u16, request: &str) -> std::io::Result<String> {
         let mut connection = TcpStream::connect(("127.0.0.1", port))?;
         connection.set_read_timeout(Some(Duration::from_secs(2)))?;
         connection.write_all(request.as_bytes())?;

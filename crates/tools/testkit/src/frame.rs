@@ -1,4 +1,4 @@
-//! Frames from folded stacks, with all their invariants, without passing through pprof.
+//! Builds valid profile frames directly from folded stacks, without going through pprof.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,7 +6,7 @@ use flamelake_model::ProfileId;
 use flamelake_model::label_name;
 use flamelake_pprof::frame::{Frame, Function, Group, Line, Location, Mapping, StringTable, ValueType};
 
-/// Builds a frame of one service. Starts a group of samples with each [`group`](Self::group).
+/// Builds a profile frame for one service. Each call of [`group`](Self::group) starts a new group of samples.
 #[derive(Clone, Debug)]
 pub struct FrameBuilder {
     service: String,
@@ -35,7 +35,8 @@ struct Sample {
 }
 
 impl FrameBuilder {
-    /// A frame of a service with `__name__` = `name`, one column cpu:nanoseconds, period cpu:nanoseconds, id and time from nothing.
+    /// Starts a frame for `service` whose `__name__` is `name`. Its only sample type and its period type are `cpu:nanoseconds`, and its id
+    /// and time are zero.
     pub fn new(service: &str, name: &str) -> Self {
         let own = |(a, b): (&str, &str)| (a.to_owned(), b.to_owned());
         Self {
@@ -51,59 +52,60 @@ impl FrameBuilder {
         }
     }
 
-    /// `process_cpu` of a service.
+    /// Starts a `process_cpu` frame for `service`.
     pub fn cpu(service: &str) -> Self {
         Self::new(service, "process_cpu")
     }
 
-    /// The id; use [`id_from`](Self::id_from) for a number.
+    /// Sets the profile id. To derive it from a number, use [`id_from`](Self::id_from).
     pub fn id(mut self, id: [u8; 16]) -> Self {
         self.id = ProfileId(id);
         self
     }
 
-    /// An id made of a number.
+    /// Sets the profile id to the big-endian bytes of `number`.
     pub fn id_from(self, number: u128) -> Self {
         self.id(number.to_be_bytes())
     }
 
-    /// When it was taken, nanoseconds.
+    /// Sets the time at which the profile was taken, in Unix nanoseconds.
     pub fn time_ns(mut self, time_ns: i64) -> Self {
         self.time_ns = time_ns;
         self
     }
 
-    /// How long it covers, nanoseconds.
+    /// Sets the length of time that the profile covers, in nanoseconds.
     pub fn duration_ns(mut self, duration_ns: i64) -> Self {
         self.duration_ns = duration_ns;
         self
     }
 
-    /// Value columns.
+    /// Sets the sample types as (type, unit), one per value column.
     pub fn types(mut self, types: &[(&str, &str)]) -> Self {
         self.types = types.iter().map(|(t, u)| ((*t).to_owned(), (*u).to_owned())).collect();
         self
     }
 
-    /// Period type, unit and value; empty texts for none.
+    /// Sets the type, unit and value of the period. Pass empty strings for a profile without a period type.
     pub fn period(mut self, kind: &str, unit: &str, period: i64) -> Self {
         (self.period_type, self.period) = ((kind.to_owned(), unit.to_owned()), period);
         self
     }
 
-    /// Starts a series with these labels beside those of service, name and period.
+    /// Starts a series with these labels. The labels for service, name and period are added automatically.
     pub fn group(mut self, labels: &[(&str, &str)]) -> Self {
         let labels = labels.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect();
         self.groups.push(GroupSpec { labels, samples: Vec::new() });
         self
     }
 
-    /// A sample of the group started last (one without own labels if none was): stack root first, parted by `;`.
+    /// Adds a sample to the current group. If no group was started, it starts one without extra labels. `stack` starts at the root, with
+    /// `;` between frames.
     pub fn stack(self, stack: &str, values: &[i64]) -> Self {
         self.span_stack(stack, values, 0, [0; 16])
     }
 
-    /// A sample with span and trace id.
+    /// Like [`stack`](Self::stack), with a span id and a trace id.
     pub fn span_stack(mut self, stack: &str, values: &[i64], span: u64, trace: [u8; 16]) -> Self {
         if self.groups.is_empty() {
             self.groups.push(GroupSpec::default());
@@ -114,10 +116,10 @@ impl FrameBuilder {
         self
     }
 
-    /// Folded text: one `stack value…` a line, for the group started last.
+    /// Adds folded stacks to the current group, one `stack value…` per line.
     ///
     /// # Panics
-    /// If a line does not end in as many numbers as there are columns.
+    /// If a line does not end in one number per value column.
     pub fn folded(mut self, text: &str) -> Self {
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let mut parts: Vec<&str> = line.rsplitn(self.types.len() + 1, ' ').collect();
@@ -128,16 +130,17 @@ impl FrameBuilder {
         self
     }
 
-    /// The frame: groups sorted and merged by labels, equal stacks of a group summed, samples that are all zero left out.
+    /// Builds the frame. Groups are sorted and merged by their labels, equal samples in a group are summed, and samples whose values are
+    /// all zero are dropped.
     ///
     /// # Panics
-    /// If a sample has another number of values than there are columns.
+    /// If a sample does not have one value per column.
     pub fn build(self) -> Frame {
         Assembler::default().assemble(self)
     }
 }
 
-/// Equal samples of a group: stack, span, trace.
+/// Stack, span id and trace id. Samples of a group with the same key are summed.
 type SampleKey = (u32, u64, [u8; 16]);
 
 #[derive(Default)]
@@ -228,7 +231,7 @@ impl Assembler {
         ValueType { kind: self.string(kind), unit: self.string(unit) }
     }
 
-    /// One location a function name.
+    /// Returns the location of a function. Each function name has exactly one.
     fn location(&mut self, name: &str) -> u32 {
         if let Some(id) = self.function_ids.get(name) {
             return *id;

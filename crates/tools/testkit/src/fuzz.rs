@@ -1,22 +1,23 @@
-//! Mutation fuzzing on the stable toolchain: a corpus of good inputs, mutated at random from a printed seed.
+//! Mutation fuzzing on the stable toolchain: valid inputs from a corpus are mutated at random, with a printed seed.
 //!
-//! A target is a test whose name starts with `fuzz_`. A plain test run plays a fixed number of inputs, always the same; `make fuzz`
-//! sets `FLAMELAKE_FUZZ_INPUTS` (and a fresh `FLAMELAKE_SEED`) to go on for longer. A failing input is printed as hex with its seed.
+//! A fuzz target is a test whose name starts with `fuzz_`. A normal test run tries the same fixed number of inputs every time. `make fuzz`
+//! sets `FLAMELAKE_FUZZ_INPUTS` and a fresh `FLAMELAKE_SEED` to run for longer. A failing input is printed in hex, along with the seed.
 
 use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::seed::seeded_rng;
 
-/// Inputs of a plain test run: a few seconds for all targets together.
+/// Number of inputs per target in a normal test run. All targets together take a few seconds.
 const INPUTS_DEFAULT: usize = 3_000;
-/// Longest input that mutations grow to.
+/// Mutated inputs are truncated to this length.
 const INPUT_BYTES_MAX: usize = 64 << 10;
 
-/// Calls `target` with mutated corpus entries. The target must not panic; what it asserts about accepted inputs is its own affair.
+/// Calls `target` with each corpus entry and then with mutations of them. The target must not panic, and may add its own assertions about
+/// the inputs that it accepts.
 ///
 /// # Panics
-/// If the target panics; the input is printed first.
+/// If the target panics. A mutated input is printed first.
 pub fn run(name: &str, corpus: &[Vec<u8>], mut target: impl FnMut(&[u8])) {
     let mut rng = seeded_rng(name);
     let inputs = std::env::var("FLAMELAKE_FUZZ_INPUTS").ok().and_then(|n| n.parse().ok()).unwrap_or(INPUTS_DEFAULT);
@@ -29,18 +30,18 @@ pub fn run(name: &str, corpus: &[Vec<u8>], mut target: impl FnMut(&[u8])) {
             mutate(&mut rng, &mut input, corpus);
         }
         input.truncate(INPUT_BYTES_MAX);
-        let guard = Guard { name, input: &input };
+        let guard = PrintOnPanic { name, input: &input };
         target(&input);
         std::mem::forget(guard);
     }
 }
 
-struct Guard<'a> {
+struct PrintOnPanic<'a> {
     name: &'a str,
     input: &'a [u8],
 }
 
-impl Drop for Guard<'_> {
+impl Drop for PrintOnPanic<'_> {
     #[expect(clippy::print_stderr, reason = "a failing target shows its input by what it printed")]
     fn drop(&mut self) {
         let hex: String = self.input.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -48,7 +49,7 @@ impl Drop for Guard<'_> {
     }
 }
 
-/// The usual mutations of coverage-guided fuzzers, without the coverage.
+/// Applies one of the mutations that coverage-guided fuzzers commonly use, chosen at random.
 fn mutate(rng: &mut StdRng, input: &mut Vec<u8>, corpus: &[Vec<u8>]) {
     const INTERESTING: [u8; 8] = [0, 1, 0x7f, 0x80, 0xff, 0x1f, 0x8b, 0x22];
     if input.is_empty() {

@@ -1,12 +1,12 @@
-//! Golden files: long expected outputs that live beside the test. `UPDATE_GOLDEN=1` rewrites them.
+//! Golden files: long expected outputs that are stored next to the test. `UPDATE_GOLDEN=1` rewrites them.
 
 use std::fs;
 use std::path::Path;
 
-/// Compares text with a golden file; `dir` is the caller's [`package_dir`](crate::package_dir), `file` is relative to it.
+/// Compares `actual` with a golden file. `dir` is the caller's [`package_dir`](crate::package_dir), and `file` is relative to it.
 ///
 /// # Panics
-/// If they differ, naming the first line that does, or if the file is not there.
+/// If the file is missing or differs. The message shows the first line that differs.
 pub fn assert_golden(dir: &Path, file: &str, actual: &str) {
     let path = dir.join(file);
     if std::env::var_os("UPDATE_GOLDEN").is_some_and(|v| v == "1") {

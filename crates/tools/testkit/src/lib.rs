@@ -1,6 +1,7 @@
-//! What tests are made of: profiles, frames, a clock that stands still, golden files, seeds, and the way to shared data and tools.
+//! Support code for tests: builders for profiles and frames, a fake clock, golden files, seeds, real etcd and S3 servers, access to shared
+//! data and tools, and the reporting of skips.
 //!
-//! Never shipped in the server. Knows nothing of roles and stores.
+//! This crate is never part of the server, and does not depend on any role or storage crate.
 
 pub mod wire;
 pub mod profile;

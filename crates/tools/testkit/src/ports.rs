@@ -1,20 +1,22 @@
-//! Ports for programs that are started with one: those that they take themselves (port 0) need nothing of this.
+//! Reserves ports for programs that need a port number before they start. A program that can bind port 0 does not need this.
 
 use std::net::{TcpListener, UdpSocket};
 use std::sync::Mutex;
 
-/// Below those that the kernel gives to connections, which take the port of a server that is about to start, or to start again.
+/// This range is below the kernel's ephemeral ports. Otherwise an outgoing connection could take the port of a server that is about to
+/// start or restart.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
 
-/// Sockets that hold our ports until this process ends, so that no other test gets them. UDP, since the programs listen by TCP.
+/// Sockets that reserve our ports against other test processes until this process exits. They use UDP, which leaves the TCP port with the
+/// same number free for the program.
 static HELD: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
-/// A TCP port of 127.0.0.1 that no other test gets while this process lives, whether a program listens on it or not.
+/// Returns a free TCP port on 127.0.0.1. No other test gets it while this process runs, even if nothing listens on it.
 ///
 /// # Panics
-/// If all of them are taken.
+/// If no port is free.
 pub fn free_port() -> u16 {
-    // Processes begin at places of their own, so that they seldom meet.
+    // Each process starts its search at a different offset, so that processes rarely compete for a port.
     let from = u16::try_from(std::process::id() % 1_000).unwrap_or(0) * 22;
     let (before, after) = (PORTS.start..PORTS.start + from, PORTS.start + from..PORTS.end);
     for port in after.chain(before) {

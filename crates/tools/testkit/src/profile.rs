@@ -1,47 +1,49 @@
-//! pprof bytes from folded stacks, so that a test says what it pushes in one line.
+//! Builds pprof messages from folded stacks, so that a test can state what it pushes in one line.
 //!
-//! A stack is written root first, frames parted by `;`. A frame is a function name, optionally with:
-//! `name:12` the line, `outer > inner` two inlined functions in one location, `@0x1f` a location with an address and no symbols,
-//! `name@0x1f` both.
+//! A stack starts at the root, with `;` between frames. A frame has one of these forms:
+//! - `name`: a function.
+//! - `name:12`: a function with a line number.
+//! - `outer > inner`: one location in which `inner` is inlined into `outer`.
+//! - `@0x1f`: a location with an address and no symbols.
+//! - `name@0x1f`: a function with an address.
 
 use std::collections::HashMap;
 use std::io::Write;
 
 use crate::wire;
 
-/// A label of a sample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SampleLabel {
     Text(String, String),
     Number(String, i64),
 }
 
-/// What a sample is beside its stack: filled by a closure in [`ProfileBuilder::sample`].
+/// The labels of a sample, which the closure passed to [`ProfileBuilder::sample`] fills in.
 #[derive(Clone, Debug, Default)]
 pub struct SampleExtras {
     labels: Vec<SampleLabel>,
 }
 
 impl SampleExtras {
-    /// A text label.
+    /// Adds a string label.
     pub fn label(&mut self, key: &str, value: &str) -> &mut Self {
         self.labels.push(SampleLabel::Text(key.to_owned(), value.to_owned()));
         self
     }
 
-    /// A numeric label: dropped by normalisation, counted by the limits.
+    /// Adds a numeric label. Normalisation drops such labels, but they count towards the limits.
     pub fn number(&mut self, key: &str, value: i64) -> &mut Self {
         self.labels.push(SampleLabel::Number(key.to_owned(), value));
         self
     }
 
-    /// The label `span_id`: 16 hex characters, the bytes of `id` in little-endian order (docs/compatibility/ingest.md#sample-labels).
+    /// Adds the label `span_id`: the little-endian bytes of `id` as 16 hex characters (docs/compatibility/ingest.md#sample-labels).
     pub fn span(&mut self, id: u64) -> &mut Self {
         let text = hex(&id.to_le_bytes());
         self.label("span_id", &text)
     }
 
-    /// The label `trace_id`: 32 hex characters.
+    /// Adds the label `trace_id`, as 32 hex characters.
     pub fn trace(&mut self, id: [u8; 16]) -> &mut Self {
         let text = hex(&id);
         self.label("trace_id", &text)
@@ -52,7 +54,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// Builds one pprof message. Strings, functions and locations are shared between its samples, as real writers do.
+/// Builds one pprof message. As in the output of real profilers, its samples share strings, functions and locations.
 #[derive(Clone, Debug)]
 pub struct ProfileBuilder {
     strings: Vec<String>,
@@ -81,7 +83,7 @@ impl Default for ProfileBuilder {
 }
 
 impl ProfileBuilder {
-    /// A profile with these value columns (type, unit), without period, time or mapping.
+    /// Starts a profile with these sample types, each as (type, unit). It has no period, time or mapping yet.
     pub fn new(sample_types: &[(&str, &str)]) -> Self {
         let mut builder = Self {
             strings: Vec::new(),
@@ -108,12 +110,12 @@ impl ProfileBuilder {
         builder
     }
 
-    /// One column `cpu` in nanoseconds with period type cpu:nanoseconds of 10 ms: a Go CPU profile.
+    /// Starts a CPU profile like Go's, with the single sample type `cpu:nanoseconds` and a period of 10 ms.
     pub fn cpu() -> Self {
         Self::new(&[("cpu", "nanoseconds")]).period("cpu", "nanoseconds", 10_000_000)
     }
 
-    /// The four columns of a Go heap profile with period type space:bytes.
+    /// Starts a heap profile like Go's, with its four sample types and the period type `space:bytes`.
     pub fn heap() -> Self {
         Self::new(&[
             ("alloc_objects", "count"),
@@ -124,50 +126,51 @@ impl ProfileBuilder {
         .period("space", "bytes", 524_288)
     }
 
-    /// Period type, unit and value.
+    /// Sets the type, unit and value of the period.
     pub fn period(mut self, kind: &str, unit: &str, period: i64) -> Self {
         self.period_type = Some((self.string(kind), self.string(unit)));
         self.period = period;
         self
     }
 
-    /// `time_nanos`; 0 leaves it out.
+    /// Sets `time_nanos`. 0 omits the field.
     pub fn time_ns(mut self, time_ns: i64) -> Self {
         self.time_ns = time_ns;
         self
     }
 
-    /// `duration_nanos`; 0 leaves it out.
+    /// Sets `duration_nanos`. 0 omits the field.
     pub fn duration_ns(mut self, duration_ns: i64) -> Self {
         self.duration_ns = duration_ns;
         self
     }
 
-    /// `default_sample_type` by name.
+    /// Sets `default_sample_type` to the name of a sample type.
     pub fn default_sample_type(mut self, kind: &str) -> Self {
         self.default_sample_type = self.string(kind);
         self
     }
 
-    /// The source file of the functions that follow (`main.go` at first).
+    /// Sets the source file of the functions that are added from now on. The default is `main.go`.
     pub fn file(mut self, name: &str) -> Self {
         self.file = self.string(name);
         self
     }
 
-    /// A mapping; the locations that follow lie in it. Without any, a symbolised one without a file is made.
+    /// Adds a mapping, which the locations added from now on belong to. A profile without any gets a symbolised mapping that has no file
+    /// name.
     pub fn mapping(mut self, file: &str, build_id: &str, start: u64, limit: u64, has_functions: bool) -> Self {
         let (file, build_id) = (self.string(file), self.string(build_id));
         self.push_mapping(file, build_id, start, limit, has_functions);
         self
     }
 
-    /// One sample: stack root first (see the module), one value a column.
+    /// Adds a sample with one value per sample type. The [module documentation](self) describes the syntax of `stack`.
     pub fn stack(self, stack: &str, values: &[i64]) -> Self {
         self.sample(stack, values, |_| {})
     }
 
-    /// One sample with labels: `.sample("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
+    /// Adds a sample with labels, for example `.sample("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
     pub fn sample(mut self, stack: &str, values: &[i64], extras: impl FnOnce(&mut SampleExtras)) -> Self {
         let mut more = SampleExtras::default();
         extras(&mut more);
@@ -188,10 +191,10 @@ impl ProfileBuilder {
         self
     }
 
-    /// Folded text, one `stack value…` a line; empty lines are skipped.
+    /// Adds folded stacks, one `stack value…` per line. Empty lines are ignored.
     ///
     /// # Panics
-    /// If a line has no value.
+    /// If a value is not a number.
     pub fn folded(mut self, text: &str) -> Self {
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let columns = self.sample_types.len().max(1);
@@ -203,19 +206,19 @@ impl ProfileBuilder {
         self
     }
 
-    /// Raw bytes behind everything else: a later field wins, garbage breaks the message.
+    /// Appends raw bytes to the encoded message. Use this to override a field, since the last occurrence wins, or to corrupt the message.
     pub fn tail(mut self, bytes: &[u8]) -> Self {
         self.tail.extend_from_slice(bytes);
         self
     }
 
-    /// An extra string in the table, e.g. for language detection.
+    /// Adds a string that nothing refers to, for example to test language detection.
     pub fn extra_string(mut self, text: &str) -> Self {
         self.string(text);
         self
     }
 
-    /// The message, not compressed.
+    /// Encodes the message without compression.
     pub fn plain(mut self) -> Vec<u8> {
         if self.mappings == 0 {
             self.push_mapping(0, 0, 0, 0, true);
@@ -248,7 +251,7 @@ impl ProfileBuilder {
         out
     }
 
-    /// The message, gzip level 1, as most agents send it.
+    /// Encodes the message and compresses it with gzip at level 1, as most agents do.
     pub fn gzip(self) -> Vec<u8> {
         gzip(&self.plain(), 1)
     }
@@ -302,7 +305,7 @@ impl ProfileBuilder {
         if address != 0 {
             message.extend(wire::int(3, address as i64));
         }
-        // Innermost first, as pprof wants it; the text has the outermost first.
+        // pprof lists the innermost function first, whereas the text starts with the outermost.
         for name in names.split(" > ").filter(|n| !n.is_empty()).collect::<Vec<_>>().into_iter().rev() {
             let (name, line) = split_line(name);
             let function = self.function(name);
@@ -327,17 +330,17 @@ fn split_line(name: &str) -> (&str, i64) {
         .unwrap_or((name, 1))
 }
 
-/// Gzip at a level of 0 to 9.
+/// Compresses with gzip at a level from 0 to 9.
 pub fn gzip(bytes: &[u8], level: u32) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(level));
     encoder.write_all(bytes).expect("a Vec takes every byte");
     encoder.finish().expect("a Vec takes every byte")
 }
 
-/// Takes gzip away if there is any.
+/// Decompresses gzip. Other bytes are returned unchanged.
 ///
 /// # Panics
-/// On broken gzip.
+/// If the gzip data is corrupt.
 pub fn gunzip(bytes: &[u8]) -> Vec<u8> {
     if !bytes.starts_with(&[0x1f, 0x8b]) {
         return bytes.to_vec();
@@ -347,7 +350,8 @@ pub fn gunzip(bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A pprof (gzip or plain) moved in time, plain: of two `time_nanos` the last wins.
+/// Returns a pprof message, uncompressed, with a different time. The input may be compressed. This appends a second `time_nanos`, which
+/// overrides the first.
 pub fn at_time(pprof: &[u8], time_ns: i64) -> Vec<u8> {
     let mut out = gunzip(pprof);
     out.extend(wire::int(9, time_ns));

@@ -1,4 +1,4 @@
-//! A real S3 server for tests: versitygw on a free loopback port, over a folder of its own.
+//! A real S3 server for tests: versitygw on a free loopback port, backed by a local folder.
 
 use std::io;
 use std::net::TcpStream;
@@ -9,17 +9,18 @@ use std::time::Duration;
 use crate::certificates::{Authority, Issued};
 use crate::{free_port, tools};
 
-/// Access key of every such server.
+/// The access key of every test server.
 pub const ACCESS_KEY: &str = "flamelake";
-/// Its secret.
+/// The secret key of every test server.
 pub const SECRET_KEY: &str = "flamelake-secret";
-/// The bucket that is there from the start.
+/// The bucket that exists when the server starts.
 pub const BUCKET: &str = "profiles";
 
 const STARTS_MAX: usize = 5;
 const READY_POLLS_MAX: usize = 1_000;
 
-/// A running, stopped or killed S3 server; it ends with this value. Creates are atomic: `If-None-Match: *` is honoured under races.
+/// An S3 server process, which is killed on drop. Its conditional creates are atomic: it honours `If-None-Match: *` even when requests
+/// race.
 #[derive(Debug)]
 pub struct S3Server {
     program: PathBuf,
@@ -30,18 +31,18 @@ pub struct S3Server {
 }
 
 impl S3Server {
-    /// Starts one that keeps its objects in `folder`; `None`, with a line, where versitygw cannot be had.
+    /// Starts a server that stores its objects in `folder`. If versitygw is not installed, reports a skip and returns `None`.
     ///
     /// # Errors
-    /// If it is there and does not start.
+    /// If versitygw is installed but does not start.
     pub fn start(who: &str, folder: &Path) -> io::Result<Option<Self>> {
         Self::start_as(who, folder, None)
     }
 
-    /// The same over TLS, with a certificate of this authority.
+    /// Like [`start`](Self::start), but serves TLS with a certificate issued by `authority`.
     ///
     /// # Errors
-    /// If it is there and does not start.
+    /// If versitygw is installed but does not start.
     pub fn start_with_tls(who: &str, folder: &Path, authority: &Authority) -> io::Result<Option<Self>> {
         Self::start_as(who, folder, Some(authority.issue("s3")))
     }
@@ -60,17 +61,19 @@ impl S3Server {
         Err(io::Error::other("versitygw does not start"))
     }
 
-    /// Starts it again on its folder and port after [`kill`](Self::kill); false if it ended at once.
+    /// Restarts it after [`kill`](Self::kill), with the same folder and port. Returns false if it exits or does not start listening in
+    /// time.
     ///
     /// # Errors
-    /// If it cannot be run.
+    /// If the process cannot be spawned.
     pub fn launch(&mut self) -> io::Result<bool> {
         let tls = self.tls.iter().flat_map(|own| [Path::new("--cert"), &own.certificate, Path::new("--key"), &own.key]);
         let child = Command::new(&self.program)
             .args(["--access", ACCESS_KEY, "--secret", SECRET_KEY, "--quiet"])
             .args(["--port", &self.endpoint()])
             .args(tls)
-            // Attributes of the files: with `--sidecar` a kill amid a create leaves a name that can be neither created nor read.
+            // Metadata is kept in extended attributes. With `--sidecar`, a kill during a create leaves a key that can be neither created
+            // nor read.
             .arg("posix")
             .arg(self.folder.join("objects"))
             .stdin(Stdio::null())
@@ -81,7 +84,7 @@ impl S3Server {
         self.is_ready()
     }
 
-    /// Ends it at once, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -89,7 +92,7 @@ impl S3Server {
         }
     }
 
-    /// `host:port`; bucket in the path, plain HTTP unless it was started with TLS.
+    /// The endpoint as `host:port`. It expects path-style requests, over plain HTTP unless it was started with TLS.
     pub fn endpoint(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }

@@ -1,5 +1,5 @@
-//! An S3 server without conditional creates: a proxy before a real one that takes `If-None-Match` out of every request and signs it anew, so
-//! that each put overwrites, as Garage's do.
+//! Simulates an S3 server without conditional creates, such as Garage. A proxy in front of a real server removes `If-None-Match` from each
+//! request and signs the request again, so that every put overwrites.
 #![expect(clippy::disallowed_methods, reason = "threads of a server for tests: it needs no runtime")]
 
 use std::io::{self, Read, Write};
@@ -12,17 +12,17 @@ use crate::s3_server::SECRET_KEY;
 const HEAD_BYTES_MAX: usize = 64 << 10;
 const CONDITION: &str = "if-none-match";
 
-/// Listens until the process ends; each connection carries one request.
+/// The proxy. It listens until the process exits, and handles one request per connection.
 #[derive(Debug)]
 pub struct S3WithoutCreate {
     endpoint: String,
 }
 
 impl S3WithoutCreate {
-    /// Before the server at `host:port`.
+    /// Starts a proxy in front of `server`, which is given as `host:port`.
     ///
     /// # Errors
-    /// If no port can be had.
+    /// If no port can be bound.
     pub fn before(server: &str) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let endpoint = listener.local_addr()?.to_string();
@@ -30,20 +30,20 @@ impl S3WithoutCreate {
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let server = server.clone();
-                // A broken connection is the client's to notice.
-                std::thread::spawn(move || drop(carry(client, &server)));
+                // Errors are ignored here, because the client notices the broken connection.
+                std::thread::spawn(move || drop(forward(client, &server)));
             }
         });
         Ok(Self { endpoint })
     }
 
-    /// `host:port`.
+    /// The proxy's address as `host:port`.
     pub fn endpoint(&self) -> &str {
         &self.endpoint
     }
 }
 
-fn carry(mut client: TcpStream, server: &str) -> io::Result<()> {
+fn forward(mut client: TcpStream, server: &str) -> io::Result<()> {
     let (head, rest) = read_head(&mut client)?;
     let mut upstream = TcpStream::connect(server)?;
     upstream.write_all(without_condition(&head).as_bytes())?;
@@ -73,7 +73,8 @@ fn read_head(client: &mut TcpStream) -> io::Result<(String, Vec<u8>)> {
     }
 }
 
-/// The head with `Connection: close`, so that no second request slips through unseen.
+/// Rewrites a request head without the condition. It adds `Connection: close`, because a second request on the connection would pass
+/// through unchanged.
 fn without_condition(head: &str) -> String {
     let mut lines = head.trim_end().split("\r\n");
     let request = lines.next().unwrap_or_default();
@@ -91,7 +92,8 @@ fn without_condition(head: &str) -> String {
     out + "\r\n"
 }
 
-/// AWS signature version 4 of the request without its condition (a put: it has no query).
+/// Computes the AWS Signature Version 4 of the request without its condition. The query string is not canonicalised, because a put has
+/// none.
 fn sign(request: &str, headers: &[(String, String)], authorization: &str) -> String {
     let field = |name: &str| {
         let from = authorization.find(name).map_or(0, |at| at + name.len());

@@ -1,12 +1,13 @@
-//! Randomness that can be played again: `FLAMELAKE_SEED=<number>` replays what a failing test printed.
+//! Reproducible randomness. To replay a failing test, set `FLAMELAKE_SEED` to the number that it printed.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// The seed of this run: from the environment, else 1 so that a plain run is always the same. Printed with the name of who asks.
+/// Returns the seed of this run and prints it after `who`. The seed is `FLAMELAKE_SEED`, or 1 by default, so that normal runs are
+/// deterministic.
 ///
 /// # Panics
-/// If the variable is no number.
+/// If the variable is not a number.
 #[expect(clippy::print_stderr, reason = "a failing test shows its seed by what it printed")]
 pub fn seed(who: &str) -> u64 {
     let seed = match std::env::var("FLAMELAKE_SEED") {
@@ -17,7 +18,7 @@ pub fn seed(who: &str) -> u64 {
     seed
 }
 
-/// A generator from [`seed`].
+/// Returns a random number generator initialised with [`seed`].
 pub fn seeded_rng(who: &str) -> StdRng {
     StdRng::seed_from_u64(seed(who))
 }

@@ -1,6 +1,6 @@
-//! Just enough of the protobuf wire format to write any message, also broken ones.
+//! A minimal protobuf encoder that can write any message, including malformed ones.
 
-/// A LEB128 varint.
+/// Encodes a LEB128 varint.
 pub fn varint(mut value: u64) -> Vec<u8> {
     let mut out = Vec::with_capacity(10);
     while value >= 0x80 {
@@ -11,14 +11,14 @@ pub fn varint(mut value: u64) -> Vec<u8> {
     out
 }
 
-/// A varint field. Negative numbers go in as their two's complement, ten bytes long.
+/// Encodes a varint field. A negative value is written as its two's complement, which takes ten bytes.
 pub fn int(number: u32, value: i64) -> Vec<u8> {
     let mut out = varint(u64::from(number) << 3);
     out.extend(varint(value as u64));
     out
 }
 
-/// A length-delimited field: text, bytes or a message.
+/// Encodes a length-delimited field: a string, bytes or a message.
 pub fn bytes(number: u32, value: impl AsRef<[u8]>) -> Vec<u8> {
     let mut out = varint(u64::from(number) << 3 | 2);
     out.extend(varint(value.as_ref().len() as u64));
@@ -26,7 +26,7 @@ pub fn bytes(number: u32, value: impl AsRef<[u8]>) -> Vec<u8> {
     out
 }
 
-/// A packed list of varints.
+/// Encodes a packed repeated field of varints.
 pub fn packed(number: u32, values: impl IntoIterator<Item = u64>) -> Vec<u8> {
     bytes(number, values.into_iter().flat_map(varint).collect::<Vec<_>>())
 }
