@@ -1,4 +1,4 @@
-//! Answers by their meaning: flame graphs as trees, series as sums.
+//! Runs common queries and decodes their results into forms that are easy to compare: flame graphs as trees, and time series as sums.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,15 @@ use serde_json::{Value, json};
 
 use crate::Client;
 
-/// Path of names, root first without `total`, joined by `;` → (total, self).
+/// Maps each call path to its (total, self) values. A path is the function names from the root down, joined by `;`, without the synthetic
+/// root `total`.
 pub type Tree = BTreeMap<String, (i64, i64)>;
 
 /// The profile type that most tests push.
 pub const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 
-/// Reads the bars as a client draws them; an impossible layout is an error (docs/compatibility/query.md#flame-graph-encoding).
+/// Decodes a flame graph by the positions of its bars, as a client would draw it. Fails if the layout is impossible
+/// (docs/compatibility/query.md#flame-graph-encoding).
 pub fn tree_of(graph: &FlameGraph) -> anyhow::Result<Tree> {
     let mut tree = Tree::new();
     let mut parents: Vec<(i64, i64, String)> = Vec::new();
@@ -48,29 +50,29 @@ pub fn tree_of(graph: &FlameGraph) -> anyhow::Result<Tree> {
     Ok(tree)
 }
 
-/// A range in milliseconds that holds everything a test pushes around now.
+/// The time range of a query, in Unix milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Range {
-    /// First millisecond.
+    /// The start, inclusive.
     pub start_ms: i64,
-    /// Last millisecond.
+    /// The end, inclusive.
     pub end_ms: i64,
 }
 
 impl Range {
-    /// The hour before now and the ten minutes after it.
+    /// From one hour ago until ten minutes from now, which covers the profiles that most tests push.
     pub fn around_now() -> Self {
         let now_ms = crate::now_ns() / 1_000_000;
         Self { start_ms: now_ms - 3_600_000, end_ms: now_ms + 600_000 }
     }
 }
 
-/// The flame graph of a selector (CPU type) as a tree, uncut.
+/// Queries the CPU flame graph of a selector, without truncation, and returns it as a tree.
 pub async fn flame(client: &Client, selector: &str, range: Range) -> anyhow::Result<Tree> {
     flame_of(client, CPU, selector, range).await
 }
 
-/// The same of any profile type.
+/// Like [`flame`], for any profile type.
 pub async fn flame_of(client: &Client, profile_type: &str, selector: &str, range: Range) -> anyhow::Result<Tree> {
     let Range { start_ms, end_ms } = range;
     let request = json!({
@@ -82,12 +84,12 @@ pub async fn flame_of(client: &Client, profile_type: &str, selector: &str, range
     tree_of(&serde_json::from_value(graph)?)
 }
 
-/// Sum over all points of all series of a selector (CPU type).
+/// Queries the CPU time series of a selector and returns the sum of all their points.
 pub async fn series_sum(client: &Client, selector: &str, range: Range) -> anyhow::Result<f64> {
     series_sum_of(client, CPU, selector, range).await
 }
 
-/// The same of any profile type.
+/// Like [`series_sum`], for any profile type.
 pub async fn series_sum_of(client: &Client, profile_type: &str, selector: &str, range: Range) -> anyhow::Result<f64> {
     let Range { start_ms, end_ms } = range;
     let request = json!({
@@ -100,7 +102,7 @@ pub async fn series_sum_of(client: &Client, profile_type: &str, selector: &str, 
     Ok(points.filter_map(|p| p.get("value")?.as_f64()).sum())
 }
 
-/// Sum of all self values.
+/// The total of a tree, which is the sum of all its self values.
 pub fn flame_sum(tree: &Tree) -> i64 {
     tree.values().map(|(_, own)| own).sum()
 }

@@ -1,4 +1,5 @@
-//! A proxy before a real S3 server that is slow, answers 500 and 503, and loses answers after it has stored.
+//! A fault-injecting proxy in front of a real S3 server. It delays requests, responds with 500 or 503, and drops responses to requests that
+//! succeeded.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,23 +21,23 @@ use rand::{Rng as _, SeedableRng as _};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// Largest object that a test puts.
+/// The size limit for request and response bodies. No test stores a larger object.
 const BODY_BYTES_MAX: usize = 256 << 20;
 
-/// How often a request meets each fault, from 0 to 1.
+/// The faults to inject. Probabilities are per request, from 0 to 1.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults {
-    /// 500 or 503, and the server never hears of it.
+    /// Probability that the proxy responds with 500 or 503 without forwarding the request.
     pub refused: f64,
-    /// The server does it, and the connection breaks before the answer.
+    /// Probability that the server executes the request, but the connection closes before the response.
     pub answer_lost: f64,
-    /// The server does it, and 500 is answered.
+    /// Probability that the server executes the request, but the proxy responds with 500.
     pub answer_wrong: f64,
-    /// It takes up to this much longer.
+    /// Each request is delayed by a random time up to this long.
     pub delay_max: Duration,
 }
 
-/// See the module. It ends with this value.
+/// The proxy. It stops accepting connections when dropped.
 #[derive(Debug)]
 pub struct BadS3 {
     address: SocketAddr,
@@ -50,12 +51,12 @@ struct Shared {
     client: Client<HttpConnector, Full<Bytes>>,
     faults: Mutex<Faults>,
     rng: Mutex<StdRng>,
-    broken: AtomicU64,
+    failed_requests: AtomicU64,
 }
 
-/// What a request is in for.
+/// What the proxy does with one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     Served,
     Refused(StatusCode),
     AnswerLost,
@@ -63,8 +64,8 @@ enum Fate {
 }
 
 impl BadS3 {
-    /// Before the server at `upstream`, `host:port`; good until faults are set.
-    pub async fn before(upstream: &str, seed: u64) -> anyhow::Result<Self> {
+    /// Starts a proxy in front of `upstream`, which is given as `host:port`. It injects no faults until [`set`](Self::set) is called.
+    pub async fn start(upstream: &str, seed: u64) -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("bind")?;
         let address = listener.local_addr()?;
         let shared = Arc::new(Shared {
@@ -72,13 +73,13 @@ impl BadS3 {
             client: Client::builder(TokioExecutor::new()).build_http(),
             faults: Mutex::default(),
             rng: Mutex::new(StdRng::seed_from_u64(seed)),
-            broken: AtomicU64::new(0),
+            failed_requests: AtomicU64::new(0),
         });
-        let of_task = Arc::clone(&shared);
+        let task_shared = Arc::clone(&shared);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let _ = stream.set_nodelay(true);
-                let shared = Arc::clone(&of_task);
+                let shared = Arc::clone(&task_shared);
                 let service = service_fn(move |request: Request<Incoming>| serve(Arc::clone(&shared), request));
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
@@ -86,19 +87,19 @@ impl BadS3 {
         Ok(Self { address, shared, task })
     }
 
-    /// `host:port` of its own end.
+    /// The proxy's address as `host:port`.
     pub fn endpoint(&self) -> String {
         self.address.to_string()
     }
 
-    /// From now on.
+    /// Sets the faults for all later requests.
     pub fn set(&self, faults: Faults) {
         *self.shared.faults.lock() = faults;
     }
 
-    /// Requests that met a fault so far.
-    pub fn broken(&self) -> u64 {
-        self.shared.broken.load(Ordering::Relaxed)
+    /// The number of requests that have been made to fail so far.
+    pub fn failed_requests(&self) -> u64 {
+        self.shared.failed_requests.load(Ordering::Relaxed)
     }
 }
 
@@ -109,25 +110,25 @@ impl Drop for BadS3 {
 }
 
 impl Shared {
-    fn draw(&self) -> (Duration, Fate) {
+    fn choose_outcome(&self) -> (Duration, Outcome) {
         let (faults, mut rng) = (*self.faults.lock(), self.rng.lock());
         let delay = faults.delay_max.mul_f64(rng.random_range(0.0..1.0));
         let point: f64 = rng.random_range(0.0..1.0);
         let status =
             if rng.random_bool(0.5) { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::SERVICE_UNAVAILABLE };
-        let fate = if point < faults.refused {
-            Fate::Refused(status)
+        let outcome = if point < faults.refused {
+            Outcome::Refused(status)
         } else if point < faults.refused + faults.answer_lost {
-            Fate::AnswerLost
+            Outcome::AnswerLost
         } else if point < faults.refused + faults.answer_lost + faults.answer_wrong {
-            Fate::AnswerWrong
+            Outcome::AnswerWrong
         } else {
-            Fate::Served
+            Outcome::Served
         };
-        (delay, fate)
+        (delay, outcome)
     }
 
-    /// The same request, byte for byte: it is signed with its path and host.
+    /// Forwards the request unchanged, because its signature covers the path and the `Host` header.
     async fn forward(&self, request: Request<Incoming>) -> anyhow::Result<Response<Full<Bytes>>> {
         let (mut parts, body) = request.into_parts();
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
@@ -144,18 +145,18 @@ async fn bytes(body: Incoming) -> anyhow::Result<Bytes> {
     Ok(read.map_err(|error| anyhow::anyhow!("read a body: {error}"))?.to_bytes())
 }
 
-/// An error closes the connection without an answer.
+/// Handles one request. Returning an error closes the connection without a response.
 async fn serve(shared: Arc<Shared>, request: Request<Incoming>) -> anyhow::Result<Response<Full<Bytes>>> {
-    let (delay, fate) = shared.draw();
+    let (delay, outcome) = shared.choose_outcome();
     tokio::time::sleep(delay).await;
-    shared.broken.fetch_add(u64::from(fate != Fate::Served), Ordering::Relaxed);
-    if let Fate::Refused(status) = fate {
+    shared.failed_requests.fetch_add(u64::from(outcome != Outcome::Served), Ordering::Relaxed);
+    if let Outcome::Refused(status) = outcome {
         return answer(status);
     }
     let answered = shared.forward(request).await?;
-    match fate {
-        Fate::AnswerWrong => answer(StatusCode::INTERNAL_SERVER_ERROR),
-        Fate::AnswerLost => bail!("the answer is lost"),
+    match outcome {
+        Outcome::AnswerWrong => answer(StatusCode::INTERNAL_SERVER_ERROR),
+        Outcome::AnswerLost => bail!("the answer is lost"),
         _ => Ok(answered),
     }
 }

@@ -1,4 +1,4 @@
-//! A client that speaks every public protocol, so that one question can be asked in all of them.
+//! A client for every public protocol, so that a test can send the same request over each of them.
 
 use std::io::{Read as _, Write as _};
 use std::path::Path;
@@ -15,27 +15,27 @@ use tonic::codec::CompressionEncoding;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 
-/// How a call travels.
+/// The protocol and encoding of an RPC call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// Connect unary, JSON.
+    /// Connect unary with JSON.
     ConnectJson,
-    /// Connect unary, JSON, body gzipped.
+    /// Connect unary with gzip-compressed JSON.
     ConnectJsonGzip,
-    /// Connect unary, binary.
+    /// Connect unary with binary protobuf.
     ConnectProto,
-    /// Connect unary, binary, body gzipped.
+    /// Connect unary with gzip-compressed binary protobuf.
     ConnectProtoGzip,
     /// gRPC over cleartext HTTP/2.
     Grpc,
-    /// The same with gzip both ways.
+    /// gRPC over cleartext HTTP/2, with gzip in both directions.
     GrpcGzip,
     /// gRPC-Web over HTTP/1.1.
     GrpcWeb,
 }
 
 impl Protocol {
-    /// All of them.
+    /// Every protocol, for tests that loop over them.
     pub const ALL: [Self; 7] = [
         Self::ConnectJson,
         Self::ConnectJsonGzip,
@@ -47,12 +47,12 @@ impl Protocol {
     ];
 }
 
-/// What the server refused with, in Connect's words.
+/// An error that the server returned. gRPC status codes are translated to their Connect names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RpcError {
-    /// `invalid_argument` and so on.
+    /// The Connect code, such as `invalid_argument`.
     pub code: String,
-    /// Its text.
+    /// The server's error message.
     pub message: String,
 }
 
@@ -64,10 +64,11 @@ impl std::fmt::Display for RpcError {
 
 impl std::error::Error for RpcError {}
 
-/// The outer error: the server did not answer, or not in its protocol.
+/// The result of an RPC call. The outer error means that the server did not respond or violated the protocol. The inner one is an error
+/// that the server returned.
 pub type Answer<T> = anyhow::Result<Result<T, RpcError>>;
 
-/// Talks to one server as one tenant. Cheap to clone.
+/// A client for one server, with an optional tenant and credentials. Cloning it is cheap.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: reqwest::Client,
@@ -77,51 +78,52 @@ pub struct Client {
 }
 
 impl Client {
-    /// Of a base URL without a slash at its end; sends no tenant.
+    /// Creates a client that sends no tenant. `base` is the server's URL without a trailing slash.
     pub fn new(base: &str) -> Self {
-        Self::of(base, reqwest::Client::builder())
+        Self::with_builder(base, reqwest::Client::builder())
     }
 
-    /// The same over TLS (not gRPC), trusting only the authorities of a PEM file.
+    /// Like [`new`](Self::new), for HTTPS. It trusts only the CA certificates in the PEM file `authorities`. gRPC over TLS is not
+    /// supported.
     pub fn trusting(base: &str, authorities: &Path) -> anyhow::Result<Self> {
         let authorities = reqwest::Certificate::from_pem_bundle(&std::fs::read(authorities)?)?;
-        Ok(Self::of(base, reqwest::Client::builder().tls_certs_only(authorities)))
+        Ok(Self::with_builder(base, reqwest::Client::builder().tls_certs_only(authorities)))
     }
 
-    fn of(base: &str, http: reqwest::ClientBuilder) -> Self {
+    fn with_builder(base: &str, http: reqwest::ClientBuilder) -> Self {
         let http =
             http.timeout(Duration::from_secs(120)).no_proxy().build().expect("a client without proxies can be built");
         Self { http, base: base.to_owned(), tenant: None, authorization: None }
     }
 
-    /// Sends this `X-Scope-OrgID`.
+    /// Sends `tenant` in the `X-Scope-OrgID` header of every request.
     pub fn with_tenant(mut self, tenant: &str) -> Self {
         self.tenant = Some(tenant.to_owned());
         self
     }
 
-    /// Sends this `Authorization`.
+    /// Sends `value` in the `Authorization` header of every request.
     pub fn with_authorization(mut self, value: &str) -> Self {
         self.authorization = Some(value.to_owned());
         self
     }
 
-    /// Status of a GET.
+    /// Sends a GET request and returns the status.
     pub async fn get_status(&self, path: &str) -> anyhow::Result<u16> {
         Ok(self.request(reqwest::Method::GET, path).send().await?.status().as_u16())
     }
 
-    /// Text of a GET.
+    /// Sends a GET request and returns the body as text, whatever the status.
     pub async fn get_text(&self, path: &str) -> anyhow::Result<String> {
         Ok(self.request(reqwest::Method::GET, path).send().await?.text().await?)
     }
 
-    /// Body of a GET that must succeed.
+    /// Sends a GET request and returns the body. Fails on an error status.
     pub async fn get_bytes(&self, path: &str) -> anyhow::Result<Vec<u8>> {
         Ok(self.request(reqwest::Method::GET, path).send().await?.error_for_status()?.bytes().await?.to_vec())
     }
 
-    /// The same with headers.
+    /// Like [`get_bytes`](Self::get_bytes), with extra headers.
     pub async fn get_with(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<Vec<u8>> {
         let mut request = self.request(reqwest::Method::GET, path);
         for (name, value) in headers {
@@ -130,12 +132,12 @@ impl Client {
         Ok(request.send().await?.error_for_status()?.bytes().await?.to_vec())
     }
 
-    /// Status of an empty POST.
+    /// Sends a POST request without a body and returns the status.
     pub async fn post_status(&self, path: &str) -> anyhow::Result<u16> {
         Ok(self.request(reqwest::Method::POST, path).send().await?.status().as_u16())
     }
 
-    /// The same, and what the answer says it leaves out.
+    /// Like [`json`](Self::json), but also returns the `x-flamelake-partial` header, which says what a partial result leaves out.
     pub async fn json_or_partial(&self, method: &str, request: &Value) -> anyhow::Result<(u16, Option<String>, Value)> {
         let request = self.request(reqwest::Method::POST, &format!("/{method}")).json(request);
         let response = request.send().await?;
@@ -144,7 +146,7 @@ impl Client {
         Ok((response.status().as_u16(), partial, response.json().await?))
     }
 
-    /// A raw POST: status, content type, body.
+    /// Sends a POST request and returns the status, the content type and the decompressed body.
     pub async fn post(
         &self,
         path: &str,
@@ -164,14 +166,14 @@ impl Client {
         Ok((status, content_type, body))
     }
 
-    /// Connect with JSON as a person would write it: status and body.
+    /// Calls a Connect method with untyped JSON, and returns the status and the response body.
     pub async fn json(&self, method: &str, request: &Value) -> anyhow::Result<(u16, Value)> {
         let body = request.to_string().into_bytes();
         let (status, _, body) = self.post(&format!("/{method}"), &[("content-type", "application/json")], body).await?;
         Ok((status, serde_json::from_slice(&body).with_context(|| format!("{method}: {status}, not JSON"))?))
     }
 
-    /// Any unary method (`querier.v1.QuerierService/Series`) over any protocol.
+    /// Calls a unary method, such as `querier.v1.QuerierService/Series`, over the given protocol.
     pub async fn call<Req, Resp>(&self, protocol: Protocol, method: &str, request: &Req) -> Answer<Resp>
     where
         Req: Message + Serialize + Clone + 'static,
@@ -316,7 +318,7 @@ fn connect_error(body: &[u8]) -> anyhow::Result<RpcError> {
     Ok(RpcError { code: text("code"), message: text("message") })
 }
 
-/// gRPC's number as Connect's name (docs/compatibility/wire.md#errors).
+/// Translates a gRPC status code to its Connect name (docs/compatibility/wire.md#errors).
 fn grpc_code(code: i32) -> String {
     const NAMES: [&str; 17] = [
         "ok",
@@ -352,7 +354,7 @@ fn percent_decoded(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// Gzip at the default level.
+/// Compresses with gzip at the default level.
 pub fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(bytes).expect("a Vec takes every byte");

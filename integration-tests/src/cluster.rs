@@ -1,4 +1,4 @@
-//! A cluster of real processes on loopback: etcd, an S3 server, and the roles that a test asks for.
+//! A cluster of real processes on loopback: etcd, an S3 server, and the Flamelake roles that a test chooses.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,12 +14,12 @@ use flamelake_testkit::{Etcd, SkipKind, skip};
 use crate::wire::Wire;
 use crate::{Client, Server, ServerOptions};
 
-/// See the module. Everything ends with it.
+/// A running cluster. Dropping it kills all of its processes and deletes their data.
 #[derive(Debug)]
 pub struct Cluster {
-    /// Who is a member: one etcd, or several that form a cluster.
+    /// The etcd members that hold the ring: a single one, or several that form a cluster.
     pub etcds: Vec<Etcd>,
-    /// Everything durable.
+    /// The object store that holds all durable data.
     pub s3: S3Server,
     options: ServerOptions,
     servers: BTreeMap<String, Server>,
@@ -27,12 +27,12 @@ pub struct Cluster {
     folder: tempfile::TempDir,
 }
 
-/// A small file system of its own; unmounted when it goes.
+/// A mounted tmpfs of limited size. It is unmounted on drop.
 #[derive(Debug)]
 struct Tmpfs(PathBuf);
 
 impl Tmpfs {
-    /// `None`, with a line, where nothing can be mounted.
+    /// Mounts a tmpfs on `folder`. If that is not possible, reports a skip and returns `None`.
     fn mount(who: &str, folder: &Path, size: &str) -> Option<Self> {
         let options = format!("size={size}");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(folder).output();
@@ -57,30 +57,30 @@ impl Drop for Tmpfs {
     }
 }
 
-/// The network of one process.
+/// The proxies through which one process communicates. A test can cut each of them.
 #[derive(Debug)]
 pub struct Wires {
-    /// To each etcd.
+    /// Its connections to each etcd member.
     pub etcd: Vec<Wire>,
-    /// To the S3 server.
+    /// Its connections to the S3 server.
     pub bucket: Wire,
-    /// From the other processes.
+    /// The connections from other Flamelake processes to it.
     pub incoming: Wire,
 }
 
 impl Cluster {
-    /// etcd and an S3 server without any process of ours; `None`, with a line, where these cannot be had.
+    /// Starts etcd and an S3 server, but no Flamelake process. If either is not installed, reports a skip and returns `None`.
     pub fn prepare(who: &str, options: ServerOptions) -> anyhow::Result<Option<Self>> {
         Self::prepare_with(who, options, 1)
     }
 
-    /// The same with several etcds.
+    /// Like [`prepare`](Self::prepare), with an etcd cluster of `etcds` members.
     pub fn prepare_with(who: &str, options: ServerOptions, etcds: usize) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
         Self::prepare_in(who, options, etcds, folder, None)
     }
 
-    /// The same with the objects on a disk of `size`, as mount names it.
+    /// Like [`prepare`](Self::prepare), but the S3 server stores its objects on a tmpfs. `size` uses the syntax of `mount`, such as `64m`.
     pub fn prepare_on_disk(who: &str, options: ServerOptions, size: &str) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
         let Some(disk) = Tmpfs::mount(who, folder.path(), size) else { return Ok(None) };
@@ -96,10 +96,11 @@ impl Cluster {
     ) -> anyhow::Result<Option<Self>> {
         let Some(s3) = S3Server::start(who, folder.path())? else { return Ok(None) };
         let Some(etcds) = Etcd::start_several(who, etcds) else { return Ok(None) };
-        Ok(Some(Self::over(etcds, s3, folder, disk, options.flag("storage.s3.insecure=true"))))
+        Ok(Some(Self::from_parts(etcds, s3, folder, disk, options.flag("storage.s3.insecure=true"))))
     }
 
-    /// The same, with etcd and the S3 server speaking TLS by this authority; etcd asks for certificates.
+    /// Like [`prepare`](Self::prepare), but etcd and the S3 server use TLS with certificates from `authority`. etcd also requires client
+    /// certificates.
     pub fn prepare_with_tls(who: &str, options: ServerOptions, authority: &Authority) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
         let Some(s3) = S3Server::start_with_tls(who, folder.path(), authority)? else { return Ok(None) };
@@ -111,10 +112,10 @@ impl Cluster {
             format!("ring.etcd.tls-cert-path={}", own.certificate.display()),
             format!("ring.etcd.tls-key-path={}", own.key.display()),
         ];
-        Ok(Some(Self::over(vec![etcd], s3, folder, None, options.flags(flags.iter().map(String::as_str)))))
+        Ok(Some(Self::from_parts(vec![etcd], s3, folder, None, options.flags(flags.iter().map(String::as_str)))))
     }
 
-    fn over(
+    fn from_parts(
         etcds: Vec<Etcd>,
         s3: S3Server,
         folder: tempfile::TempDir,
@@ -132,12 +133,12 @@ impl Cluster {
             format!("ring.etcd.endpoints={}", endpoints.join(",")),
             "ring.instance-addr=127.0.0.1".to_owned(),
         ];
-        // Many tests push one profile after the other, and each waits for its segment.
+        // Many tests push profiles one at a time, and each push waits until its log segment is written. A short interval keeps them fast.
         let options = options.flags(flags.iter().map(String::as_str)).default_flag("log.flush-interval=20ms");
         Self { etcds, s3, options, servers: BTreeMap::new(), disk, folder }
     }
 
-    /// The same with processes, `(name, target)`.
+    /// Like [`prepare`](Self::prepare), and also starts one Flamelake process for each `(name, target)`.
     pub async fn start(who: &str, options: ServerOptions, processes: &[(&str, &str)]) -> anyhow::Result<Option<Self>> {
         let Some(mut cluster) = Self::prepare(who, options)? else { return Ok(None) };
         for (name, target) in processes {
@@ -146,12 +147,12 @@ impl Cluster {
         Ok(Some(cluster))
     }
 
-    /// Starts one more process and waits until it is ready.
+    /// Starts another process and waits until it is ready.
     pub async fn add(&mut self, name: &str, target: &str) -> anyhow::Result<()> {
         self.add_with(name, target, &[]).await
     }
 
-    /// The same with variables of its environment.
+    /// Like [`add`](Self::add), with extra environment variables.
     pub async fn add_with_env(&mut self, name: &str, target: &str, env: &[(&str, &str)]) -> anyhow::Result<()> {
         let options =
             env.iter().fold(self.process(name, target, &[]), |options, (name, value)| options.env(name, value));
@@ -160,14 +161,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// The same with flags of its own.
+    /// Like [`add`](Self::add), with extra flags.
     pub async fn add_with(&mut self, name: &str, target: &str, flags: &[&str]) -> anyhow::Result<()> {
         let server = Server::start(self.process(name, target, flags)).await.with_context(|| format!("start {name}"))?;
         self.servers.insert(name.to_owned(), server);
         Ok(())
     }
 
-    /// Starts one more process that reaches etcd and the bucket, and is reached by the others, over wires of its own.
+    /// Like [`add`](Self::add), but the process's connections to etcd and the bucket, and those from other processes, go through the
+    /// returned proxies.
     pub async fn add_wired(&mut self, name: &str, target: &str) -> anyhow::Result<Wires> {
         let mut server = Server::prepare(self.process(name, target, &[]))?;
         let mut etcd = Vec::new();
@@ -187,7 +189,7 @@ impl Cluster {
         Ok(Wires { etcd, bucket, incoming })
     }
 
-    /// Leaves no room on the disk of [`prepare_on_disk`](Self::prepare_on_disk).
+    /// Fills the tmpfs that [`prepare_on_disk`](Self::prepare_on_disk) mounted, so that no space is left.
     pub fn fill_disk(&self) -> anyhow::Result<()> {
         ensure!(self.disk.is_some(), "the objects lie on the disk of the machine");
         let mut file = File::create(self.folder.path().join("filler"))?;
@@ -198,22 +200,22 @@ impl Cluster {
         Ok(())
     }
 
-    /// Gives the room back.
+    /// Frees the space that [`fill_disk`](Self::fill_disk) took.
     pub fn free_disk(&self) -> anyhow::Result<()> {
         Ok(std::fs::remove_file(self.folder.path().join("filler"))?)
     }
 
-    /// From now on all processes started use another bucket endpoint, `host:port`.
-    pub fn bucket_at(&mut self, endpoint: &str) {
+    /// Makes the processes that are started from now on use a different S3 endpoint, given as `host:port`.
+    pub fn set_bucket_endpoint(&mut self, endpoint: &str) {
         self.options = self.options.clone().flag(&format!("storage.s3.endpoint={endpoint}"));
     }
 
-    /// The only etcd, or the first.
+    /// The first etcd member, which is usually the only one.
     pub fn etcd(&mut self) -> &mut Etcd {
         &mut self.etcds[0]
     }
 
-    /// Begins to start one more process.
+    /// Starts another process without waiting until it is ready.
     pub fn begin(&mut self, name: &str, target: &str) -> anyhow::Result<()> {
         let mut server = Server::prepare(self.process(name, target, &[]))?;
         server.begin()?;
@@ -226,27 +228,27 @@ impl Cluster {
         options.flags(flags.iter().copied())
     }
 
-    /// One process.
+    /// The process with this name. Panics if the name is unknown.
     pub fn server(&mut self, name: &str) -> &mut Server {
         self.servers.get_mut(name).unwrap_or_else(|| panic!("no process is called {name}"))
     }
 
-    /// A client of the public port of a process.
+    /// A client for the public port of the named process.
     pub fn client(&self, name: &str) -> Client {
         self.servers[name].client()
     }
 
-    /// Takes a process out of the cluster; the caller ends it.
+    /// Hands a running process over to the caller, who is then responsible for stopping it.
     pub fn take(&mut self, name: &str) -> Option<Server> {
         self.servers.remove(name)
     }
 
-    /// All processes by name.
+    /// All processes with their names, sorted by name.
     pub fn servers(&mut self) -> impl Iterator<Item = (&str, &mut Server)> {
         self.servers.iter_mut().map(|(name, server)| (name.as_str(), server))
     }
 
-    /// Cuts and commits every head of the named ingesters.
+    /// Makes the named ingesters write all their heads as blocks and commit them.
     pub async fn flush(&self, ingesters: &[&str]) -> anyhow::Result<()> {
         for name in ingesters {
             self.servers[*name].flush().await?;
@@ -254,15 +256,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// Fails with everything that a process logged as trouble.
-    pub fn expect_no_trouble(&self) -> anyhow::Result<()> {
-        let troubles: Vec<(&String, Vec<String>)> = self
+    /// Fails if any process has logged a panic or an error, and lists those lines.
+    pub fn expect_no_errors(&self) -> anyhow::Result<()> {
+        let logged_errors: Vec<(&String, Vec<String>)> = self
             .servers
             .iter()
-            .map(|(name, server)| (name, server.troubles()))
+            .map(|(name, server)| (name, server.logged_errors()))
             .filter(|(_, t)| !t.is_empty())
             .collect();
-        ensure!(troubles.is_empty(), "{troubles:#?}");
+        ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Ways to break things.
+//! Helpers for injecting faults: random delays, and finding, copying and damaging a server's files.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-/// A random wait around `mean`: from a third of it to five thirds.
+/// A random duration between 0.3 and 1.7 times `mean`.
 pub fn around(rng: &mut StdRng, mean: Duration) -> Duration {
     mean.mul_f64(rng.random_range(0.3..1.7))
 }
 
-/// All files under a folder, sorted by path.
+/// Lists all files under a folder recursively, sorted by path.
 pub fn files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_owned()];
@@ -28,7 +28,7 @@ pub fn files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Copies a folder with all that is in it.
+/// Copies all files under a folder recursively.
 pub fn copy_folder(from: &Path, to: &Path) -> anyhow::Result<()> {
     for file in files(from)? {
         let copy = to.join(file.strip_prefix(from)?);
@@ -38,16 +38,17 @@ pub fn copy_folder(from: &Path, to: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The newest log file of a server: the last in name order under `log/`.
+/// Finds a server's newest write-ahead log file, which is the last one under `log/` by name.
 pub fn newest_log(data: &Path) -> anyhow::Result<PathBuf> {
     let mut logs = files(data)?.into_iter().filter(|p| p.components().any(|c| c.as_os_str() == "log"));
     logs.rfind(|p| p.extension().is_some_and(|e| e == "log")).context("no log file")
 }
 
-/// Writes garbage behind the last record of a log, as a torn write would.
+/// Writes garbage after the last record of a log file, as a torn write would.
 pub fn tear_tail(file: &Path, garbage: &[u8]) -> anyhow::Result<()> {
     let bytes = fs::read(file)?;
-    // By its header (docs/formats/journal.md): a record may end in zeros of its own.
+    // Take the record's length from its header (docs/formats/journal.md). Searching for the zeros after it would not work, because a record
+    // may itself end in zeros.
     let last = bytes.windows(4).rposition(|magic| magic == b"FLJS").context("no record")?;
     let body = u32::from_le_bytes(bytes[last + 32..last + 36].try_into()?);
     let end = last + 44 + body as usize + 4;

@@ -47,7 +47,7 @@ impl Golden {
         Ok(Some(Self { folder, scenarios }))
     }
 
-    /// Pushes all rows; `after_each` runs after each.
+    /// Sends all recorded pushes and checks their status codes. `after_each` runs after every push.
     pub async fn push(
         &self,
         server: &Server,
@@ -76,22 +76,24 @@ impl Golden {
         Ok(())
     }
 
-    /// `check.py` with the queries alone. `FLAMELAKE_GOLDEN_EXCEPT=word,word` leaves out rows, as its `--except` does.
-    pub async fn ask(&self, server: &Server) -> anyhow::Result<()> {
+    /// Runs `check.py` with only the queries, against data that was already pushed. `FLAMELAKE_GOLDEN_EXCEPT=word,word` is passed to its
+    /// `--except` to leave out queries.
+    pub async fn check_queries(&self, server: &Server) -> anyhow::Result<()> {
         let bare = tempfile::tempdir()?;
         self.copy(bare.path(), |_| Ok(String::new()))?;
-        // Rows that push would change what the next ask finds.
+        // Some recorded queries call the push service. They would change the results of the next run, so leave them out.
         self.check(server, bare.path(), ",PusherService").await
     }
 
-    /// `check.py` as it is: pushes and queries of each scenario in turn.
-    pub async fn play(&self, server: &Server) -> anyhow::Result<()> {
+    /// Runs `check.py` in full: it sends the pushes and then the queries of each scenario.
+    pub async fn replay(&self, server: &Server) -> anyhow::Result<()> {
         let rows = tempfile::tempdir()?;
         self.copy(rows.path(), |pushes| Ok(fs::read_to_string(pushes)?))?;
         self.check(server, rows.path(), "").await
     }
 
-    /// The scenarios without the rows of [`WRONG`]; `pushes` makes the file of pushes from the recorded one.
+    /// Copies the scenarios without the queries that [`WRONG`] excludes. `pushes` gets the path of the recorded pushes and returns the
+    /// content for the copy.
     fn copy(&self, to: &Path, pushes: impl Fn(&Path) -> anyhow::Result<String>) -> anyhow::Result<()> {
         for scenario in &self.scenarios {
             let (from, to) = (self.folder.join(scenario), to.join(scenario));

@@ -1,4 +1,4 @@
-//! A ledger of what was sent and what was acknowledged: the judge of promises P1 and P2.
+//! Records which pushes were sent and which were acknowledged, in order to check promises P1 and P2 of `ARCHITECTURE.md`.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,12 +12,13 @@ use crate::answers::{Range, flame, flame_sum, series_sum};
 use crate::pushes::push;
 use crate::{Client, Server, Tree, cpu_profile, now_ns, push_request};
 
-/// Clients that push at the same time.
+/// The number of clients that push concurrently.
 const CLIENTS: usize = 6;
-/// How long a question that meets a failing store is asked again.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
+/// How long a failing query is retried.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What was sent and what was acknowledged. Every frame has the value 1.
+/// The profiles that were sent and those that were acknowledged. Each has a unique function with the value 1, so a flame graph shows how
+/// often it was counted.
 #[derive(Debug)]
 pub struct Ledger {
     range: Range,
@@ -26,7 +27,7 @@ pub struct Ledger {
     stop: AtomicBool,
 }
 
-/// Clients that push until they are stopped.
+/// Background clients that push until they are stopped.
 #[derive(Debug)]
 pub struct Pushers {
     ledger: Arc<Ledger>,
@@ -34,13 +35,13 @@ pub struct Pushers {
 }
 
 impl Pushers {
-    /// Lets several clients push; the first `retrying` of them send the same bytes until these are acknowledged.
+    /// Starts the clients. The first `retrying` of them resend a failed push until it is acknowledged, while the others move on.
     pub fn start(server: &Server, retrying: usize) -> Self {
-        Self::over(&[server.client()], retrying)
+        Self::start_on(&[server.client()], retrying)
     }
 
-    /// The same over several entrances, which take turns.
-    pub fn over(entrances: &[Client], retrying: usize) -> Self {
+    /// Like [`start`](Self::start), but spreads the clients round-robin over several servers.
+    pub fn start_on(servers: &[Client], retrying: usize) -> Self {
         let ledger = Arc::new(Ledger {
             range: Range::around_now(),
             sent: Mutex::default(),
@@ -49,19 +50,19 @@ impl Pushers {
         });
         let start_ns = now_ns() - 1_200_000_000_000;
         let client = |n: usize| {
-            let entrance = entrances[n % entrances.len()].clone();
-            tokio::spawn(Arc::clone(&ledger).push(entrance, n, n < retrying, start_ns))
+            let server = servers[n % servers.len()].clone();
+            tokio::spawn(Arc::clone(&ledger).push(server, n, n < retrying, start_ns))
         };
         let clients = (0..CLIENTS).map(client).collect();
         Self { ledger, clients }
     }
 
-    /// The ledger, while clients go on.
+    /// The ledger, which the running clients keep updating.
     pub fn ledger(&self) -> &Ledger {
         &self.ledger
     }
 
-    /// Stops the clients and hands out the ledger.
+    /// Stops the clients and returns the final ledger.
     pub async fn stop(self) -> anyhow::Result<Arc<Ledger>> {
         self.ledger.stop.store(true, Ordering::Relaxed);
         for client in self.clients {
@@ -72,7 +73,7 @@ impl Pushers {
 }
 
 impl Ledger {
-    /// Pushes frames of its own until told to stop.
+    /// The loop of one client: pushes unique profiles until it is stopped.
     async fn push(self: Arc<Self>, client: Client, number: usize, retries: bool, start_ns: i64) {
         for k in 0_i64.. {
             if self.stop.load(Ordering::Relaxed) {
@@ -98,44 +99,46 @@ impl Ledger {
         }
     }
 
-    /// How many frames were acknowledged.
+    /// The number of profiles that have been acknowledged.
     pub fn acknowledged(&self) -> usize {
         lock(&self.acknowledged).len()
     }
 
-    /// Every acknowledged frame once, nothing twice, nothing that was never sent. Clients may go on meanwhile.
-    pub async fn account(&self, client: &Client) -> anyhow::Result<()> {
+    /// Checks that a query finds every acknowledged profile, none more than once, and none that was never sent. The clients may keep
+    /// pushing meanwhile.
+    pub async fn verify(&self, client: &Client) -> anyhow::Result<()> {
         let acknowledged = lock(&self.acknowledged).clone();
-        let tree = patiently(|| flame(client, "{}", self.range)).await?;
-        self.judge(&tree, &acknowledged)
+        let tree = retry(|| flame(client, "{}", self.range)).await?;
+        self.compare(&tree, &acknowledged)
     }
 
-    /// The same with a single question, which must be answered.
-    pub async fn account_at_once(&self, client: &Client) -> anyhow::Result<()> {
+    /// Like [`verify`](Self::verify), but fails if the first query fails.
+    pub async fn verify_once(&self, client: &Client) -> anyhow::Result<()> {
         let acknowledged = lock(&self.acknowledged).clone();
         let tree = flame(client, "{}", self.range).await?;
-        self.judge(&tree, &acknowledged)
+        self.compare(&tree, &acknowledged)
     }
 
-    /// The same, and series tell the same as flame graphs. Clients must have stopped.
-    pub async fn account_at_rest(&self, client: &Client) -> anyhow::Result<()> {
+    /// Like [`verify`](Self::verify), and also checks that the time series has the same total as the flame graph. The clients must have
+    /// stopped.
+    pub async fn verify_at_rest(&self, client: &Client) -> anyhow::Result<()> {
         let acknowledged = lock(&self.acknowledged).clone();
-        let tree = patiently(|| flame(client, "{}", self.range)).await?;
-        self.judge(&tree, &acknowledged)?;
-        let series = patiently(|| series_sum(client, "{}", self.range)).await?;
+        let tree = retry(|| flame(client, "{}", self.range)).await?;
+        self.compare(&tree, &acknowledged)?;
+        let series = retry(|| series_sum(client, "{}", self.range)).await?;
         ensure!(series == flame_sum(&tree) as f64, "series {series}, flame graph {}", flame_sum(&tree));
         Ok(())
     }
 
     #[expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
-    fn judge(&self, tree: &Tree, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
+    fn compare(&self, tree: &Tree, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
         let sent = lock(&self.sent).clone();
         let seen: Vec<(&str, i64)> =
             tree.iter().filter_map(|(path, sums)| Some((path.strip_prefix("main;")?, sums.1))).collect();
         let names: HashSet<&str> = seen.iter().map(|(name, _)| *name).collect();
         let lost: Vec<_> = acknowledged.iter().filter(|name| !names.contains(name.as_str())).collect();
         let doubled: Vec<_> = seen.iter().filter(|(_, count)| *count != 1).collect();
-        let ghosts: Vec<_> = names.iter().filter(|name| !sent.contains(**name)).collect();
+        let never_sent: Vec<_> = names.iter().filter(|name| !sent.contains(**name)).collect();
         println!(
             "sent {}, acknowledged {}, present {}, lost {}, doubled {}, ghosts {}",
             sent.len(),
@@ -143,12 +146,12 @@ impl Ledger {
             seen.len(),
             lost.len(),
             doubled.len(),
-            ghosts.len()
+            never_sent.len()
         );
         ensure!(!acknowledged.is_empty(), "nothing was acknowledged");
         ensure!(lost.is_empty(), "lost: {lost:?}");
         ensure!(doubled.is_empty(), "counted more than once: {doubled:?}");
-        ensure!(ghosts.is_empty(), "never sent: {ghosts:?}");
+        ensure!(never_sent.is_empty(), "never sent: {never_sent:?}");
         Ok(())
     }
 }
@@ -157,12 +160,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Asks until an answer comes: the store under the server may be made to fail.
-async fn patiently<T, F: Future<Output = anyhow::Result<T>>>(ask: impl Fn() -> F) -> anyhow::Result<T> {
+/// Retries a query until it succeeds or the time is up, because the test may be injecting faults into the server's storage.
+async fn retry<T, F: Future<Output = anyhow::Result<T>>>(ask: impl Fn() -> F) -> anyhow::Result<T> {
     let begun = Instant::now();
     loop {
         match ask().await {
-            Err(_) if begun.elapsed() < ANSWERED_WITHIN => tokio::time::sleep(Duration::from_millis(100)).await,
+            Err(_) if begun.elapsed() < RETRY_TIMEOUT => tokio::time::sleep(Duration::from_millis(100)).await,
             answer => return answer,
         }
     }

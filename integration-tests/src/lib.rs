@@ -1,7 +1,7 @@
-//! The real server under test: starts, breaks and asks the binary `flamelake` over its public ports.
+//! The harness for system tests. It starts the real `flamelake` binary, injects faults, and sends requests to its public ports.
 //!
-//! Knows no crate of the server: only the wire. The binary is `FLAMELAKE_BIN`, else `release/flamelake` in the target folder;
-//! `make test` builds it first.
+//! It depends only on the API definitions, not on the server's crates. The binary is `FLAMELAKE_BIN`, or else `release/flamelake` in the
+//! target folder. `make test` builds it first.
 
 #![expect(clippy::disallowed_methods, reason = "it measures and waits for real processes")]
 

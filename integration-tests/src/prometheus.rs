@@ -1,4 +1,4 @@
-//! A real Prometheus that takes what is written to it: on a free loopback port, over a folder of its own.
+//! A real Prometheus that accepts remote writes, on a free loopback port and with a temporary data folder.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 const READY_POLLS_MAX: usize = 600;
 
-/// Ends with this value.
+/// A Prometheus process, which is killed on drop.
 #[derive(Debug)]
 pub struct Prometheus {
     program: PathBuf,
@@ -21,11 +21,12 @@ pub struct Prometheus {
     child: Option<Child>,
 }
 
-/// Labels as `name=value`, with commas between, without the metric's name; and values by Unix milliseconds.
+/// Maps each series to its samples as (Unix milliseconds, value). The key is the comma-separated list of `name=value` labels, without the
+/// metric name.
 pub type Samples = BTreeMap<String, Vec<(i64, f64)>>;
 
 impl Prometheus {
-    /// Starts one that scrapes nothing; `None`, with a line, where Prometheus cannot be had.
+    /// Starts a Prometheus without scrape targets. If it is not installed, reports a skip and returns `None`.
     pub async fn start(who: &str) -> anyhow::Result<Option<Self>> {
         let Some(program) = tools::program(who, "prometheus", &["--version"]) else { return Ok(None) };
         let folder = tempfile::Builder::new().prefix("flamelake-prometheus-").tempdir()?;
@@ -36,7 +37,7 @@ impl Prometheus {
         Ok(Some(prometheus))
     }
 
-    /// Starts it again on its folder and port after [`kill`](Self::kill).
+    /// Restarts it after [`kill`](Self::kill), with the same folder and port, and waits until it is ready.
     pub async fn launch(&mut self) -> anyhow::Result<()> {
         let log = File::create(self.folder.path().join("log"))?;
         let child = Command::new(&self.program)
@@ -58,7 +59,7 @@ impl Prometheus {
         anyhow::bail!("Prometheus is not ready: {}", std::fs::read_to_string(self.folder.path().join("log"))?)
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -66,17 +67,17 @@ impl Prometheus {
         }
     }
 
-    /// Without a path.
+    /// The base URL, without a path.
     pub fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// Where samples are written to.
+    /// The URL of the remote-write endpoint.
     pub fn write_url(&self) -> String {
         format!("{}/api/v1/write", self.url())
     }
 
-    /// All samples of a metric in the last hour, as they are stored: a range vector has each once.
+    /// Returns the raw samples of a metric from the last hour. It queries a range vector, which contains each stored sample exactly once.
     pub async fn samples(&self, metric: &str) -> anyhow::Result<Samples> {
         let query = format!("{metric}[1h]");
         let url = reqwest::Url::parse_with_params(&format!("{}/api/v1/query", self.url()), [("query", query)])?;

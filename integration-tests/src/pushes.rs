@@ -1,4 +1,4 @@
-//! What tests push.
+//! Helpers for building and sending pushes.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,18 +11,18 @@ use crate::{Client, Protocol};
 
 const PUSH: &str = "push.v1.PusherService/Push";
 
-/// Nanoseconds since the epoch.
+/// The current time in Unix nanoseconds.
 pub fn now_ns() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock stands after 1970");
     i64::try_from(since.as_nanos()).expect("before the year 2262")
 }
 
-/// A gzipped CPU profile from folded text.
+/// Builds a gzip-compressed CPU profile from folded stacks.
 pub fn cpu_profile(folded: &str, time_ns: i64) -> Vec<u8> {
     ProfileBuilder::cpu().folded(folded).time_ns(time_ns).gzip()
 }
 
-/// One series with these labels and profiles (bytes and client id).
+/// Builds a request with one series. Each profile is given as its pprof bytes and the id that the client assigns to it.
 pub fn push_request(labels: &[(&str, &str)], profiles: Vec<(Vec<u8>, &str)>) -> PushRequest {
     let labels = labels.iter().map(|(n, v)| LabelPair { name: (*n).to_owned(), value: (*v).to_owned() }).collect();
     let samples =
@@ -30,13 +30,13 @@ pub fn push_request(labels: &[(&str, &str)], profiles: Vec<(Vec<u8>, &str)>) -> 
     PushRequest { series: vec![RawProfileSeries { labels, samples, annotations: Vec::new() }] }
 }
 
-/// Pushes a request as Connect binary.
+/// Sends a push over Connect with binary protobuf.
 pub async fn push(client: &Client, request: &PushRequest) -> Answer<()> {
     let answer: Result<PushResponse, _> = client.call(Protocol::ConnectProto, PUSH, request).await?;
     Ok(answer.map(drop))
 }
 
-/// Pushes one CPU profile of a service; fails if it is refused.
+/// Pushes one CPU profile for a service. Fails if the server rejects it.
 pub async fn push_cpu(client: &Client, service: &str, folded: &str, time_ns: i64) -> anyhow::Result<()> {
     let labels = [("__name__", "process_cpu"), ("service_name", service)];
     let request = push_request(&labels, vec![(cpu_profile(folded, time_ns), "")]);

@@ -1,4 +1,4 @@
-//! A `flamelake --target=all` process on free loopback ports and a folder of its own.
+//! A `flamelake` process on free loopback ports, with a temporary folder. It runs with `--target=all` unless a flag overrides that.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::Client;
 const READY_WITHIN: Duration = Duration::from_secs(120);
 const STOPPED_WITHIN: Duration = Duration::from_secs(60);
 
-/// How to start a server.
+/// The flags and environment with which a server is started.
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
     flags: Vec<String>,
@@ -23,57 +23,57 @@ pub struct ServerOptions {
 }
 
 impl ServerOptions {
-    /// Defaults: one tenant, default limits.
+    /// Options for a server with a single tenant and the default limits.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A flag without dashes: `retention-period=1d`.
+    /// Adds a flag, written without the leading dashes, such as `retention-period=1d`.
     pub fn flag(mut self, flag: &str) -> Self {
         self.flags.push(format!("--{flag}"));
         self
     }
 
-    /// A flag that counts only if the test does not set it too.
+    /// Adds a flag that any other flag for the same key overrides.
     pub fn default_flag(mut self, flag: &str) -> Self {
         self.flags.insert(0, format!("--{flag}"));
         self
     }
 
-    /// Several flags.
+    /// Calls [`flag`](Self::flag) for each item.
     pub fn flags<'a>(self, flags: impl IntoIterator<Item = &'a str>) -> Self {
         flags.into_iter().fold(self, Self::flag)
     }
 
-    /// The process may open so many files.
+    /// Limits the number of files that the process can have open.
     pub fn open_files_max(mut self, max: u32) -> Self {
         self.open_files_max = Some(max);
         self
     }
 
-    /// A variable of the process's environment.
+    /// Sets an environment variable for the process.
     pub fn env(mut self, name: &str, value: &str) -> Self {
         self.environment.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// Limits on the rate of pushes out of the way.
+    /// Raises the ingestion rate limits so far that tests do not reach them.
     pub fn fast_pushes(self) -> Self {
         self.flags(["distributor.ingestion-rate-limit-mb=1000", "distributor.ingestion-burst-size-mb=2000"])
     }
 
-    /// Its public port speaks TLS, as its flags say, with a certificate of these authorities.
+    /// Makes clients use HTTPS and trust the CA certificates in `authorities`. The server's TLS flags must be set separately.
     pub fn https(mut self, authorities: &Path) -> Self {
         self.authorities = Some(authorities.to_owned());
         self
     }
 
-    /// The tenant header counts.
+    /// Turns on multi-tenancy, so that every request needs the tenant header.
     pub fn multitenant(self) -> Self {
         self.flag("auth.multitenancy-enabled=true")
     }
 
-    /// Limits on age and rate out of the way, as the golden data want it (their README).
+    /// Turns on multi-tenancy and lifts the limits on age and rate, as the README of the golden data requires.
     pub fn golden(self) -> Self {
         self.multitenant().fast_pushes().flags([
             "validation.reject-older-than=0",
@@ -85,36 +85,37 @@ impl ServerOptions {
     }
 }
 
-/// A running (or killed) server. Dropping it kills the process and deletes the folder.
+/// A server process that may be running or stopped. Dropping it kills the process and deletes its folder.
 #[derive(Debug)]
 pub struct Server {
     options: ServerOptions,
-    /// Besides those of the options; of repeated ones the last counts.
+    /// Flags that are passed after those in `options`. If a flag is repeated, the last one wins.
     more_flags: Vec<String>,
     folder: tempfile::TempDir,
     port: u16,
     internal_port: u16,
     child: Option<Child>,
     starts: u32,
-    /// A file system of its own lies on the data folder.
+    /// Whether a file system is mounted on the data folder, and must be unmounted on drop.
     is_mounted: bool,
 }
 
 impl Server {
-    /// Starts it and waits until it is ready.
+    /// Starts a server and waits until it is ready.
     pub async fn start(options: ServerOptions) -> anyhow::Result<Self> {
         let mut server = Self::prepare(options)?;
         server.launch().await?;
         Ok(server)
     }
 
-    /// Starts it on a file system in memory of this size (`32m`); `None` if such a one cannot be mounted here.
+    /// Starts a server whose data is on a tmpfs of the given size, such as `32m`. If mounting fails, reports a skip and returns `None`.
     pub async fn start_on_tmpfs(options: ServerOptions, size: &str) -> anyhow::Result<Option<Self>> {
         let size = format!("size={size}");
         Self::start_on_mount(options, |_| Ok(vec!["-t", "tmpfs", "-o", &size, "flamelake-it"])).await
     }
 
-    /// Starts it on a file system in a file of this size (`48M`); `None` if such a one cannot be mounted here.
+    /// Starts a server whose data is on an ext4 image of the given size, such as `48M`. If mounting fails, reports a skip and returns
+    /// `None`.
     pub async fn start_on_ext4(options: ServerOptions, size: &str) -> anyhow::Result<Option<Self>> {
         Self::start_on_mount(options, |folder| {
             run("truncate", &["-s", size, "disk"], folder)?;
@@ -147,7 +148,7 @@ impl Server {
         Ok(Some(server))
     }
 
-    /// A server with a folder and ports that is not started yet.
+    /// Reserves a folder and ports for a server, without starting it.
     pub fn prepare(options: ServerOptions) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new().prefix("flamelake-it-").tempdir().context("make a folder")?;
         let (port, internal_port) = (free_port(), free_port());
@@ -155,20 +156,21 @@ impl Server {
         Ok(Self { options, more_flags, folder, port, internal_port, child, starts, is_mounted })
     }
 
-    /// Starts it again on the same folder and ports after [`kill`](Self::kill) or [`stop`](Self::stop). Tells how long it took to be ready.
+    /// Starts the process and returns how long it took to become ready. After [`kill`](Self::kill) or [`stop`](Self::stop), it gets the
+    /// same folder and ports again.
     pub async fn launch(&mut self) -> anyhow::Result<Duration> {
         self.begin()?;
         self.until_ready().await
     }
 
-    /// Starts the process without waiting for it.
+    /// Starts the process without waiting until it is ready.
     pub fn begin(&mut self) -> anyhow::Result<()> {
         ensure!(self.child.is_none(), "the server runs already");
         self.child = Some(self.spawn(self.port, self.internal_port)?);
         Ok(())
     }
 
-    /// Waits until it takes work. Tells how long that took.
+    /// Waits until the server is ready, and returns how long that took.
     pub async fn until_ready(&mut self) -> anyhow::Result<Duration> {
         let begun = Instant::now();
         let client = self.client();
@@ -188,17 +190,17 @@ impl Server {
         }
     }
 
-    /// `host:port` under which the other members reach it.
+    /// The `host:port` at which other cluster members reach this server.
     pub fn internal_endpoint(&self) -> String {
         format!("127.0.0.1:{}", self.internal_port)
     }
 
-    /// From the next start on, these flags too instead of those given here before.
+    /// Sets extra flags for all later starts. They replace the flags of any earlier call.
     pub fn set_flags(&mut self, flags: &[String]) {
         self.more_flags = flags.iter().map(|flag| format!("--{flag}")).collect();
     }
 
-    /// Starts it and waits until it dies by itself, be it ready before that or not.
+    /// Starts the process and waits until it exits by itself, whether or not it became ready first.
     pub async fn launch_until_death(&mut self, within: Duration) -> anyhow::Result<ExitStatus> {
         ensure!(self.child.is_none(), "the server runs already");
         self.child = Some(self.spawn(self.port, self.internal_port)?);
@@ -213,7 +215,7 @@ impl Server {
         }
     }
 
-    /// A second process on the same folder with other ports; the caller waits for its end.
+    /// Starts a second process on the same folder, with different ports. The caller must wait for it to exit.
     pub fn spawn_rival(&mut self) -> anyhow::Result<Child> {
         let (port, internal_port) = (free_port(), free_port());
         self.spawn(port, internal_port)
@@ -244,7 +246,7 @@ impl Server {
             .with_context(|| format!("start {}", binary.display()))
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         let mut child = self.child.take().context("the server does not run")?;
         child.kill()?;
@@ -252,12 +254,12 @@ impl Server {
         Ok(())
     }
 
-    /// SIGSTOP: it keeps its connections and answers nobody.
+    /// Sends SIGSTOP. Connections stay open, but requests get no response.
     pub fn pause(&self) -> anyhow::Result<()> {
         self.signal("-STOP")
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT, which undoes [`pause`](Self::pause).
     pub fn resume(&self) -> anyhow::Result<()> {
         self.signal("-CONT")
     }
@@ -268,7 +270,7 @@ impl Server {
         Ok(())
     }
 
-    /// SIGTERM, and waits for its end.
+    /// Sends SIGTERM and waits for the process to exit.
     pub async fn stop(&mut self) -> anyhow::Result<ExitStatus> {
         let mut child = self.child.take().context("the server does not run")?;
         let sent = Command::new("kill").args(["-TERM", &child.id().to_string()]).status()?;
@@ -286,27 +288,27 @@ impl Server {
         }
     }
 
-    /// SIGTERM and start.
+    /// Stops the server with SIGTERM, checks that it exited cleanly, and starts it again.
     pub async fn restart(&mut self) -> anyhow::Result<()> {
         let status = self.stop().await?;
         ensure!(status.success(), "SIGTERM ended with {status}:\n{}", self.log_tail());
         self.launch().await.map(drop)
     }
 
-    /// SIGKILL and start.
+    /// Kills the server with SIGKILL and starts it again. Returns how long it took to become ready.
     pub async fn crash(&mut self) -> anyhow::Result<Duration> {
         self.kill()?;
         self.launch().await
     }
 
-    /// Cuts and commits every head.
+    /// Makes the ingester write all its heads as blocks and commit them.
     pub async fn flush(&self) -> anyhow::Result<()> {
         let status = self.client().post_status("/ingester/flush").await?;
         ensure!((200..300).contains(&status), "POST /ingester/flush: {status}\n{}", self.log_tail());
         Ok(())
     }
 
-    /// Sum of a metric over its labels; 0 if it was never counted.
+    /// The sum of a metric over all its label sets, or 0 if the server does not export it yet.
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let text = self.client().get_text("/metrics").await?;
         let value = |line: &str| {
@@ -317,7 +319,7 @@ impl Server {
         Ok(text.lines().filter_map(value).sum())
     }
 
-    /// A client of the default tenant.
+    /// A client that sends no tenant header.
     pub fn client(&self) -> Client {
         match &self.options.authorities {
             None => Client::new(&self.url()),
@@ -325,43 +327,43 @@ impl Server {
         }
     }
 
-    /// A client of a tenant; needs [`ServerOptions::multitenant`].
+    /// A client for the given tenant. The server needs [`ServerOptions::multitenant`].
     pub fn tenant(&self, tenant: &str) -> Client {
         self.client().with_tenant(tenant)
     }
 
-    /// Of the public port.
+    /// The base URL of the public port.
     pub fn url(&self) -> String {
         let scheme = if self.options.authorities.is_some() { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{}", self.port)
     }
 
-    /// Where it keeps its data: by default in `data` of the folder it is started in.
+    /// The server's default data folder: `data` in its working directory.
     pub fn data(&self) -> PathBuf {
         self.folder.path().join("data")
     }
 
-    /// Of the running process.
+    /// The process id. Fails if the server is not running.
     pub fn pid(&self) -> anyhow::Result<u32> {
         Ok(self.child.as_ref().context("the server does not run")?.id())
     }
 
-    /// How many files and sockets the process has open.
+    /// The number of files and sockets that the process has open.
     pub fn open_files(&self) -> anyhow::Result<usize> {
         Ok(std::fs::read_dir(format!("/proc/{}/fd", self.pid()?))?.count())
     }
 
-    /// Memory of the process that is backed by pages.
+    /// The resident memory of the process.
     pub fn memory_bytes(&self) -> anyhow::Result<u64> {
         self.status_bytes("VmRSS:")
     }
 
-    /// The most that [`memory_bytes`](Self::memory_bytes) has been.
+    /// The highest value that [`memory_bytes`](Self::memory_bytes) has reached.
     pub fn peak_memory_bytes(&self) -> anyhow::Result<u64> {
         self.status_bytes("VmHWM:")
     }
 
-    /// CPU time of the process so far. Unlike the time of an answer, it does not include waiting for a core.
+    /// The CPU time that the process has used so far. Unlike response time, it does not include waiting for a core.
     pub async fn cpu_time(&self) -> anyhow::Result<Duration> {
         Ok(Duration::from_secs_f64(self.metric("process_cpu_seconds_total").await?))
     }
@@ -372,15 +374,15 @@ impl Server {
         Ok(line.trim().trim_end_matches(" kB").trim().parse::<u64>()? * 1024)
     }
 
-    /// All logs of all starts.
+    /// The server logs of all starts, concatenated.
     pub fn log(&self) -> String {
         (1..=self.starts)
             .filter_map(|n| std::fs::read_to_string(self.folder.path().join(format!("server-{n:03}.log"))).ok())
             .collect()
     }
 
-    /// Log lines that mean trouble: panics, and anything at level ERROR. Style rule 16: an unexpected one fails a test.
-    pub fn troubles(&self) -> Vec<String> {
+    /// The log lines that report a panic or have the level ERROR. A test should fail on any that it does not expect.
+    pub fn logged_errors(&self) -> Vec<String> {
         let bad = |line: &&str| {
             line.contains("panicked at") || line.contains(" ERROR ") || line.contains("\"level\":\"ERROR\"")
         };
@@ -420,7 +422,7 @@ fn run(program: &str, arguments: &[&str], folder: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What every server here is started with.
+/// The flags that every test server gets. Later flags can override them.
 fn base_flags(port: u16, internal_port: u16) -> Vec<String> {
     vec![
         "--target=all".to_owned(),
@@ -431,12 +433,12 @@ fn base_flags(port: u16, internal_port: u16) -> Vec<String> {
     ]
 }
 
-/// The program under test.
+/// The path of the `flamelake` binary under test.
 pub fn binary() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("FLAMELAKE_BIN") {
         return Ok(PathBuf::from(path));
     }
-    // <target>/release/deps/<this test>.
+    // The test binary is `<target>/release/deps/<name>`.
     let test = std::env::current_exe()?;
     let path = test.parent().and_then(Path::parent).context("a test lies in deps/")?.join("flamelake");
     ensure!(path.is_file(), "{} is not there: build it (make test does) or set FLAMELAKE_BIN", path.display());

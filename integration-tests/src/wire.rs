@@ -1,4 +1,4 @@
-//! A TCP proxy on a loopback port: the network between two processes, which a test can cut; for all who connect, or for one of them.
+//! A TCP proxy on a loopback port that simulates the network between processes. A test can cut it for all clients or for a single process.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,36 +12,36 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// What happens to bytes between the two ends.
+/// The state of the network between the two ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
-    /// They arrive.
+    /// Bytes are delivered.
     Up,
-    /// Connections are closed, new ones too.
+    /// Existing and new connections are closed.
     Cut,
-    /// Connections stay and nothing arrives, as behind a firewall that drops packets.
+    /// Connections stay open but nothing is delivered, as behind a firewall that drops packets.
     Silent,
 }
 
-/// Links of a wire.
+/// The link states of one proxy.
 #[derive(Clone, Debug)]
 struct Links {
     all: Link,
-    /// Of single clients, by process id.
-    of: BTreeMap<u32, Link>,
+    /// Overrides of `all` for single clients, by process id.
+    by_pid: BTreeMap<u32, Link>,
 }
 
 impl Links {
-    fn of(&self, client: &Client) -> Link {
-        // Who it is costs a look at all processes, so only where it matters.
-        if self.of.is_empty() {
+    fn for_client(&self, client: &Client) -> Link {
+        // Identifying the client requires a scan of all processes, so avoid it unless there are overrides.
+        if self.by_pid.is_empty() {
             return self.all;
         }
-        client.pid().and_then(|pid| self.of.get(&pid)).copied().unwrap_or(self.all)
+        client.pid().and_then(|pid| self.by_pid.get(&pid)).copied().unwrap_or(self.all)
     }
 }
 
-/// See the module. It ends with this value.
+/// The proxy. Dropping it closes the listener and all connections.
 #[derive(Debug)]
 pub struct Wire {
     address: SocketAddr,
@@ -49,85 +49,85 @@ pub struct Wire {
     task: JoinHandle<()>,
 }
 
-/// Who is at the near end of a connection.
+/// The client of a proxied connection.
 #[derive(Debug)]
 struct Client {
     address: SocketAddr,
-    /// Our end of the connection.
+    /// The proxy's end of the connection.
     wire: SocketAddr,
     pid: OnceLock<Option<u32>>,
 }
 
 impl Client {
     fn pid(&self) -> Option<u32> {
-        // The kernel's table may lack a row while connections come and go.
+        // `/proc/net/tcp` can omit a row while connections are opened and closed, so retry.
         *self.pid.get_or_init(|| (0..TRIES).find_map(|_| process_of(self.address, self.wire)))
     }
 }
 
-/// Looks at the table of sockets.
+/// How often to search the socket table for a connection.
 const TRIES: usize = 5;
 
-/// What one connection sees of the links.
+/// Watches the link state that applies to one connection.
 #[derive(Clone, Debug)]
-struct Seen {
+struct LinkWatcher {
     links: watch::Receiver<Links>,
     client: Arc<Client>,
 }
 
-impl Seen {
-    /// Waits for a link for which this holds; `None` if the wire is gone.
+impl LinkWatcher {
+    /// Waits until the link state satisfies `holds`, and returns it. Returns `None` if the proxy was dropped.
     async fn wait_for(&mut self, holds: impl Fn(Link) -> bool) -> Option<Link> {
         let client = &self.client;
-        self.links.wait_for(|links| holds(links.of(client))).await.map(|links| links.of(client)).ok()
+        self.links.wait_for(|links| holds(links.for_client(client))).await.map(|links| links.for_client(client)).ok()
     }
 }
 
 impl Wire {
-    /// From a free port to `upstream`, `host:port`; up.
+    /// Starts a proxy from a free port to `upstream`, which is given as `host:port`. The link starts as [`Link::Up`].
     pub async fn to(upstream: &str) -> anyhow::Result<Self> {
         Self::on("127.0.0.1:0", upstream).await
     }
 
-    /// From `address` to `upstream`; up.
+    /// Like [`to`](Self::to), but listens on `address`.
     pub async fn on(address: &str, upstream: &str) -> anyhow::Result<Self> {
         let listener = TcpListener::bind(address).await.with_context(|| format!("bind {address}"))?;
         let address = listener.local_addr()?;
-        let up = Links { all: Link::Up, of: BTreeMap::new() };
+        let up = Links { all: Link::Up, by_pid: BTreeMap::new() };
         let (links, upstream) = (watch::Sender::new(up), upstream.to_owned());
-        let of_task = links.clone();
+        let task_links = links.clone();
         let task = tokio::spawn(async move {
             while let Ok((stream, from)) = listener.accept().await {
                 let client = Arc::new(Client { address: from, wire: address, pid: OnceLock::new() });
-                let seen = Seen { links: of_task.subscribe(), client };
-                tokio::spawn(connect(stream, upstream.clone(), seen));
+                let watcher = LinkWatcher { links: task_links.subscribe(), client };
+                tokio::spawn(connect(stream, upstream.clone(), watcher));
             }
         });
         Ok(Self { address, links, task })
     }
 
-    /// `host:port` of its own end.
+    /// The proxy's address as `host:port`.
     pub fn endpoint(&self) -> String {
         self.address.to_string()
     }
 
-    /// Port of its own end.
+    /// The port on which the proxy listens.
     pub fn port(&self) -> u16 {
         self.address.port()
     }
 
-    /// From now on, for all who connect.
+    /// Sets the link state for all clients, and clears the overrides for single processes.
     pub fn set(&self, link: Link) {
-        self.links.send_replace(Links { all: link, of: BTreeMap::new() });
+        self.links.send_replace(Links { all: link, by_pid: BTreeMap::new() });
     }
 
-    /// From now on, for the process with this id alone.
+    /// Sets the link state only for the client with this process id.
     pub fn set_for(&self, client: u32, link: Link) {
         self.links.send_modify(|links| {
             if link == links.all {
-                links.of.remove(&client);
+                links.by_pid.remove(&client);
             } else {
-                links.of.insert(client, link);
+                links.by_pid.insert(client, link);
             }
         });
     }
@@ -140,35 +140,35 @@ impl Drop for Wire {
     }
 }
 
-async fn connect(near: TcpStream, upstream: String, mut seen: Seen) {
-    // Behind a firewall that drops packets nobody knows yet whether the other end is there.
-    if seen.wait_for(|link| link != Link::Silent).await != Some(Link::Up) {
+async fn connect(near: TcpStream, upstream: String, mut watcher: LinkWatcher) {
+    // While packets are dropped, the client must not learn whether the upstream is reachable, so wait before connecting.
+    if watcher.wait_for(|link| link != Link::Silent).await != Some(Link::Up) {
         return;
     }
     let Ok(far) = TcpStream::connect(&upstream).await else { return };
     let _ = (near.set_nodelay(true), far.set_nodelay(true));
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-    tokio::join!(copy(near_in, far_out, seen.clone()), copy(far_in, near_out, seen));
+    tokio::join!(copy(near_in, far_out, watcher.clone()), copy(far_in, near_out, watcher));
 }
 
-async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut seen: Seen) {
+async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut watcher: LinkWatcher) {
     let mut buffer = vec![0; 64 << 10];
     loop {
         let read = tokio::select! {
             biased;
-            _ = seen.wait_for(|link| link == Link::Cut) => return,
+            _ = watcher.wait_for(|link| link == Link::Cut) => return,
             read = from.read(&mut buffer) => read,
         };
         let Ok(count @ 1..) = read else { return };
-        let link = seen.wait_for(|link| link != Link::Silent).await;
+        let link = watcher.wait_for(|link| link != Link::Silent).await;
         if link != Some(Link::Up) || to.write_all(&buffer[..count]).await.is_err() {
             return;
         }
     }
 }
 
-/// The process at the near end of a connection: the kernel's table of sockets tells the inode, and whose file that is. A port of its own end alone
-/// says too little: connections to others may have it too.
+/// Finds the process that owns the client end of a connection. `/proc/net/tcp` gives the socket's inode, and `/proc/<pid>/fd` its owner.
+/// Both ports must match, because connections to other servers can use the same local port.
 fn process_of(near: SocketAddr, far: SocketAddr) -> Option<u32> {
     let table = fs::read_to_string("/proc/net/tcp").ok()?;
     let ends = [near, far].map(|address| format!(":{:04X}", address.port()));
@@ -176,12 +176,12 @@ fn process_of(near: SocketAddr, far: SocketAddr) -> Option<u32> {
     let has_ends = |row: &Vec<&str>| row.iter().skip(1).zip(&ends).all(|(address, end)| address.ends_with(end));
     let row = rows.find(has_ends)?;
     let socket = format!("socket:[{}]", row.get(9)?);
-    let is_its = |pid: &u32| {
+    let owns_socket = |pid: &u32| {
         let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
         files.filter_map(|file| fs::read_link(file.path()).ok()).any(|target| target.as_os_str() == socket.as_str())
     };
     let processes = fs::read_dir("/proc").ok()?.flatten();
-    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(is_its)
+    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(owns_socket)
 }
 
 #[cfg(test)]

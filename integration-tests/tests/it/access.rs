@@ -1,4 +1,5 @@
-//! Who may do what: every kind of caller tries every kind of route, with request tokens and without, on the public and on the admin port.
+//! Access control: every kind of caller tries every kind of route, with and without request tokens, on the public port and on the admin
+//! port.
 
 use std::net::TcpListener;
 use std::process::Command;
@@ -8,7 +9,8 @@ use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, serve
 use flamelake_testkit::free_port;
 use reqwest::{Method, StatusCode};
 
-/// Route and the right that opens it. Those that would end something are asked by GET: whoever may, is told that this is no way to call them.
+/// Each route with the right that it requires. Routes that would stop or remove something are called with GET, so that an authorised caller
+/// is only told that the method is wrong.
 const ROUTES: &[(&str, &str)] = &[
     ("GET /ready", "open"),
     ("GET /healthz", "open"),
@@ -45,10 +47,10 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /ingester/prepare-shutdown", "admin"),
     ("GET /debug/pprof/", "admin"),
 ];
-const OF_OPERATORS: [&str; 2] = ["delete", "admin"];
+const OPERATOR_RIGHTS: [&str; 2] = ["delete", "admin"];
 
-/// Draws a token and gives it with its line.
-fn draw(right: &str) -> anyhow::Result<(String, String)> {
+/// Generates a token. Returns it and its line for the tokens file.
+fn generate_token(right: &str) -> anyhow::Result<(String, String)> {
     let output = Command::new(server::binary()?)
         .args(["token", "--for", "anonymous", "--right", right, "--name", "the tester"])
         .output()?;
@@ -57,7 +59,7 @@ fn draw(right: &str) -> anyhow::Result<(String, String)> {
     Ok((token.to_owned(), line.to_owned()))
 }
 
-async fn ask(base: &str, route: &str, headers: &[(&str, &str)]) -> anyhow::Result<StatusCode> {
+async fn status_of(base: &str, route: &str, headers: &[(&str, &str)]) -> anyhow::Result<StatusCode> {
     let (method, path) = route.split_once(' ').context("method and path")?;
     let http = reqwest::Client::builder().no_proxy().build()?;
     let mut request = http.request(method.parse::<Method>()?, format!("{base}{path}"));
@@ -70,8 +72,8 @@ async fn ask(base: &str, route: &str, headers: &[(&str, &str)]) -> anyhow::Resul
     Ok(request.send().await?.status())
 }
 
-/// Did it come in, whatever it was told then?
-fn is_in(status: StatusCode) -> bool {
+/// Whether the request passed authentication and authorisation, even if it failed later.
+fn is_authorised(status: StatusCode) -> bool {
     status != StatusCode::UNAUTHORIZED && status != StatusCode::FORBIDDEN
 }
 
@@ -81,28 +83,28 @@ async fn each_token_opens_its_routes() -> anyhow::Result<()> {
     let file = folder.path().join("tokens");
     let (mut tokens, mut lines) = (Vec::new(), String::new());
     for right in ["push", "query", "write-settings", "delete", "admin"] {
-        let (token, line) = draw(right)?;
+        let (token, line) = generate_token(right)?;
         lines += &format!("{line}\n");
         tokens.push((token, vec![right]));
     }
-    // As an older release wrote them: they may what they could.
+    // Lines in the format of an older release keep the wider rights that they had in that release.
     for (right, rights) in [("query", vec!["query", "write-settings"]), ("admin", vec!["admin", "delete"])] {
-        let (token, line) = draw(right)?;
+        let (token, line) = generate_token(right)?;
         lines += &format!("{}\n", line.strip_prefix("sha256:").context("the mark of today's lines")?);
         tokens.push((token, rights));
     }
     std::fs::write(&file, lines)?;
     let server = Server::start(ServerOptions::new().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     for (route, right) in ROUTES {
-        let nobody = ask(&server.url(), route, &[]).await?;
-        ensure!(is_in(nobody) == (*right == "open"), "{route} without a token: {nobody}");
+        let nobody = status_of(&server.url(), route, &[]).await?;
+        ensure!(is_authorised(nobody) == (*right == "open"), "{route} without a token: {nobody}");
         for (token, rights) in &tokens {
-            let status = ask(&server.url(), route, &[("authorization", &format!("Bearer {token}"))]).await?;
+            let status = status_of(&server.url(), route, &[("authorization", &format!("Bearer {token}"))]).await?;
             let expected = ["open", "any"].contains(right) || rights.contains(right);
-            ensure!(is_in(status) == expected, "{route} by a token for {rights:?}: {status}");
+            ensure!(is_authorised(status) == expected, "{route} by a token for {rights:?}: {status}");
         }
     }
-    // Each change has its line, with the name of the token.
+    // Every request for a change is logged with the name of its token.
     let log = server.log();
     let line = log.lines().find(|line| line.contains("a change was requested") && line.contains("SettingsService/Set"));
     ensure!(line.is_some_and(|line| line.contains("the tester") && line.contains("127.0.0.1:")), "{line:?}");
@@ -115,15 +117,16 @@ async fn without_tokens_operators_are_on_this_machine() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let open = Server::start(ServerOptions::new().flag("auth.open-admin=true")).await?;
     for (route, right) in ROUTES {
-        let here = ask(&server.url(), route, &[]).await?;
-        ensure!(is_in(here), "{route} from here: {here}");
-        let of_operators = OF_OPERATORS.contains(right);
-        // A proxy on this machine speaks for others; a page that points its own name at this machine is not from here either.
+        let here = status_of(&server.url(), route, &[]).await?;
+        ensure!(is_authorised(here), "{route} from here: {here}");
+        let needs_operator = OPERATOR_RIGHTS.contains(right);
+        // These requests come from loopback but must not count as local. A proxy forwards requests of others, and a foreign `Host`
+        // indicates DNS rebinding.
         for header in [("x-forwarded-for", "192.0.2.7"), ("forwarded", "for=192.0.2.7"), ("host", "profiles.example")] {
-            let there = ask(&server.url(), route, &[header]).await?;
-            ensure!(is_in(there) != of_operators, "{route} with {header:?}: {there}");
-            let there = ask(&open.url(), route, &[header]).await?;
-            ensure!(is_in(there), "{route} with {header:?} and auth.open-admin: {there}");
+            let there = status_of(&server.url(), route, &[header]).await?;
+            ensure!(is_authorised(there) != needs_operator, "{route} with {header:?}: {there}");
+            let there = status_of(&open.url(), route, &[header]).await?;
+            ensure!(is_authorised(there), "{route} with {header:?} and auth.open-admin: {there}");
         }
     }
     Ok(())
@@ -137,10 +140,10 @@ async fn the_admin_port_is_the_operators() -> anyhow::Result<()> {
     let server = Server::start(options.flag("distributor.tenant-metrics-max=2")).await?;
     let admin = format!("http://127.0.0.1:{port}");
     let from_afar = [("x-forwarded-for", "192.0.2.7"), ("x-scope-orgid", "team-a")];
-    for (route, right) in ROUTES.iter().filter(|(_, right)| OF_OPERATORS.contains(right)) {
-        let there = ask(&admin, route, &from_afar).await?;
-        ensure!(is_in(there) && there != StatusCode::NOT_FOUND, "{route} ({right}) on the admin port: {there}");
-        let moved = ask(&server.url(), route, &[]).await?;
+    for (route, right) in ROUTES.iter().filter(|(_, right)| OPERATOR_RIGHTS.contains(right)) {
+        let there = status_of(&admin, route, &from_afar).await?;
+        ensure!(is_authorised(there) && there != StatusCode::NOT_FOUND, "{route} ({right}) on the admin port: {there}");
+        let moved = status_of(&server.url(), route, &[]).await?;
         let expected = [StatusCode::NOT_FOUND, StatusCode::NOT_IMPLEMENTED];
         ensure!(expected.contains(&moved), "{route} on the public port: {moved}");
     }
@@ -170,7 +173,7 @@ async fn only_listed_hosts_are_served() -> anyhow::Result<()> {
         ("localhost", StatusCode::OK),
         ("rebound.example", StatusCode::FORBIDDEN),
     ] {
-        let status = ask(&server.url(), "GET /pyroscope/label-names", &[("host", host)]).await?;
+        let status = status_of(&server.url(), "GET /pyroscope/label-names", &[("host", host)]).await?;
         ensure!(status == expected, "{host}: {status}");
     }
     Ok(())
@@ -180,7 +183,7 @@ async fn only_listed_hosts_are_served() -> anyhow::Result<()> {
 fn a_cluster_with_tokens_wants_certificates_of_its_members() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
-    std::fs::write(&file, draw("query")?.1)?;
+    std::fs::write(&file, generate_token("query")?.1)?;
     let check = |flags: &[&str]| -> anyhow::Result<(bool, String)> {
         let mut command = Command::new(server::binary()?);
         command.arg("--config.check").arg(format!("--auth.tokens-file={}", file.display())).args(flags);
@@ -189,17 +192,17 @@ fn a_cluster_with_tokens_wants_certificates_of_its_members() -> anyhow::Result<(
     };
     ensure!(check(&[])?.0);
     let cluster = "--ring.etcd.endpoints=127.0.0.1:1";
-    let (ok, told) = check(&[cluster])?;
-    ensure!(!ok && told.contains("server.grpc-tls-client-auth") && told.contains("rpc.allow-insecure"), "{told}");
-    let (ok, told) = check(&[cluster, "--rpc.allow-insecure=true"])?;
-    ensure!(ok, "{told}");
+    let (ok, output) = check(&[cluster])?;
+    ensure!(!ok && output.contains("server.grpc-tls-client-auth") && output.contains("rpc.allow-insecure"), "{output}");
+    let (ok, output) = check(&[cluster, "--rpc.allow-insecure=true"])?;
+    ensure!(ok, "{output}");
     Ok(())
 }
 
 #[tokio::test]
 async fn a_process_alone_has_no_internal_port() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    // Nobody else is there either: it could be bound.
+    // Binding succeeds only if nothing listens on the internal port.
     drop(TcpListener::bind(server.internal_endpoint())?);
     let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(server.data())?.permissions());
     ensure!(mode & 0o777 == 0o700, "{mode:o}");

@@ -1,4 +1,4 @@
-//! `flamelake admin`: what operators look at, and a lost catalog rebuilt from the blocks.
+//! `flamelake admin`: the commands that inspect storage, and rebuilding a lost catalog from the blocks.
 
 use std::process::Command;
 
@@ -35,7 +35,7 @@ async fn a_lost_catalog_is_rebuilt_and_damage_is_found() -> anyhow::Result<()> {
     ensure!(!ok && text.contains("tenant"), "{text}");
 
     push_cpu(&server.client(), "a", "main 1", now_ns()).await?;
-    // A clean stop would leave no log.
+    // Kill the server, because a clean shutdown would leave no log to inspect.
     server.kill()?;
     let (ok, text) = admin(&server, "log list")?;
     ensure!(ok && text.contains("all "), "{text}");

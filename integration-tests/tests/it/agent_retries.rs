@@ -1,12 +1,12 @@
-//! Promise: an agent that retries as Grafana Alloy does (docs/compatibility/wire.md#retries-by-agents) tries again what may pass a moment later, and drops
-//! what never will. Which of the two happens is decided by the code of the answer alone.
+//! An agent that retries as Grafana Alloy does (docs/compatibility/wire.md#retries-by-agents) resends pushes that may succeed later, and
+//! drops those that never will. It decides by the error code alone.
 
 use anyhow::ensure;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 
-/// The codes that Alloy's `pyroscope.write` retries; it drops all others at once.
+/// The codes that Alloy's `pyroscope.write` retries. It drops a push immediately on any other code.
 const RETRIED: [&str; 7] =
     ["deadline_exceeded", "unknown", "resource_exhausted", "internal", "unavailable", "data_loss", "aborted"];
 
@@ -20,7 +20,7 @@ fn good() -> PushRequest {
     push_request(&LABELS, vec![(profile(), "")])
 }
 
-/// The code of the refusal.
+/// Sends a push and returns the error code, or `ok`.
 async fn code(server: &Server, request: &PushRequest) -> anyhow::Result<String> {
     let answer = push(&server.client(), request).await?;
     Ok(answer.err().map_or_else(|| "ok".to_owned(), |error| error.code))
@@ -48,13 +48,13 @@ async fn bad_data_is_dropped() -> anyhow::Result<()> {
 #[tokio::test]
 async fn limits_of_a_profile_are_dropped_and_those_of_a_moment_retried() -> anyhow::Result<()> {
     for (flags, wanted) in [
-        // The profile itself is at fault.
+        // The profile itself exceeds a limit, so a retry cannot succeed.
         (&["validation.max-profile-size-bytes=10"][..], "invalid_argument"),
         (&["validation.max-profile-stacktrace-samples=1"], "invalid_argument"),
         (&["validation.max-length-label-value=3"], "invalid_argument"),
-        // Without a tenant nothing will ever be stored.
+        // A push without a tenant can never succeed either.
         (&["auth.multitenancy-enabled=true"], "unauthenticated"),
-        // The next minute may be better.
+        // A rate limit is temporary.
         (
             &["distributor.ingestion-rate-limit-mb=0.00001", "distributor.ingestion-burst-size-mb=0.00001"],
             "resource_exhausted",
@@ -63,7 +63,7 @@ async fn limits_of_a_profile_are_dropped_and_those_of_a_moment_retried() -> anyh
         let server = Server::start(ServerOptions::new().flags(flags.iter().copied())).await?;
         let retried = wanted == "resource_exhausted";
         if retried {
-            // After a pause a profile of any size passes.
+            // The first push after an idle time passes whatever its size, so only the second is rejected.
             ensure!(code(&server, &good()).await? == "ok");
         }
         let code = code(&server, &good()).await?;

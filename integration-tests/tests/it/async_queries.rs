@@ -1,4 +1,4 @@
-//! A query that is answered later says what it would have said now, to its tenant alone, also after a restart.
+//! An asynchronous query returns the same result as a synchronous one. Only its tenant can fetch the result, which survives a restart.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const FORMATS: [&str; 5] = [
     "PROFILE_FORMAT_PPROF",
 ];
 
-async fn started(tenants: &[&str]) -> anyhow::Result<Server> {
+async fn start_server(tenants: &[&str]) -> anyhow::Result<Server> {
     let options = ServerOptions::new().multitenant().flag("query-frontend.async-queries-enabled=true");
     let server = Server::start(options).await?;
     for tenant in tenants {
@@ -27,23 +27,23 @@ async fn started(tenants: &[&str]) -> anyhow::Result<Server> {
     Ok(server)
 }
 
-fn question(format: &str, range: Range) -> Value {
+fn query(format: &str, range: Range) -> Value {
     json!({"profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "format": format})
 }
 
-fn with_async(mut question: Value, id: &str) -> Value {
-    question["async"] = json!({"type": "ASYNC_QUERY_TYPE_FORCE", "requestId": id});
-    question
+fn with_async(mut query: Value, id: &str) -> Value {
+    query["async"] = json!({"type": "ASYNC_QUERY_TYPE_FORCE", "requestId": id});
+    query
 }
 
-async fn submit(client: &Client, question: &Value) -> anyhow::Result<String> {
-    let (status, body) = client.json(METHOD, &with_async(question.clone(), "")).await?;
+async fn submit(client: &Client, query: &Value) -> anyhow::Result<String> {
+    let (status, body) = client.json(METHOD, &with_async(query.clone(), "")).await?;
     ensure!(status == 200 && body["async"]["status"] == "ASYNC_QUERY_STATUS_IN_PROGRESS", "{status} {body}");
     ensure!(body.as_object().is_some_and(|fields| fields.len() == 1), "{body}");
     Ok(body["async"]["requestId"].as_str().context("no id")?.to_owned())
 }
 
-/// The answer without `async`.
+/// Polls until the query has finished, and returns the response without its `async` field.
 async fn result(client: &Client, id: &str) -> anyhow::Result<Value> {
     for _ in 0..600 {
         let (status, mut body) = client.json(METHOD, &with_async(json!({}), id)).await?;
@@ -62,23 +62,23 @@ async fn result(client: &Client, id: &str) -> anyhow::Result<Value> {
 
 #[tokio::test]
 async fn later_is_as_now_in_every_format() -> anyhow::Result<()> {
-    let mut server = started(&["a", "b"]).await?;
+    let mut server = start_server(&["a", "b"]).await?;
     let (a, b, range) = (server.tenant("a"), server.tenant("b"), Range::around_now());
     let mut kept = Vec::new();
     for format in FORMATS {
-        let question = question(format, range);
-        let now = a.json(METHOD, &question).await?.1;
-        let id = submit(&a, &question).await?;
+        let query = query(format, range);
+        let now = a.json(METHOD, &query).await?.1;
+        let id = submit(&a, &query).await?;
         ensure!(result(&a, &id).await? == now, "{format}");
         ensure!(now.as_object().is_some_and(|fields| !fields.is_empty()), "{format}: {now}");
         let (status, body) = b.json(METHOD, &with_async(json!({}), &id)).await?;
         ensure!(status == 404 && body["code"] == "not_found", "{status} {body}");
         kept.push((id, now));
     }
-    let of_b = result(&b, &submit(&b, &question(FORMATS[1], range)).await?).await?;
+    let of_b = result(&b, &submit(&b, &query(FORMATS[1], range)).await?).await?;
     ensure!(of_b.to_string().contains("\"b\"") && !of_b.to_string().contains("\"a\""), "{of_b}");
-    // An id without a type is a question for now.
-    let mut now = question(FORMATS[1], range);
+    // A request with an id but no type is an ordinary synchronous query.
+    let mut now = query(FORMATS[1], range);
     now["async"] = json!({"requestId": kept[0].0});
     ensure!(a.json(METHOD, &now).await?.1 == kept[1].1);
 
@@ -96,15 +96,15 @@ async fn later_is_as_now_in_every_format() -> anyhow::Result<()> {
         answer.flamegraph.is_some_and(|graph| graph.total == 7)
             && answer.r#async.is_some_and(|state| state.status == 2)
     );
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
 #[tokio::test]
 async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
-    let mut server = started(&["a"]).await?;
+    let mut server = start_server(&["a"]).await?;
     let (a, range) = (server.tenant("a"), Range::around_now());
-    let mut wrong = question(FORMATS[1], range);
+    let mut wrong = query(FORMATS[1], range);
     wrong["labelSelector"] = json!("{x=");
     let id = submit(&a, &wrong).await?;
     let error = result(&a, &id).await.unwrap_err().to_string();
@@ -115,7 +115,7 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
     let (status, body) = server.tenant("a|b").json(METHOD, &with_async(wrong, "")).await?;
     ensure!(status == 400 && body["code"] == "invalid_argument", "{status} {body}");
 
-    // What a querier leaves behind that was killed a while ago.
+    // Simulate the file that a querier leaves behind if it was killed long ago.
     server.kill()?;
     let left = "01KAW0Z3ZSXQ8G7X7G2Z0Q3K4M";
     let folder = server.data().join("async-queries").join("a");
@@ -129,8 +129,8 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
 #[tokio::test]
 async fn they_are_off_unless_they_are_on() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let question = question(FORMATS[1], Range::around_now());
-    let (status, body) = server.client().json(METHOD, &with_async(question, "")).await?;
+    let query = query(FORMATS[1], Range::around_now());
+    let (status, body) = server.client().json(METHOD, &with_async(query, "")).await?;
     ensure!(status == 501 && body["code"] == "unimplemented", "{status} {body}");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Request tokens (`docs/security.md`): every protocol and every route asks for them, a token reaches its tenants and its rights and nothing
-//! else, and no token is ever written down.
+//! Request tokens (`docs/security.md`). Every protocol and route requires one, a token grants only its own tenants and rights, and the
+//! server never reveals a token.
 
 use std::path::Path;
 use std::process::Command;
@@ -21,8 +21,8 @@ use serde_json::json;
 const OPEN: [&str; 3] = ["/ready", "/healthz", "/metrics"];
 const ADMIN: [&str; 4] = ["/config", "/ring", "/api/v1/status/config", "/no/such/page"];
 
-/// Draws one with `flamelake token` and adds its line to the file.
-pub(super) fn draw(file: &Path, tenants: &str, rights: &str) -> anyhow::Result<String> {
+/// Generates a token with `flamelake token`, appends its line to the tokens file, and returns the token.
+pub(super) fn generate_token(file: &Path, tenants: &str, rights: &str) -> anyhow::Result<String> {
     let output =
         Command::new(server::binary()?).args(["token", "--for", tenants, "--right", rights, "--name", "x"]).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -42,8 +42,8 @@ fn basic(server: &Server, token: &str) -> Client {
     server.client().with_authorization(&format!("Basic {}", STANDARD.encode(format!("agent:{token}"))))
 }
 
-/// `ok` or the code: of a push and of a query over this protocol.
-async fn both(client: &Client, protocol: Protocol) -> anyhow::Result<[String; 2]> {
+/// Sends a push and a query over this protocol. Returns `ok` or the error code for each.
+async fn push_and_query(client: &Client, protocol: Protocol) -> anyhow::Result<[String; 2]> {
     let labels = [("__name__", "process_cpu"), ("service_name", "auth")];
     let request = push_request(&labels, vec![(cpu_profile("main;a 1", now_ns()), "")]);
     let pushed: Answer<PushResponse> = client.call(protocol, "push.v1.PusherService/Push", &request).await;
@@ -59,9 +59,9 @@ async fn both(client: &Client, protocol: Protocol) -> anyhow::Result<[String; 2]
 async fn every_protocol_and_route_wants_a_token_with_the_right() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
-    let push = draw(&file, "team-a", "push")?;
-    let query = draw(&file, "team-a", "query")?;
-    let admin = draw(&file, "*", "admin")?;
+    let push = generate_token(&file, "team-a", "push")?;
+    let query = generate_token(&file, "team-a", "query")?;
+    let admin = generate_token(&file, "*", "admin")?;
     let server =
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     let nobody = server.client();
@@ -77,17 +77,17 @@ async fn every_protocol_and_route_wants_a_token_with_the_right() -> anyhow::Resu
             (&bearer(&server, &admin), [no, no]),
         ];
         for (row, (client, expected)) in rows.iter().enumerate() {
-            let got = both(client, protocol).await?;
+            let got = push_and_query(client, protocol).await?;
             ensure!(got == *expected, "{protocol:?}, row {row}: {got:?}, not {expected:?}");
         }
     }
-    // What agents and collectors send by plain HTTP.
+    // The routes that agents and collectors use over plain HTTP.
     let seconds = now_ns() / 1_000_000_000;
     let ingest = format!("/ingest?name=auth.cpu&from={seconds}&until={}", seconds + 10);
     for (path, content_type, body, through) in [
         (ingest.as_str(), "", &b"a;b 1\n"[..], 200),
         (&format!("/pyroscope{ingest}"), "", b"a;b 1\n", 200),
-        // Empty, which only who came in is told.
+        // These bodies are empty, so an authorised caller gets 400.
         ("/v1development/profiles", "application/x-protobuf", b"", 400),
         ("/otlp/v1development/profiles", "application/json", b"{}", 400),
     ] {
@@ -124,12 +124,12 @@ async fn every_protocol_and_route_wants_a_token_with_the_right() -> anyhow::Resu
     }
     ensure!(server.metric("flamelake_auth_refused_total").await? > 50.0);
 
-    let told =
+    let output =
         server.log() + &bearer(&server, &admin).get_text("/config").await? + &nobody.get_text("/metrics").await?;
     for token in [&push, &query, &admin] {
-        ensure!(!told.contains(token.as_str()) && !told.contains(&token[4..]), "a token is written down");
+        ensure!(!output.contains(token.as_str()) && !output.contains(&token[4..]), "a token is written down");
     }
-    ensure!(told.contains("tokens-file"), "/config names the file");
+    ensure!(output.contains("tokens-file"), "/config names the file");
     Ok(())
 }
 
@@ -137,9 +137,9 @@ async fn every_protocol_and_route_wants_a_token_with_the_right() -> anyhow::Resu
 async fn a_token_is_its_tenant() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
-    let a = draw(&file, "team-a", "push,query")?;
-    let b = draw(&file, "team-b", "push,query")?;
-    let both = draw(&file, "team-a,team-b", "query")?;
+    let a = generate_token(&file, "team-a", "push,query")?;
+    let b = generate_token(&file, "team-b", "push,query")?;
+    let both = generate_token(&file, "team-a,team-b", "query")?;
     let server =
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     let (a, b, both) = (bearer(&server, &a), bearer(&server, &b), bearer(&server, &both));
@@ -168,7 +168,7 @@ async fn a_token_is_its_tenant() -> anyhow::Result<()> {
 async fn the_file_is_read_again_and_a_broken_one_changes_nothing() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
-    let first = draw(&file, "anonymous", "push,query")?;
+    let first = generate_token(&file, "anonymous", "push,query")?;
     let old = std::fs::read_to_string(&file)?;
     let server = Server::start(ServerOptions::new().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     let answers = async |token: &str| bearer(&server, token).get_status("/pyroscope/label-names").await;
@@ -187,7 +187,7 @@ async fn the_file_is_read_again_and_a_broken_one_changes_nothing() -> anyhow::Re
     ensure!(server.log().contains("auth.tokens-file line 2") && !server.log().contains("flk_pasted"));
 
     std::fs::write(&file, "")?;
-    let second = draw(&file, "anonymous", "query")?;
+    let second = generate_token(&file, "anonymous", "query")?;
     while answers(&second).await? != 200 {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -199,7 +199,7 @@ async fn the_file_is_read_again_and_a_broken_one_changes_nothing() -> anyhow::Re
 async fn the_commands_send_their_token() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
-    let token = draw(&file, "anonymous", "push,query")?;
+    let token = generate_token(&file, "anonymous", "push,query")?;
     let server = Server::start(ServerOptions::new().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     let profile = folder.path().join("cpu.pb.gz");
     std::fs::write(&profile, cpu_profile("main;work 5", now_ns()))?;

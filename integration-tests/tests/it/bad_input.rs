@@ -1,4 +1,5 @@
-//! Promise P5: no input harms the server; each mistake gets its code, its text and its count, and spoils nothing beside it.
+//! Promise P5: no input harms the server. Each invalid input gets the right error code and message, is counted, and does not affect valid
+//! profiles in the same request.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame};
@@ -7,7 +8,7 @@ use flamelake_integration_tests::{RpcError, Server, ServerOptions, cpu_profile, 
 use flamelake_testkit::ProfileBuilder;
 use flamelake_testkit::profile::gzip;
 
-/// What is wrong, more labels, the profile, the reason it is counted under.
+/// A description, extra labels, the profile, and the `reason` under which it must be counted as discarded.
 type Case<'a> = (&'a str, Vec<(&'a str, &'a str)>, Vec<u8>, &'a str);
 
 const LABELS: [(&str, &str); 2] = [("__name__", "process_cpu"), ("service_name", "bad")];
@@ -56,7 +57,7 @@ async fn bad_profiles_are_the_callers_fault() -> anyhow::Result<()> {
     ensure!(error.code == "invalid_argument", "no __name__: {error}");
     ensure!(flame(&server.client(), "{}", Range::around_now()).await?.is_empty(), "something was stored");
     push(&server.client(), &push_request(&LABELS, vec![(good, "")])).await??;
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -76,9 +77,9 @@ async fn good_profiles_beside_bad_ones_are_stored() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_rate_limit_refuses_and_lets_the_next_pass() -> anyhow::Result<()> {
-    // So slow that the second push comes too early on a busy machine, too.
+    // The rate is low enough that the second push exceeds it even on a busy machine.
     let server = Server::start(ServerOptions::new().flag("distributor.ingestion-rate-limit-mb=0.1")).await?;
-    // More than the burst of 2 MiB, less than the size limit of 4 MiB: passes once, and not again at once.
+    // This is larger than the burst of 2 MiB and smaller than the size limit of 4 MiB. It passes once, but not twice in a row.
     let folded: String = (0..2500).map(|i| format!("main;{i:01000} 1\n")).collect();
     push(&server.client(), &push_request(&LABELS, vec![(cpu_profile(&folded, now_ns()), "")])).await??;
     let error = refused(&server, &LABELS, cpu_profile(&folded, now_ns())).await?;
@@ -108,6 +109,6 @@ async fn the_door_refuses_what_is_no_call() -> anyhow::Result<()> {
     let headers = [("content-type", "application/proto"), ("content-encoding", "gzip")];
     ensure!(client.post(path, &headers, vec![1, 2, 3]).await?.0 == 400, "broken gzip");
     ensure!(client.get_status("/ready").await? == 200, "still ready");
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Promise P6: over a store that is slow, fails and loses answers, nothing is lost or doubled, and flushes come through in the end.
+//! Promise P6: with an object store that is slow, fails and loses responses, no profile is lost or counted twice, and flushes eventually
+//! succeed.
 #![expect(clippy::disallowed_methods, reason = "a test outside of the server takes real time")]
 #![expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
 
@@ -12,11 +13,11 @@ use flamelake_testkit::seeded_rng;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-/// How long it runs before each of the kills, and after the last one.
+/// Roughly how long the server runs after each start.
 const LIFE: Duration = Duration::from_secs(5);
 const FLUSHED_WITHIN: Duration = Duration::from_secs(120);
 
-/// A start that meets a fault may give up; a supervisor would try again.
+/// Starts the server with storage faults. A fault can abort the start, so this retries as a supervisor would.
 async fn launch(server: &mut Server, faults: &str, rng: &mut StdRng) -> anyhow::Result<()> {
     for _ in 0..50 {
         let seed = rng.random_range(0..1_000_000);
@@ -41,12 +42,12 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
         let until = Instant::now() + around(&mut rng, LIFE);
         while Instant::now() < until {
             tokio::time::sleep(around(&mut rng, Duration::from_millis(200))).await;
-            // Forced, whatever comes of it.
+            // Force a flush and ignore its status, since it may fail.
             server.client().post_status("/ingester/flush").await?;
         }
         flushes += server.metric("flamelake_ingester_flushes_total").await?;
         failures += server.metric("flamelake_ingester_flush_failures_total").await?;
-        pushers.ledger().account(&server.client()).await?;
+        pushers.ledger().verify(&server.client()).await?;
     }
     println!("flushes {flushes}, failed {failures}");
     ensure!(flushes > 0.0, "no flush came through");
@@ -56,15 +57,15 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
     while server.client().post_status("/ingester/flush").await? >= 300 {
         ensure!(begun.elapsed() < FLUSHED_WITHIN, "no flush came through at the end");
     }
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.kill()?;
     server.set_flags(&[]);
     server.launch().await.context("with a good store again")?;
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.flush().await?;
-    ledger.account_at_rest(&server.client()).await?;
-    let troubles = server.troubles();
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    ledger.verify_at_rest(&server.client()).await?;
+    let logged_errors = server.logged_errors();
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Several processes, one etcd, one bucket: the same answers as of one process, whoever comes and goes.
+//! A cluster of several processes with one etcd and one bucket returns the same results as a single process, while members join and leave.
 #![expect(clippy::print_stdout, clippy::disallowed_methods, reason = "how long it took is worth a line")]
 
 use std::process::Command;
@@ -29,7 +29,7 @@ async fn expect_sum(client: &Client, pushed: i64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Services that fall to different ingesters; each of value 1.
+/// Pushes the value 1 for each of several services, which are spread over the ingesters. Returns the sum.
 async fn push_some(client: &Client, round: usize) -> anyhow::Result<i64> {
     for service in 0..12 {
         push_cpu(client, &format!("svc{service}"), &format!("main;f{round} 1"), now_ns()).await?;
@@ -49,7 +49,7 @@ async fn roles_in_processes_of_their_own_answer_as_one() -> anyhow::Result<()> {
     expect_sum(&query, pushed).await?;
     pushed += push_some(&push, 1).await?;
     expect_sum(&query, pushed).await?;
-    // Every role once in order and once by SIGKILL.
+    // Restart every process once cleanly and once with SIGKILL.
     let names: Vec<String> = cluster.servers().map(|(name, _)| name.to_owned()).collect();
     for (round, name) in names.iter().enumerate() {
         cluster.server(name).restart().await?;
@@ -58,7 +58,7 @@ async fn roles_in_processes_of_their_own_answer_as_one() -> anyhow::Result<()> {
         pushed += push_some(&push, round + 2).await?;
         expect_sum(&query, pushed).await?;
     }
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }
 
 #[tokio::test]
@@ -88,7 +88,7 @@ async fn a_lost_ingester_is_recovered_by_another() -> anyhow::Result<()> {
     let (push, query) = (cluster.client("distributor-0"), cluster.client("querier-0"));
     let pushed = push_some(&push, 0).await?;
     cluster.server("ingester-1").kill()?;
-    // Answers come again once it is no member any more.
+    // Queries succeed again once the killed ingester is no longer a member.
     let begun = std::time::Instant::now();
     while let Err(error) = expect_sum(&query, pushed).await {
         ensure!(begun.elapsed().as_secs() < 60, "no answer without the lost ingester: {error:#}");
@@ -99,17 +99,18 @@ async fn a_lost_ingester_is_recovered_by_another() -> anyhow::Result<()> {
     expect_sum(&query, pushed).await?;
     cluster.server("ingester-1").launch().await?;
     expect_sum(&query, pushed).await?;
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }
 
-/// (did it work, what it said) of `flamelake ring --forget` and more.
+/// Runs `flamelake ring --forget` with more arguments. Returns whether it succeeded, and its output.
 fn forget(url: &str, arguments: &[&str]) -> anyhow::Result<(bool, String)> {
     let output = Command::new(binary()?).args(["ring", "--url", url, "--forget"]).args(arguments).output()?;
-    let told = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    Ok((output.status.success(), told))
+    let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    Ok((output.status.success(), text))
 }
 
-/// A disk is gone with the log on it: the operator is told what that costs, and only with his word does the cluster go on without its ingester.
+/// A disk is lost together with the log on it. The operator is told what will be lost, and the cluster continues without that ingester only
+/// after the operator accepts the loss.
 #[tokio::test]
 async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::prepare("an_ingester_on_a_lost_disk", ServerOptions::new())? else {
@@ -135,10 +136,10 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
     std::fs::remove_dir_all(disk.path())?;
     let begun = Instant::now();
     let refused = loop {
-        let (done, told) = forget(&url, &["ingester-1"])?;
-        ensure!(!done && begun.elapsed().as_secs() < 30, "without a word: {told}");
-        if !told.contains("lives") {
-            break told;
+        let (done, output) = forget(&url, &["ingester-1"])?;
+        ensure!(!done && begun.elapsed().as_secs() < 30, "without a word: {output}");
+        if !output.contains("lives") {
+            break output;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
@@ -146,9 +147,9 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
         ensure!(refused.contains(part), "{refused}");
     }
     ensure!(expect_sum(&query, pushed).await.is_err(), "its rows are not missed");
-    let (done, told) = forget(&url, &["ingester-1", "--accept-loss"])?;
-    ensure!(done && told.contains("is lost"), "{told}");
-    // What lay on the disk alone is gone, what was in blocks is not.
+    let (done, output) = forget(&url, &["ingester-1", "--accept-loss"])?;
+    ensure!(done && output.contains("is lost"), "{output}");
+    // Profiles that were only in the log on that disk are lost. Those in blocks remain.
     pushed -= on_disk_only as i64;
     while let Err(error) = expect_sum(&query, pushed).await {
         ensure!(begun.elapsed().as_secs() < 60, "no answer without the forgotten ingester: {error:#}");
@@ -160,15 +161,16 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
     pushed += push_some(&push, 2).await?;
     expect_sum(&query, pushed).await?;
 
-    // One that it can still come back to, with an empty disk.
+    // The forgotten ingester can still rejoin with an empty disk.
     std::fs::create_dir_all(disk.path())?;
     cluster.server("ingester-1").launch().await?;
     pushed += push_some(&push, 3).await?;
     expect_sum(&query, pushed).await?;
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }
 
-/// `log.url` from the bucket to a disk and back: what was left in the bucket is neither missed nor counted again.
+/// `log.url` changes from the bucket to a disk and back. The log that remained in the bucket is neither reported as damaged nor counted
+/// again.
 #[tokio::test]
 async fn a_log_that_moves_to_a_disk_and_back_is_read_once() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::start("a_log_that_moves", ServerOptions::new(), &ROLES).await? else {
@@ -179,11 +181,11 @@ async fn a_log_that_moves_to_a_disk_and_back_is_read_once() -> anyhow::Result<()
     let on_disk = format!("log.url=file://{}/log", disk.path().display());
     let mut pushed = 0;
     for (round, flags) in [vec![], vec![on_disk], vec![]].iter().enumerate() {
-        // A plain stop leaves in a log on a disk what is in no block yet.
+        // Flush first, because a plain stop leaves rows that are not yet in blocks in a log on disk.
         ensure!(cluster.client("ingester-1").post_status("/ingester/shutdown").await? == 204);
         cluster.server("ingester-1").set_flags(flags);
         cluster.server("ingester-1").restart().await?;
-        // Two segments of the log at least, the first of which goes after a flush.
+        // Write at least two log segments. The first is deleted after the flush.
         for part in 0..3 {
             pushed += push_some(&push, round * 3 + part).await?;
             if part == 0 {
@@ -198,10 +200,10 @@ async fn a_log_that_moves_to_a_disk_and_back_is_read_once() -> anyhow::Result<()
     }
     cluster.server("ingester-1").restart().await?;
     expect_sum(&query, pushed).await?;
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }
 
-/// What operators do before a scale-down (docs/http-api.md#ingesters), on the admin port.
+/// The steps that operators take on the admin port before they scale down (docs/http-api.md#ingesters).
 #[tokio::test]
 async fn an_ingester_is_led_out_by_its_admin_port() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::prepare("an_ingester_is_led_out", ServerOptions::new())? else { return Ok(()) };
@@ -230,5 +232,5 @@ async fn an_ingester_is_led_out_by_its_admin_port() -> anyhow::Result<()> {
     expect_sum(&front, pushed).await?;
     pushed += push_some(&front, 2).await?;
     expect_sum(&front, pushed).await?;
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }

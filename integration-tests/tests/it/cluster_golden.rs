@@ -1,4 +1,5 @@
-//! The recorded answers (`../shared/golden`), asked of a cluster with every role apart and three etcds: the same as of one process.
+//! A cluster with each role in separate processes and three etcd members returns the recorded results of `../shared/golden`, like a single
+//! process.
 
 use flamelake_integration_tests::ServerOptions;
 use flamelake_integration_tests::cluster::Cluster;
@@ -30,13 +31,13 @@ async fn a_cluster_answers_as_recorded() -> anyhow::Result<()> {
     }
 
     golden.push(cluster.server("distributor-0"), async |_| Ok(())).await?;
-    golden.ask(cluster.server("querier-1")).await?;
+    golden.check_queries(cluster.server("querier-1")).await?;
     cluster.flush(&INGESTERS).await?;
-    golden.ask(cluster.server("querier-0")).await?;
+    golden.check_queries(cluster.server("querier-0")).await?;
     let names: Vec<String> = cluster.servers().map(|(name, _)| name.to_owned()).collect();
     for name in names {
         cluster.server(&name).restart().await?;
     }
-    golden.ask(cluster.server("querier-1")).await?;
-    cluster.expect_no_trouble()
+    golden.check_queries(cluster.server("querier-1")).await?;
+    cluster.expect_no_errors()
 }

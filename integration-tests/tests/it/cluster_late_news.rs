@@ -1,4 +1,4 @@
-//! A member can be ready before the other processes have heard of it from etcd. Requests that arrive in between succeed.
+//! A member can be ready before the other processes have learned about it from etcd. Requests that arrive in between succeed.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use flamelake_integration_tests::cluster::{Cluster, Wires};
 use flamelake_integration_tests::wire::Link;
 use flamelake_integration_tests::{ServerOptions, now_ns, push_cpu};
 
-/// For how long a request is under way before etcd is heard again.
+/// How long the request must stay pending before the connection to etcd is restored.
 const DELAY: Duration = Duration::from_millis(300);
 
 #[tokio::test]

@@ -1,4 +1,5 @@
-//! Promises P1, P2 and P6 for a cluster: what was acknowledged is there exactly once, whoever dies, hangs, comes or goes.
+//! Promises P1, P2 and P6 for a cluster: every acknowledged profile is counted exactly once, whichever process dies, hangs, joins or
+//! leaves.
 #![expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 
@@ -25,11 +26,11 @@ pub(crate) const PROCESSES: [(&str, &str); 9] = [
     ("front-0", "distributor,querier"),
     ("front-1", "distributor,querier"),
 ];
-/// Longer than a lease and the time to be forgotten.
-pub(crate) const GONE: Duration = Duration::from_secs(5);
-const BETWEEN: Duration = Duration::from_millis(500);
+/// Long enough for a member to be considered lost: more than `ring.lease-ttl` plus `ring.forget-after`.
+pub(crate) const UNTIL_LOST: Duration = Duration::from_secs(5);
+const MEAN_PAUSE: Duration = Duration::from_millis(500);
 
-/// Blocks are cut and merged all the time, and members count as lost early.
+/// Short intervals, so that blocks are flushed and merged continuously and members are soon considered lost.
 pub(crate) fn options() -> ServerOptions {
     ServerOptions::new().fast_pushes().flags([
         "ingester.flush-interval=1s",
@@ -40,7 +41,7 @@ pub(crate) fn options() -> ServerOptions {
     ])
 }
 
-/// A cluster under load, and the account of it.
+/// A cluster under load, with the ledger of the pushes.
 pub(crate) struct Run {
     pub(crate) cluster: Cluster,
     pushers: Pushers,
@@ -50,38 +51,38 @@ pub(crate) struct Run {
 impl Run {
     async fn start(who: &str) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = Cluster::start(who, options(), &PROCESSES).await? else { return Ok(None) };
-        Ok(Some(Self::over(who, cluster)))
+        Ok(Some(Self::with_cluster(who, cluster)))
     }
 
-    /// Pushes begin. The cluster has `front-0` and `front-1`.
-    pub(crate) fn over(who: &str, cluster: Cluster) -> Self {
-        let pushers = Pushers::over(&[cluster.client("front-0"), cluster.client("front-1")], 0);
+    /// Starts pushing. The cluster must have the processes `front-0` and `front-1`.
+    pub(crate) fn with_cluster(who: &str, cluster: Cluster) -> Self {
+        let pushers = Pushers::start_on(&[cluster.client("front-0"), cluster.client("front-1")], 0);
         Self { cluster, pushers, rng: seeded_rng(who) }
     }
 
-    pub(crate) async fn breathe(&mut self) {
-        tokio::time::sleep(around(&mut self.rng, BETWEEN)).await;
+    pub(crate) async fn wait_briefly(&mut self) {
+        tokio::time::sleep(around(&mut self.rng, MEAN_PAUSE)).await;
     }
 
     fn any(&mut self, of: &[&'static str]) -> &'static str {
         of.choose(&mut self.rng).expect("a list with members")
     }
 
-    /// Acknowledged profiles must be there while clients go on; tells how long nothing could be asked or pushed.
+    /// Checks that queries find all acknowledged profiles and that pushes succeed. Prints how long each took to recover.
     pub(crate) async fn expect_service(&self, what: &str) -> anyhow::Result<()> {
         self.expect_service_at("front-0", what).await
     }
 
-    /// The same with questions to a process by its name.
+    /// Like `expect_service`, but sends the queries to the process `front`.
     pub(crate) async fn expect_service_at(&self, front: &str, what: &str) -> anyhow::Result<()> {
         let (begun, before) = (Instant::now(), self.pushers.ledger().acknowledged());
-        self.pushers.ledger().account(&self.cluster.client(front)).await?;
-        let asked = begun.elapsed();
+        self.pushers.ledger().verify(&self.cluster.client(front)).await?;
+        let query_time = begun.elapsed();
         while self.pushers.ledger().acknowledged() == before {
             ensure!(begun.elapsed() < Duration::from_secs(60), "{what}: pushes are refused for a minute");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        println!("{what}: answers after {asked:?}, pushes after {:?}", begun.elapsed());
+        println!("{what}: answers after {query_time:?}, pushes after {:?}", begun.elapsed());
         Ok(())
     }
 
@@ -89,7 +90,7 @@ impl Run {
         let Self { cluster, pushers, .. } = self;
         let ledger = pushers.stop().await?;
         for front in ["front-0", "front-1"] {
-            ledger.account_at_rest(&cluster.client(front)).await?;
+            ledger.verify_at_rest(&cluster.client(front)).await?;
         }
         Ok(())
     }
@@ -99,13 +100,13 @@ impl Run {
 async fn survives_the_death_of_everybody() -> anyhow::Result<()> {
     let Some(mut run) = Run::start("survives_the_death_of_everybody").await? else { return Ok(()) };
     for (name, _) in PROCESSES {
-        run.breathe().await;
+        run.wait_briefly().await;
         run.cluster.server(name).kill()?;
-        run.breathe().await;
+        run.wait_briefly().await;
         run.cluster.server(name).launch().await?;
         run.expect_service(name).await?;
     }
-    // Two ingesters at once, for long enough to be recovered by the third.
+    // Two ingesters are down at once, for long enough that the third recovers their logs.
     let (a, b) = (INGESTERS[0], INGESTERS[1]);
     run.cluster.server(a).kill()?;
     run.cluster.server(b).kill()?;
@@ -120,9 +121,9 @@ async fn survives_the_death_of_everybody() -> anyhow::Result<()> {
 async fn survives_sleepers() -> anyhow::Result<()> {
     let Some(mut run) = Run::start("survives_sleepers").await? else { return Ok(()) };
     for name in ["ingester-0", "gateway-0", "compactor-0", "front-1", "ingester-1"] {
-        run.breathe().await;
+        run.wait_briefly().await;
         run.cluster.server(name).pause()?;
-        tokio::time::sleep(GONE).await;
+        tokio::time::sleep(UNTIL_LOST).await;
         run.cluster.server(name).resume()?;
         run.expect_service(&format!("{name} woke up")).await?;
     }
@@ -132,19 +133,19 @@ async fn survives_sleepers() -> anyhow::Result<()> {
 #[tokio::test]
 async fn survives_the_loss_of_etcd_and_of_the_bucket() -> anyhow::Result<()> {
     let Some(mut run) = Run::start("survives_the_loss_of_etcd").await? else { return Ok(()) };
-    run.breathe().await;
+    run.wait_briefly().await;
     run.cluster.etcd().kill();
-    tokio::time::sleep(GONE).await;
+    tokio::time::sleep(UNTIL_LOST).await;
     run.expect_service("no etcd").await?;
     run.cluster.etcd().launch();
     run.expect_service("etcd back").await?;
     run.cluster.etcd().wipe();
-    run.breathe().await;
+    run.wait_briefly().await;
     run.cluster.etcd().launch();
     run.expect_service("etcd wiped").await?;
-    run.breathe().await;
+    run.wait_briefly().await;
     run.cluster.s3.kill();
-    tokio::time::sleep(GONE).await;
+    tokio::time::sleep(UNTIL_LOST).await;
     ensure!(run.cluster.s3.launch()?, "the S3 server does not come back");
     run.expect_service("bucket back").await?;
     let victim = run.any(&INGESTERS);
@@ -164,7 +165,7 @@ async fn survives_rolling_restarts_and_scaling() -> anyhow::Result<()> {
     run.cluster.add("ingester-4", "ingester").await?;
     run.expect_service("five ingesters").await?;
     for name in ["ingester-4", "ingester-0", "ingester-2"] {
-        run.breathe().await;
+        run.wait_briefly().await;
         let mut server = run.cluster.take(name).expect("it runs");
         let status = server.stop().await?;
         ensure!(status.success(), "{name} ended with {status}");

@@ -1,4 +1,4 @@
-//! Regressions: a function that costs more is found by `flamelake diff`, and nothing is found where nothing changed.
+//! `flamelake diff` finds a function that has become more expensive, and reports nothing if nothing changed.
 
 use std::process::{Command, Output};
 
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 const SECOND: i64 = 1_000_000_000;
 const PROFILES: i64 = 60;
 
-/// A profile of ten functions, of which `f0` costs `factor` times as much; each varies by some percent.
+/// Folded stacks of ten functions, where the cost of `f0` is multiplied by `factor`. Every cost has up to 5 % of noise.
 fn folded(random: &mut impl rand::Rng, factor: f64) -> String {
     let cost = |number: u32, noise: f64| {
         let factor = if number == 0 { factor } else { 1.0 };
@@ -54,7 +54,7 @@ async fn a_function_that_costs_more_is_found_and_nothing_else() -> anyhow::Resul
         ensure!(changed.status.success(), "{at}: {}", text(&changed));
         let worst = &found["changed"][0];
         ensure!(worst["function"] == "f0" && found["tested"] == 10, "{at}: {found}");
-        // A tenth more of 0.5 / 2.02: 24.8 % become 26.6 %.
+        // The share of `f0` is 0.5 / 2.02. A 10 % higher cost raises it from 24.8 % to 26.6 %.
         let grew = worst["change"].as_f64().unwrap_or_default();
         ensure!((0.015..0.022).contains(&grew), "{at}: {found}");
         ensure!(

@@ -1,5 +1,5 @@
-//! Damage on disk: whatever file of a tenant or a log is changed, cut or gone, the server starts, says what it leaves out, and answers with
-//! all the rest (docs/formats/damage.md).
+//! Damage on disk: if any file of a tenant or a log is corrupted, truncated or deleted, the server still starts, reports what it leaves
+//! out, and serves the rest (docs/formats/damage.md).
 #![expect(clippy::print_stdout, reason = "which damage was done is what a reader of the test wants to see")]
 
 use std::collections::BTreeSet;
@@ -15,20 +15,20 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 
-/// Flushes of the data set; each is a block of [`FRAMES`] frames of its own.
+/// The number of flushes in the data set. Each creates a block with [`FRAMES`] unique stack frames.
 const BLOCKS: usize = 5;
 const FRAMES: usize = 4;
-/// Frames in the log alone, a segment each.
+/// The number of profiles that are only in the log, each in its own segment.
 const LOGGED: usize = 12;
 
 fn options() -> ServerOptions {
     ServerOptions::new().flags(["catalog.checkpoint-every=2", "compactor.cleanup-interval=1h"])
 }
 
-/// A folder with some blocks, a catalog and a log of a server that was killed.
+/// The data folder of a killed server, with several blocks, a catalog and a log.
 struct DataSet {
     folder: tempfile::TempDir,
-    /// Folders of blocks below `tenants/anonymous/blocks`, in order of time, with their frames.
+    /// Each block's folder name under `tenants/anonymous/blocks` and its stack frames, oldest block first.
     blocks: Vec<(String, BTreeSet<String>)>,
     logged: BTreeSet<String>,
 }
@@ -64,7 +64,7 @@ impl DataSet {
         self.blocks.iter().flat_map(|(_, frames)| frames).chain(&self.logged).cloned().collect()
     }
 
-    /// A server that has not been started, on a copy.
+    /// Prepares a server on a copy of the data, without starting it.
     fn server(&self) -> anyhow::Result<Server> {
         let server = Server::prepare(options())?;
         copy_folder(self.folder.path(), &server.data())?;
@@ -73,17 +73,17 @@ impl DataSet {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Harm {
+enum Damage {
     Flip,
     Cut,
     Remove,
 }
 
-impl Harm {
+impl Damage {
     const ALL: [Self; 3] = [Self::Flip, Self::Cut, Self::Remove];
 
-    /// A flip or cut lies in the first `used` bytes.
-    fn befall(self, file: &Path, used: usize, rng: &mut StdRng) -> anyhow::Result<()> {
+    /// Damages a file. A bit flip or truncation happens within its first `used` bytes.
+    fn apply(self, file: &Path, used: usize, rng: &mut StdRng) -> anyhow::Result<()> {
         let mut bytes = fs::read(file).with_context(|| file.display().to_string())?;
         match self {
             Self::Flip => bytes[rng.random_range(used / 4..used)] ^= 1 << rng.random_range(0..8),
@@ -94,7 +94,7 @@ impl Harm {
     }
 }
 
-/// Frames in a flame graph of everything, and what the answer says it leaves out.
+/// Queries a flame graph of all data. Returns its stack frames and, if the result is partial, the note on what is left out.
 async fn frames(server: &Server) -> anyhow::Result<(BTreeSet<String>, Option<String>)> {
     let range = Range::around_now();
     let request = json!({
@@ -109,7 +109,7 @@ async fn frames(server: &Server) -> anyhow::Result<(BTreeSet<String>, Option<Str
     Ok((names, partial))
 }
 
-/// The whole profile, which reads every table.
+/// Queries a merged pprof, which reads every table. Returns the note on what is left out, if any.
 async fn pprof(server: &Server) -> anyhow::Result<Option<String>> {
     let range = Range::around_now();
     let request = json!({ "profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms });
@@ -119,8 +119,8 @@ async fn pprof(server: &Server) -> anyhow::Result<Option<String>> {
     Ok(partial)
 }
 
-/// Takes new profiles, flushes them, survives a restart, and never panics.
-async fn goes_on(server: &mut Server) -> anyhow::Result<()> {
+/// Checks that the server accepts and flushes new profiles, survives a restart, and has not panicked.
+async fn expect_recovery(server: &mut Server) -> anyhow::Result<()> {
     push_cpu(&server.client(), "after", "main;after 1", now_ns()).await?;
     server.flush().await?;
     server.restart().await?;
@@ -131,8 +131,8 @@ async fn goes_on(server: &mut Server) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An answer has all frames, or says that it is partial and lacks nothing but `at_stake`.
-fn judge(
+/// Checks that a result has all frames, or else is marked as partial and lacks only frames of `at_stake`.
+fn check_losses(
     set: &DataSet,
     found: &BTreeSet<String>,
     partial: Option<&str>,
@@ -160,31 +160,32 @@ async fn each_file_of_a_block() -> anyhow::Result<()> {
     let mut rng = seeded_rng("each_file_of_a_block");
     let set = DataSet::new().await?;
     for file in BLOCK_FILES {
-        for harm in Harm::ALL {
+        for damage in Damage::ALL {
             for warm in [false, true] {
                 let (block, at_stake) = &set.blocks[rng.random_range(0..BLOCKS)];
-                println!("{file} {harm:?} {}", if warm { "of a running server" } else { "of a stopped one" });
+                println!("{file} {damage:?} {}", if warm { "of a running server" } else { "of a stopped one" });
                 let mut server = set.server()?;
                 let path = server.data().join("tenants/anonymous/blocks").join(block).join(file);
                 let used = fs::metadata(&path)?.len() as usize;
                 if warm {
                     server.launch().await?;
                     if rng.random_bool(0.5) {
-                        judge(&set, &frames(&server).await?.0, None, &BTreeSet::new())?;
+                        check_losses(&set, &frames(&server).await?.0, None, &BTreeSet::new())?;
                     }
                 }
-                harm.befall(&path, used, &mut rng)?;
+                damage.apply(&path, used, &mut rng)?;
                 if !warm {
                     server.launch().await?;
                 }
                 let (found, partial) = frames(&server).await?;
-                judge(&set, &found, partial.as_deref(), at_stake)?;
-                let whole = pprof(&server).await?;
+                check_losses(&set, &found, partial.as_deref(), at_stake)?;
+                let pprof_note = pprof(&server).await?;
                 if !warm {
-                    // Every table is read for a profile; a flip may lie where nothing is read, such as the indexes of pages.
-                    ensure!(harm == Harm::Flip || whole.is_some(), "no word about it");
+                    // A pprof query reads every table, so it must notice the damage. Only a bit flip may hit bytes that are never read,
+                    // such as page indexes.
+                    ensure!(damage == Damage::Flip || pprof_note.is_some(), "no word about it");
                 }
-                for note in [partial, whole].into_iter().flatten() {
+                for note in [partial, pprof_note].into_iter().flatten() {
                     ensure!(note.contains(block.as_str()), "{note} does not name {block}");
                     ensure!(server.log().contains(block.as_str()), "the log does not name {block}");
                     ensure!(
@@ -193,16 +194,16 @@ async fn each_file_of_a_block() -> anyhow::Result<()> {
                     );
                     ensure!(server.metric("flamelake_querier_partial_answers_total").await? > 0.0, "not counted");
                 }
-                goes_on(&mut server).await.with_context(|| format!("{file} {harm:?} {warm}"))?;
+                expect_recovery(&mut server).await.with_context(|| format!("{file} {damage:?} {warm}"))?;
                 let (found, partial) = frames(&server).await?;
-                judge(&set, &found, partial.as_deref(), at_stake)?;
+                check_losses(&set, &found, partial.as_deref(), at_stake)?;
             }
         }
     }
     Ok(())
 }
 
-/// What a commit or a checkpoint said can be told from the blocks: nothing is lost, and nothing needs to be said.
+/// The content of a commit or checkpoint can be reconstructed from the blocks, so nothing is lost and results are not partial.
 #[tokio::test]
 async fn each_object_of_a_catalog() -> anyhow::Result<()> {
     let mut rng = seeded_rng("each_object_of_a_catalog");
@@ -212,10 +213,10 @@ async fn each_object_of_a_catalog() -> anyhow::Result<()> {
     ensure!(objects.len() >= BLOCKS + 2, "{objects:?}");
     for object in &objects {
         let object = object.strip_prefix(set.folder.path())?;
-        for harm in Harm::ALL {
+        for damage in Damage::ALL {
             for warm in [false, true] {
                 println!(
-                    "{} {harm:?} {}",
+                    "{} {damage:?} {}",
                     object.display(),
                     if warm { "of a running server" } else { "of a stopped one" }
                 );
@@ -225,18 +226,18 @@ async fn each_object_of_a_catalog() -> anyhow::Result<()> {
                 }
                 let path = server.data().join(object);
                 if !path.is_file() {
-                    continue; // A start may have swept it.
+                    continue; // The server may have deleted it at startup.
                 }
-                harm.befall(&path, fs::metadata(&path)?.len() as usize, &mut rng)?;
+                damage.apply(&path, fs::metadata(&path)?.len() as usize, &mut rng)?;
                 if !warm {
                     server.launch().await?;
                 }
                 let (found, partial) = frames(&server).await?;
-                judge(&set, &found, partial.as_deref(), &BTreeSet::new())?;
+                check_losses(&set, &found, partial.as_deref(), &BTreeSet::new())?;
                 ensure!(partial.is_none(), "{partial:?}");
-                goes_on(&mut server).await?;
+                expect_recovery(&mut server).await?;
                 let (found, partial) = frames(&server).await?;
-                judge(&set, &found, partial.as_deref(), &BTreeSet::new())?;
+                check_losses(&set, &found, partial.as_deref(), &BTreeSet::new())?;
                 ensure!(partial.is_none(), "{partial:?}");
             }
         }
@@ -244,7 +245,7 @@ async fn each_object_of_a_catalog() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// All checkpoints and the commits they stand for at once.
+/// All checkpoints and all commits except the last are deleted at once.
 #[tokio::test]
 async fn a_catalog_of_which_only_the_end_is_left() -> anyhow::Result<()> {
     let set = DataSet::new().await?;
@@ -257,15 +258,15 @@ async fn a_catalog_of_which_only_the_end_is_left() -> anyhow::Result<()> {
     }
     server.launch().await?;
     let (found, partial) = frames(&server).await?;
-    judge(&set, &found, partial.as_deref(), &BTreeSet::new())?;
+    check_losses(&set, &found, partial.as_deref(), &BTreeSet::new())?;
     ensure!(server.metric("flamelake_catalog_damaged_objects_total").await? > 0.0, "not counted");
-    goes_on(&mut server).await
+    expect_recovery(&mut server).await
 }
 
-/// The rows of a log that was flushed are in a block whose commit was the last one: without it, only the log is missing it.
+/// The last commit is damaged after the log that it covers has been deleted. The block of that commit is then the only copy of those rows.
 #[tokio::test]
 async fn the_last_commit_when_its_log_is_gone() -> anyhow::Result<()> {
-    for harm in Harm::ALL {
+    for damage in Damage::ALL {
         let mut rng = seeded_rng("the_last_commit_when_its_log_is_gone");
         let set = DataSet::new().await?;
         let mut server = set.server()?;
@@ -278,20 +279,20 @@ async fn the_last_commit_when_its_log_is_gone() -> anyhow::Result<()> {
         }
         let is_commit = |path: &&PathBuf| !path.to_string_lossy().contains("checkpoints");
         let last = commits.iter().rfind(is_commit).context("a commit")?;
-        // A checkpoint at this version would know all of it.
+        // Remove any checkpoint of this version, because it would make the commit redundant.
         let _ = fs::remove_file(last.with_file_name("checkpoints").join(last.file_name().context("a name")?));
-        println!("{} {harm:?}", last.display());
-        harm.befall(last, fs::metadata(last)?.len() as usize, &mut rng)?;
+        println!("{} {damage:?}", last.display());
+        damage.apply(last, fs::metadata(last)?.len() as usize, &mut rng)?;
         server.launch().await?;
         let (found, partial) = frames(&server).await?;
-        judge(&set, &found, partial.as_deref(), &BTreeSet::new())?;
-        goes_on(&mut server).await?;
-        judge(&set, &frames(&server).await?.0, None, &BTreeSet::new())?;
+        check_losses(&set, &found, partial.as_deref(), &BTreeSet::new())?;
+        expect_recovery(&mut server).await?;
+        check_losses(&set, &frames(&server).await?.0, None, &BTreeSet::new())?;
     }
     Ok(())
 }
 
-/// Offsets of the records of a log file, and where the last one ends.
+/// The offsets of the records in a log file, followed by the end of the last one.
 fn records(bytes: &[u8]) -> Vec<usize> {
     let mut at: Vec<usize> =
         bytes.windows(4).enumerate().filter(|(_, window)| *window == b"FLJS").map(|(at, _)| at).collect();
@@ -315,7 +316,7 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
             bytes[at] ^= 0x10;
             fs::write(&log, &bytes)
         };
-        // How many frames may be lost, and whether the log can know: behind its end nobody can tell what was there.
+        // How many profiles may be lost, and whether the server can detect the loss. It cannot know what came after the last intact record.
         let (lost_max, is_known) = match place {
             "a record in the middle" => {
                 flip(middle)?;
@@ -345,7 +346,7 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
             let kept = files(&server.data().join("log/damaged"))?;
             ensure!(kept.len() == 1, "the damaged file is kept: {kept:?}");
         }
-        goes_on(&mut server).await.with_context(|| place.to_owned())?;
+        expect_recovery(&mut server).await.with_context(|| place.to_owned())?;
         if found.len() + lost != set.all().len() {
             bail!("{place}: {found:?}");
         }
@@ -353,7 +354,7 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The first file of a log goes once it is covered; one that goes before is missed.
+/// The first file of a log is normally deleted once blocks cover it. If it disappears earlier, the server reports the loss.
 #[tokio::test]
 async fn the_first_file_of_a_log() -> anyhow::Result<()> {
     let mut server = Server::start(options().flag("log.file-bytes=4KiB")).await?;
@@ -372,5 +373,5 @@ async fn the_first_file_of_a_log() -> anyhow::Result<()> {
     ensure!(partial.is_some_and(|note| note.contains("log all/")), "no word about it");
     ensure!(found.iter().any(|name| name.starts_with("f39_")), "{found:?}");
     ensure!(server.metric("flamelake_ingester_log_damage_total").await? == 1.0, "not counted");
-    goes_on(&mut server).await
+    expect_recovery(&mut server).await
 }

@@ -1,5 +1,5 @@
-//! Profiles of addresses: pushed before the binary is uploaded, shown with the names that `addr2line -i` gives afterwards; for C, C++, Rust and Go, with
-//! debug information, with symbols only, and with a separate debug file.
+//! Profiles that contain only addresses get the names that `addr2line -i` prints, even if the binary is uploaded after the push. This
+//! covers C, C++, Rust and Go, and binaries with debug information, with only symbols, or with a separate debug file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,18 +17,18 @@ use flamelake_testkit::tools;
 use prost::Message as _;
 use serde_json::{Value, json};
 
-/// Of one binary, spread over its functions.
+/// The maximum number of addresses tested per binary. They are spread over its functions.
 const ADDRESSES: usize = 300;
 
-/// Linker's name, base name of the file, line; innermost first.
+/// The linkage name, file base name and line of each frame at an address, innermost first.
 pub(crate) type Frames = Vec<(String, String, i64)>;
 
 fn run(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str], folder: &Path) -> anyhow::Result<String> {
     let program = program.as_ref();
     let output = Command::new(program).args(arguments).current_dir(folder).output();
     let output = output.with_context(|| program.display().to_string())?;
-    let told = format!("{program:?} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "{told}");
+    let printed = format!("{program:?} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success(), "{printed}");
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn build_id(file: &Path) -> anyhow::Result<String> {
     Ok(id.context("no build id")?.to_owned())
 }
 
-/// Addresses in the functions of the program's own code.
+/// Returns a sample of addresses within the functions whose names contain `own`.
 pub(crate) fn addresses(file: &Path, own: &str) -> anyhow::Result<Vec<u64>> {
     let listed = run("nm", &["--defined-only", "-S", &file.display().to_string()], Path::new("/"))?;
     let mut out = Vec::new();
@@ -59,14 +59,15 @@ pub(crate) fn addresses(file: &Path, own: &str) -> anyhow::Result<Vec<u64>> {
     Ok(out.into_iter().step_by(step).collect())
 }
 
-/// What binutils say: a line of a name and a line of a place for each frame; an address with `0x` begins the next one.
+/// Runs `addr2line`. It prints each address on a line that starts with `0x`, followed by two lines per frame: the name and the source
+/// position.
 fn addr2line(file: &Path, addresses: &[u64]) -> anyhow::Result<BTreeMap<u64, Frames>> {
     let mut arguments =
         vec!["-a".to_owned(), "-i".to_owned(), "-f".to_owned(), "-e".to_owned(), file.display().to_string()];
     arguments.extend(addresses.iter().map(|address| format!("{address:#x}")));
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let told = run("addr2line", &arguments, Path::new("/"))?;
-    let (mut out, mut lines) = (BTreeMap::new(), told.lines().peekable());
+    let printed = run("addr2line", &arguments, Path::new("/"))?;
+    let (mut out, mut lines) = (BTreeMap::new(), printed.lines().peekable());
     while let Some(line) = lines.next() {
         let address = u64::from_str_radix(line.strip_prefix("0x").context("an address")?, 16)?;
         let mut frames = Frames::new();
@@ -82,7 +83,7 @@ fn addr2line(file: &Path, addresses: &[u64]) -> anyhow::Result<BTreeMap<u64, Fra
     Ok(out)
 }
 
-/// A profile of one sample an address, as a profiler without symbols sends it.
+/// Builds a profile with one sample per address, as a profiler without symbols would send it.
 pub(crate) fn profile(name: &str, id: &str, addresses: &[u64], mapping: (u64, u64, u64)) -> Vec<u8> {
     let mut strings: Vec<String> = vec![String::new()];
     let mut text = |text: &str| {
@@ -117,8 +118,8 @@ pub(crate) async fn push_native(server: &Server, service: &str, profile: Vec<u8>
     Ok(push(&server.client(), &push_request(&labels, vec![(profile, "")])).await??)
 }
 
-/// Frames by address, from the merged pprof.
-pub(crate) async fn shown(server: &Server, service: &str) -> anyhow::Result<BTreeMap<u64, Frames>> {
+/// Queries the merged pprof of a service and returns the frames at each address.
+pub(crate) async fn query_frames(server: &Server, service: &str) -> anyhow::Result<BTreeMap<u64, Frames>> {
     let Range { start_ms, end_ms } = Range::around_now();
     let request = SelectMergeProfileRequest {
         profile_type_id: CPU.to_owned(),
@@ -146,8 +147,8 @@ fn upload(server: &Server, file: &Path) -> anyhow::Result<String> {
     run(binary()?, &["debuginfo", "upload", "--url", &url, &file.display().to_string()], Path::new("/"))
 }
 
-/// Builds, or says which compiler is missing.
-pub(crate) fn built(who: &str, folder: &Path, language: &str) -> anyhow::Result<Option<PathBuf>> {
+/// Compiles the sample program in `language`. If the compiler is missing, reports a skip and returns `None`.
+pub(crate) fn compile(who: &str, folder: &Path, language: &str) -> anyhow::Result<Option<PathBuf>> {
     let (file, sources) = (folder.join(language), sources());
     let (out, source) = (file.display().to_string(), |name: &str| sources.join(name).display().to_string());
     let (compiler, arguments) = match language {
@@ -163,24 +164,24 @@ pub(crate) fn built(who: &str, folder: &Path, language: &str) -> anyhow::Result<
     Ok(Some(file))
 }
 
-/// Pushed first, uploaded later, then flushed into a block: the same names as binutils'.
+/// Pushes a profile, then uploads its binary, and checks that the names match those of binutils, both before and after a flush.
 async fn late_upload(language: &str, own: &str) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    let Some(file) = built("late_upload", folder.path(), language)? else { return Ok(()) };
+    let Some(file) = compile("late_upload", folder.path(), language)? else { return Ok(()) };
     let (id, at) = (build_id(&file)?, addresses(&file, own)?);
     let expected = addr2line(&file, &at)?;
     ensure!(expected.values().any(|frames| frames.len() > 1), "nothing was inlined: the test asks too little");
     let server = Server::start(ServerOptions::new()).await?;
     push_native(&server, language, profile(language, &id, &at, (0, 0, 0))).await?;
-    ensure!(shown(&server, language).await?.values().all(Vec::is_empty), "names from nowhere");
-    let told = upload(&server, &file)?;
-    ensure!(told.ends_with("uploaded\n"), "{told}");
+    ensure!(query_frames(&server, language).await?.values().all(Vec::is_empty), "names from nowhere");
+    let printed = upload(&server, &file)?;
+    ensure!(printed.ends_with("uploaded\n"), "{printed}");
     ensure!(upload(&server, &file)?.contains("there already"));
     for flushed in [false, true] {
         if flushed {
             server.flush().await?;
         }
-        let shown = shown(&server, language).await?;
+        let shown = query_frames(&server, language).await?;
         let same = expected.iter().filter(|(address, frames)| shown.get(*address) == Some(*frames)).count();
         let other = expected.iter().find(|(address, frames)| shown.get(*address) != Some(*frames));
         ensure!(
@@ -193,7 +194,7 @@ async fn late_upload(language: &str, own: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Cost of each function by itself and with everything that it calls, of a sample an address.
+/// The self and total cost of each function whose name contains `own`, given one sample per address.
 fn costs(frames: &BTreeMap<u64, Frames>, own: &str) -> BTreeMap<String, (i64, i64)> {
     let mut costs: BTreeMap<String, (i64, i64)> = BTreeMap::new();
     for frames in frames.values() {
@@ -207,9 +208,13 @@ fn costs(frames: &BTreeMap<u64, Frames>, own: &str) -> BTreeMap<String, (i64, i6
     costs
 }
 
-/// The functions whose names contain `own`: by the index, with their service and files; and by functions over time; each with
-/// what they cost of so many samples.
-async fn indexed(server: &Server, own: &str, samples: usize) -> anyhow::Result<[BTreeMap<String, (i64, i64)>; 2]> {
+/// Queries the self and total cost of the functions whose names contain `own`, from the function index and from the function time series.
+/// The index returns shares, which are multiplied by `samples`.
+async fn query_function_costs(
+    server: &Server,
+    own: &str,
+    samples: usize,
+) -> anyhow::Result<[BTreeMap<String, (i64, i64)>; 2]> {
     let client = server.client();
     let get = async |path: String| anyhow::Ok(serde_json::from_str::<Value>(&client.get_text(&path).await?)?);
     let range = "from=now-1h&limit=200";
@@ -235,24 +240,25 @@ async fn indexed(server: &Server, own: &str, samples: usize) -> anyhow::Result<[
     Ok([index, series])
 }
 
-/// Nothing before the binary is there; then what `addr2line` says, from memory, from a block, and after a restart.
+/// No function is found before the binary is uploaded. Afterwards the results match `addr2line`: from memory, from a block, and after a
+/// restart.
 #[tokio::test]
 async fn functions_of_addresses_are_found_once_their_binary_is_there() -> anyhow::Result<()> {
     const OWN: &str = "flame_";
     let folder = tempfile::tempdir()?;
     let who = "functions_of_addresses_are_found_once_their_binary_is_there";
-    let Some(file) = built(who, folder.path(), "c")? else { return Ok(()) };
+    let Some(file) = compile(who, folder.path(), "c")? else { return Ok(()) };
     let (id, at) = (build_id(&file)?, addresses(&file, OWN)?);
     let expected = costs(&addr2line(&file, &at)?, OWN);
     ensure!(expected.len() > 2, "the test asks too little: {expected:?}");
     let mut server = Server::start(ServerOptions::new()).await?;
     push_native(&server, "native", profile("c", &id, &at, (0, 0, 0))).await?;
-    for names in indexed(&server, OWN, at.len()).await? {
+    for names in query_function_costs(&server, OWN, at.len()).await? {
         ensure!(names.is_empty(), "names from nowhere: {names:?}");
     }
     upload(&server, &file)?;
     for place in ["memory", "a block", "a block after a restart"] {
-        let [index, series] = indexed(&server, OWN, at.len()).await?;
+        let [index, series] = query_function_costs(&server, OWN, at.len()).await?;
         ensure!(series == expected, "{place}: {series:?} over time, not {expected:?}");
         ensure!(index == expected, "{place}: {index:?} in the index, not {expected:?}");
         match place {
@@ -278,11 +284,11 @@ async fn rust_has_the_names_of_addr2line() -> anyhow::Result<()> {
     late_upload("rust", "flame").await
 }
 
-/// Binutils of today do not know what Go writes, so the source is what it is compared with.
+/// Current binutils cannot read Go's debug information, so this test compares with the source file instead.
 #[tokio::test]
 async fn go_has_the_lines_of_its_source() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    let Some(file) = built("go_has_the_lines_of_its_source", folder.path(), "go")? else { return Ok(()) };
+    let Some(file) = compile("go_has_the_lines_of_its_source", folder.path(), "go")? else { return Ok(()) };
     let (id, at) = (build_id(&file)?, addresses(&file, "main.sum")?);
     let server = Server::start(ServerOptions::new()).await?;
     upload(&server, &file)?;
@@ -290,7 +296,7 @@ async fn go_has_the_lines_of_its_source() -> anyhow::Result<()> {
     let source = fs::read_to_string(sources().join("hot.go"))?;
     let line_of = |text: &str| source.lines().position(|line| line.contains(text)).map(|at| at as i64 + 1);
     let (mix, sum) = (line_of("func (m *mixer)").context("mix")?, line_of("func sum").context("sum")?);
-    let shown = shown(&server, "go").await?;
+    let shown = query_frames(&server, "go").await?;
     for frames in shown.values() {
         let (name, file, line) = frames.last().context("no frame")?;
         ensure!(name == "main.sum" && file == "hot.go" && (sum..sum + 7).contains(line), "{frames:?}");
@@ -302,11 +308,11 @@ async fn go_has_the_lines_of_its_source() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a process says of itself: (address of its function, start, limit and offset of the mapping).
+/// Runs the program, which prints the address of one of its functions and the start, limit and offset of its mapping.
 fn own_mapping(file: &Path) -> anyhow::Result<(u64, (u64, u64, u64))> {
-    let told = run(file, &[], Path::new("/"))?;
-    let numbers: Result<Vec<u64>, _> = told.split_whitespace().map(|hex| u64::from_str_radix(hex, 16)).collect();
-    let [address, start, limit, offset] = numbers?[..] else { anyhow::bail!("{told}") };
+    let printed = run(file, &[], Path::new("/"))?;
+    let numbers: Result<Vec<u64>, _> = printed.split_whitespace().map(|hex| u64::from_str_radix(hex, 16)).collect();
+    let [address, start, limit, offset] = numbers?[..] else { anyhow::bail!("{printed}") };
     Ok((address, (start, limit, offset)))
 }
 
@@ -314,7 +320,7 @@ fn own_mapping(file: &Path) -> anyhow::Result<(u64, (u64, u64, u64))> {
 async fn stripped_binaries_have_the_names_of_what_was_kept() -> anyhow::Result<()> {
     let who = "stripped_binaries_have_the_names_of_what_was_kept";
     let folder = tempfile::tempdir()?;
-    let Some(file) = built(who, folder.path(), "c")? else { return Ok(()) };
+    let Some(file) = compile(who, folder.path(), "c")? else { return Ok(()) };
     let (id, folder) = (build_id(&file)?, folder.path());
     run("objcopy", &["--only-keep-debug", "c", "c.debug"], folder)?;
     run("objcopy", &["--strip-debug", "c", "c.symbols"], folder)?;
@@ -325,7 +331,7 @@ async fn stripped_binaries_have_the_names_of_what_was_kept() -> anyhow::Result<(
         let server = Server::start(ServerOptions::new()).await?;
         push_native(&server, "c", profile("c", &id, &[address, mapping.0 + 1], mapping)).await?;
         upload(&server, &folder.join(kept))?;
-        let shown = shown(&server, "c").await?;
+        let shown = query_frames(&server, "c").await?;
         ensure!(name(&shown[&address]) == ["flame_own_address"], "{kept}: {shown:?}");
         ensure!((shown[&address][0].2 > 0) == has_lines, "{kept}: {shown:?}");
         let other = &shown[&(mapping.0 + 1)];
@@ -334,7 +340,7 @@ async fn stripped_binaries_have_the_names_of_what_was_kept() -> anyhow::Result<(
             "{kept}: an address that the table does not hold has a name all the same: {shown:?}"
         );
     }
-    // Nothing to learn from.
+    // A fully stripped binary has no names to offer, so its upload is rejected.
     let server = Server::start(ServerOptions::new()).await?;
     let refused = upload(&server, &folder.join("c.stripped"));
     ensure!(refused.is_err_and(|error| error.to_string().contains("neither debug information nor function symbols")));
@@ -391,7 +397,7 @@ async fn uploads_keep_to_their_protocol() -> anyhow::Result<()> {
 #[tokio::test]
 async fn a_binary_under_another_name_is_refused() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    let Some(file) = built("a_binary_under_another_name_is_refused", folder.path(), "c")? else { return Ok(()) };
+    let Some(file) = compile("a_binary_under_another_name_is_refused", folder.path(), "c")? else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     let client = server.client();
     let service = "debuginfo.v1alpha1.DebuginfoService";
@@ -399,10 +405,10 @@ async fn a_binary_under_another_name_is_refused() -> anyhow::Result<()> {
     client.json(&format!("{service}/ShouldInitiateUpload"), &request).await?;
     client.post(&format!("/{service}/Upload/ab12"), &[], fs::read(&file)?).await?;
     let finished = serde_json::json!({"gnuBuildId": "ab12"});
-    let (status, told) = client.json(&format!("{service}/UploadFinished"), &finished).await?;
+    let (status, printed) = client.json(&format!("{service}/UploadFinished"), &finished).await?;
     ensure!(
-        status == 400 && told["message"].as_str().is_some_and(|text| text.contains("bears the build id")),
-        "{told}"
+        status == 400 && printed["message"].as_str().is_some_and(|text| text.contains("bears the build id")),
+        "{printed}"
     );
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! What nobody uploaded is fetched from a debuginfod server, if one is named: a query leaves the wish, a later one has the names.
+//! If a debuginfod server is configured, debug information that was not uploaded is fetched from it. The first query triggers the fetch,
+//! and a later one has the names.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -9,24 +10,25 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::{Server, ServerOptions};
 
-use crate::debuginfo::{addresses, build_id, built, profile, push_native, shown};
+use crate::debuginfo::{addresses, build_id, compile, profile, push_native, query_frames};
 
 const WHO: &str = "what_nobody_uploaded_is_fetched";
-/// Of 100 ms.
+/// The maximum number of polls, 100 ms apart.
 const TRIES: usize = 300;
 
-/// Serves the files of a folder; ended with the test.
+/// A process that serves the files of a folder over HTTP. It is killed on drop.
 struct Files(Child);
 
 impl Drop for Files {
     fn drop(&mut self) {
-        // It may have ended; both answers are fine then.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// A debuginfod server answers `GET /buildid/<id>/debuginfo`: so does one of files. (debuginfod of elfutils listens on every address.)
+/// Starts a static file server, which is enough to answer debuginfod's `GET /buildid/<id>/debuginfo`. The debuginfod of elfutils is not
+/// used, because it listens on all interfaces.
 fn serve(folder: &Path) -> anyhow::Result<(Files, String)> {
     let mut child = Command::new("python3")
         .args(["-u", "-m", "http.server", "--bind", "127.0.0.1", "0"])
@@ -37,16 +39,16 @@ fn serve(folder: &Path) -> anyhow::Result<(Files, String)> {
         .spawn()?;
     let out = child.stdout.take().context("its output is a pipe")?;
     let files = Files(child);
-    let mut told = String::new();
-    BufReader::new(out).read_line(&mut told)?;
-    let url = told.split(['(', ')']).nth(1).context("no URL")?;
+    let mut printed = String::new();
+    BufReader::new(out).read_line(&mut printed)?;
+    let url = printed.split(['(', ')']).nth(1).context("no URL")?;
     Ok((files, url.trim_end_matches('/').to_owned()))
 }
 
 #[tokio::test]
 async fn what_nobody_uploaded_is_fetched() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    let Some(file) = built(WHO, folder.path(), "c")? else { return Ok(()) };
+    let Some(file) = compile(WHO, folder.path(), "c")? else { return Ok(()) };
     let (id, at) = (build_id(&file)?, addresses(&file, "flame_")?);
     let served = folder.path().join("buildid").join(&id);
     fs::create_dir_all(&served)?;
@@ -59,14 +61,14 @@ async fn what_nobody_uploaded_is_fetched() -> anyhow::Result<()> {
     push_native(&server, "unknown", profile("unknown", "ab12cd34", &at, (0, 0, 0))).await?;
     let mut named = false;
     for _ in 0..TRIES {
-        named = shown(&server, "c").await?.values().all(|frames| !frames.is_empty());
+        named = query_frames(&server, "c").await?.values().all(|frames| !frames.is_empty());
         if named {
             break;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(named, "no names came; server: {}", server.log());
-    // What no server has stays as it is.
-    ensure!(shown(&server, "unknown").await?.values().all(Vec::is_empty));
+    // Addresses of a binary that no server has remain without names.
+    ensure!(query_frames(&server, "unknown").await?.values().all(Vec::is_empty));
     Ok(())
 }

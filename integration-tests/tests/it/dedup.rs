@@ -1,4 +1,4 @@
-//! Promise P2: a client's retry counts once; two profiles that are no retries count twice.
+//! Promise P2: a push that the client retries counts once, and two profiles that are not retries both count.
 
 use anyhow::ensure;
 use flamelake_api::push::v1::PushRequest;
@@ -13,7 +13,7 @@ fn request(profiles: &[(&str, i64, &str)]) -> PushRequest {
     push_request(&LABELS, profiles.iter().map(|(folded, time_ns, id)| (cpu_profile(folded, *time_ns), *id)).collect())
 }
 
-async fn pushed(server: &Server, requests: &[&PushRequest]) -> anyhow::Result<()> {
+async fn push_all(server: &Server, requests: &[&PushRequest]) -> anyhow::Result<()> {
     for request in requests {
         push(&server.client(), request).await??;
     }
@@ -29,16 +29,16 @@ async fn total(server: &Server) -> anyhow::Result<i64> {
 async fn a_retry_counts_once_also_after_a_flush_a_crash_and_a_restart() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new()).await?;
     let once = request(&[("main 1", now_ns(), "")]);
-    pushed(&server, &[&once, &once]).await?;
+    push_all(&server, &[&once, &once]).await?;
     ensure!(total(&server).await? == 1, "in the head");
     server.crash().await?;
-    pushed(&server, &[&once]).await?;
+    push_all(&server, &[&once]).await?;
     ensure!(total(&server).await? == 1, "after a crash");
     server.flush().await?;
-    pushed(&server, &[&once]).await?;
+    push_all(&server, &[&once]).await?;
     ensure!(total(&server).await? == 1, "after a flush");
     server.restart().await?;
-    pushed(&server, &[&once]).await?;
+    push_all(&server, &[&once]).await?;
     ensure!(total(&server).await? == 1, "after a restart");
     Ok(())
 }
@@ -61,7 +61,7 @@ async fn equal_profiles_of_one_request_both_count_and_their_retry_does_not() -> 
     let server = Server::start(ServerOptions::new()).await?;
     let now = now_ns();
     let twice = request(&[("main 1", now, ""), ("main 1", now, "")]);
-    pushed(&server, &[&twice, &twice]).await?;
+    push_all(&server, &[&twice, &twice]).await?;
     ensure!(total(&server).await? == 2, "{}", total(&server).await?);
     Ok(())
 }
@@ -70,7 +70,7 @@ async fn equal_profiles_of_one_request_both_count_and_their_retry_does_not() -> 
 async fn profiles_without_time_and_id_are_never_retries() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let timeless = request(&[("main 1", 0, "")]);
-    pushed(&server, &[&timeless, &timeless]).await?;
+    push_all(&server, &[&timeless, &timeless]).await?;
     ensure!(total(&server).await? == 2, "{}", total(&server).await?);
     Ok(())
 }
@@ -79,7 +79,7 @@ async fn profiles_without_time_and_id_are_never_retries() -> anyhow::Result<()> 
 async fn a_constant_client_id_loses_nothing() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let [first, second] = [request(&[("main 1", 0, UUID)]), request(&[("main 2", 0, UUID)])];
-    pushed(&server, &[&first, &second, &first]).await?;
+    push_all(&server, &[&first, &second, &first]).await?;
     ensure!(total(&server).await? == 3, "{}", total(&server).await?);
     Ok(())
 }

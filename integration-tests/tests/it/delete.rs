@@ -1,4 +1,4 @@
-//! A delete ends with a receipt, and then no byte of what was deleted is left under the data folder: not in blocks, not in the log.
+//! A delete ends with a receipt. By then, the deleted data is gone from the data folder, both from blocks and from the log.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -19,7 +19,7 @@ pub(crate) async fn delete(client: &Client, selector: &str) -> anyhow::Result<St
     Ok(answer["id"].as_str().context("an id")?.to_owned())
 }
 
-/// The delete once it is done.
+/// Waits until the delete is done and returns its receipt.
 pub(crate) async fn receipt(client: &Client, id: &str) -> anyhow::Result<Value> {
     let mut last = String::new();
     for _ in 0..1200 {
@@ -33,14 +33,15 @@ pub(crate) async fn receipt(client: &Client, id: &str) -> anyhow::Result<Value> 
     anyhow::bail!("not done: {last}")
 }
 
-/// Block files and logs older than `since`, and files that hold `text` as it is.
+/// Lists the files that may still hold deleted data: block and log files older than `since`, and files that contain `service` or `text`
+/// literally.
 fn remains(data: &Path, service: &str, text: &str, since: SystemTime) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     for file in files(data)? {
         let path = file.display().to_string();
         let bytes = std::fs::read(&file)?;
         let holds = |text: &str| bytes.windows(text.len()).any(|window| window == text.as_bytes());
-        // The request is the evidence, and the catalog's old commits name services.
+        // The delete request is kept as a record, and old catalog commits contain service names.
         let may_name = path.contains("/deletes/") || path.contains("/catalog/");
         let is_old = file.metadata()?.modified()? < since && (path.contains("/blocks/") || path.ends_with(".log"));
         if is_old || (!may_name && (holds(service) || holds(text))) {
@@ -57,7 +58,7 @@ async fn nothing_is_left_of_what_was_deleted() -> anyhow::Result<()> {
     push_cpu(&client, "secret-service", "main;secret_function 1", now_ns()).await?;
     push_cpu(&client, "other", "main;other 2", now_ns()).await?;
     server.flush().await?;
-    // One in a block, one in the head and in the log.
+    // The service now has one profile in a block, and gets another in the head and the log.
     push_cpu(&client, "secret-service", "main;secret_function 4", now_ns()).await?;
     push_cpu(&client, "other", "main;other 8", now_ns()).await?;
     let id = delete(&client, r#"{service_name="secret-service"}"#).await?;
@@ -73,7 +74,7 @@ async fn nothing_is_left_of_what_was_deleted() -> anyhow::Result<()> {
     let (status, answer) = client.json("api/v1/delete", &json!({ "selektor": "{}" })).await?;
     ensure!(status == 400, "{status}: {answer}");
     ensure!(client.get_status("/api/v1/delete/01ARZ3NDEKTSV4RRFFQ69G5FAV").await? == 404);
-    ensure!(server.troubles().is_empty(), "{:?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:?}", server.logged_errors());
     Ok(())
 }
 
@@ -94,5 +95,5 @@ async fn roles_of_a_cluster_delete_everything_of_a_tenant() -> anyhow::Result<()
     ensure!(receipt["profiles"] == 8, "{receipt}");
     ensure!(flame(&of("front-0", "gone"), "{}", Range::around_now()).await?.is_empty());
     ensure!(flame(&of("front-0", "stays"), "{}", Range::around_now()).await?.contains_key("main;b"));
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }

@@ -1,5 +1,5 @@
-//! A full disk: pushes are refused with a word about what to do, questions are answered, nothing acknowledged is lost, and once there is
-//! room everything goes on by itself.
+//! When the disk is full, pushes are rejected with advice on what to do, queries still work, and no acknowledged profile is lost. Once
+//! space is free again, the server recovers by itself.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::fs::{self, File};
@@ -14,10 +14,10 @@ use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 
 const WITHIN: Duration = Duration::from_secs(30);
-/// More than the zeros that a record can end in.
+/// An upper bound on the number of zero bytes at the end of a log record.
 const RECORD_END_BYTES: u64 = 16;
 
-/// Takes all room that is left.
+/// Fills all remaining space with a file in the data folder, and returns its path.
 pub(crate) fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
     let path = server.data().join(name);
     let mut file = File::create(&path)?;
@@ -28,13 +28,13 @@ pub(crate) fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
-/// Pushes until one is refused; the refusal says why and what to do.
-async fn refused(server: &Server) -> anyhow::Result<()> {
+/// Pushes until a push is rejected with an error that says to free space.
+async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
     let begun = Instant::now();
     let labels = [("__name__", "process_cpu"), ("service_name", "filler")];
     let mut last = String::new();
     while begun.elapsed() < WITHIN {
-        // Outside of what the ledger asks for.
+        // The time is outside the range that the ledger queries.
         let request = push_request(&labels, vec![(cpu_profile("filler 1", now_ns() - 3_000_000_000_000), "")]);
         if let Err(error) = push(&server.client(), &request).await? {
             if error.code == "resource_exhausted" && error.message.contains("free some space") {
@@ -47,7 +47,7 @@ async fn refused(server: &Server) -> anyhow::Result<()> {
     bail!("no push was refused for want of space: {last:?}")
 }
 
-async fn goes_on(pushers: &Pushers) -> anyhow::Result<()> {
+async fn wait_for_pushes(pushers: &Pushers) -> anyhow::Result<()> {
     let (before, begun) = (pushers.ledger().acknowledged(), Instant::now());
     while pushers.ledger().acknowledged() < before + 20 {
         ensure!(begun.elapsed() < WITHIN, "pushes do not go on");
@@ -60,27 +60,28 @@ async fn goes_on(pushers: &Pushers) -> anyhow::Result<()> {
 async fn run(server: Option<Server>) -> anyhow::Result<()> {
     let Some(mut server) = server else { return Ok(()) };
     let pushers = Pushers::start(&server, 3);
-    goes_on(&pushers).await?;
+    wait_for_pushes(&pushers).await?;
     server.flush().await?;
 
     let ballast = fill(&server, "ballast")?;
-    refused(&server).await?;
-    pushers.ledger().account(&server.client()).await?;
+    push_until_rejected(&server).await?;
+    pushers.ledger().verify(&server.client()).await?;
     let status = server.client().post_status("/ingester/flush").await?;
     ensure!(status >= 400, "a flush to a full disk answers {status}");
     ensure!(server.metric("flamelake_ingester_flush_failures_total").await? > 0.0, "not counted");
     tokio::time::sleep(Duration::from_secs(2)).await;
     ensure!(server.client().get_status("/ready").await? == 200, "not ready");
-    pushers.ledger().account(&server.client()).await?;
+    pushers.ledger().verify(&server.client()).await?;
     fs::remove_file(&ballast)?;
-    goes_on(&pushers).await?;
+    wait_for_pushes(&pushers).await?;
     server.flush().await?;
-    pushers.ledger().account(&server.client()).await?;
+    pushers.ledger().verify(&server.client()).await?;
 
     let ballast = fill(&server, "ballast")?;
-    refused(&server).await?;
+    push_until_rejected(&server).await?;
     server.kill()?;
-    // What the log had reserved goes too: there is no room even for an end mark. A record may end in zeros of its own.
+    // Also take away the space that the log has preallocated, so that not even an end marker fits. Keep a few bytes, because a record may
+    // itself end in zeros.
     for log in files(&server.data())?.iter().filter(|path| path.extension().is_some_and(|e| e == "log")) {
         let used = fs::read(log)?.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let kept = fs::metadata(log)?.len().min(used as u64 + RECORD_END_BYTES);
@@ -89,27 +90,27 @@ async fn run(server: Option<Server>) -> anyhow::Result<()> {
     let more = fill(&server, "more")?;
     server.launch().await?;
     ensure!(server.log().contains("no log can be opened"), "there was room for a log");
-    pushers.ledger().account(&server.client()).await?;
-    refused(&server).await?;
+    pushers.ledger().verify(&server.client()).await?;
+    push_until_rejected(&server).await?;
     fs::remove_file(&ballast)?;
     fs::remove_file(&more)?;
-    goes_on(&pushers).await?;
+    wait_for_pushes(&pushers).await?;
     server.flush().await?;
     let ledger = pushers.stop().await?;
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.restart().await?;
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     let left: Vec<PathBuf> =
         files(&server.data())?.into_iter().filter(|path| path.to_string_lossy().contains('#')).collect();
     ensure!(left.is_empty(), "unfinished files are left: {left:?}");
-    let mut troubles = server.troubles();
-    troubles.retain(|line| !line.contains("no log can be opened"));
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    let mut logged_errors = server.logged_errors();
+    logged_errors.retain(|line| !line.contains("no log can be opened"));
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }
 
 fn options() -> ServerOptions {
-    // Without a reserve, the log itself meets the full disk. `mistakes.rs` tests the reserve.
+    // Without a reserve, the log itself runs into the full disk. `mistakes.rs` tests the reserve.
     let flags = ["ingester.flush-interval=2s", "ingester.retain-after-commit=1s", "storage.filesystem.reserve-bytes=0"];
     ServerOptions::new().fast_pushes().flags(flags)
 }
@@ -119,7 +120,7 @@ async fn a_full_tmpfs() -> anyhow::Result<()> {
     run(Server::start_on_tmpfs(options(), "32m").await?).await
 }
 
-/// Where folders take room too.
+/// Unlike on tmpfs, directories also need space on ext4.
 #[tokio::test]
 async fn a_full_ext4() -> anyhow::Result<()> {
     run(Server::start_on_ext4(options(), "48M").await?).await

@@ -1,5 +1,5 @@
-//! Promise P7: blocks are open. DuckDB reads the folder of a running server and gets what the API answers; what the documentation says
-//! works as it is printed.
+//! Promise P7: blocks are open files. DuckDB reads the folder of a running server and gets the same results as the API. The DuckDB commands
+//! in the documentation work as printed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,40 +18,40 @@ fn file(path: &str) -> PathBuf {
     flamelake_testkit::package_dir().join("..").join(path)
 }
 
-/// What `duckdb/sums.py` printed, blocks added up.
+/// The output of `duckdb/sums.py`, summed over all blocks.
 #[derive(Debug, Default)]
-struct Seen {
-    /// (service, type) → function → sum.
+struct DuckDbSums {
+    /// The self value of each function, by service and profile type.
     sums: BTreeMap<(String, String), BTreeMap<String, i64>>,
-    /// (service, type) → profiles and their total.
+    /// The number of profiles and their total, by service and profile type.
     profiles: BTreeMap<(String, String), (i64, i64)>,
     blocks: usize,
 }
 
-fn duckdb(python: &Path, blocks: &Path) -> anyhow::Result<Seen> {
+fn duckdb(python: &Path, blocks: &Path) -> anyhow::Result<DuckDbSums> {
     let script = file("integration-tests/tests/it/duckdb/sums.py");
     let output = Command::new(python).arg(script).arg(file("docs/formats/block.sql")).arg(blocks).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut seen = Seen { blocks: std::fs::read_dir(blocks)?.count(), ..Seen::default() };
+    let mut duckdb_sums = DuckDbSums { blocks: std::fs::read_dir(blocks)?.count(), ..DuckDbSums::default() };
     for line in String::from_utf8(output.stdout)?.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let key = |at: usize| (fields[at].to_owned(), fields[at + 1].to_owned());
         match fields[..] {
             ["sum", _, _, function, value] => {
-                *seen.sums.entry(key(1)).or_default().entry(function.to_owned()).or_default() +=
+                *duckdb_sums.sums.entry(key(1)).or_default().entry(function.to_owned()).or_default() +=
                     value.parse::<i64>()?;
             }
             ["profiles", _, _, count, total] => {
-                let sums = seen.profiles.entry(key(1)).or_default();
+                let sums = duckdb_sums.profiles.entry(key(1)).or_default();
                 *sums = (sums.0 + count.parse::<i64>()?, sums.1 + total.parse::<i64>()?);
             }
             _ => anyhow::bail!("what is {line:?}?"),
         }
     }
-    Ok(seen)
+    Ok(duckdb_sums)
 }
 
-/// Self values by function name.
+/// Sums the self values by function name.
 fn by_function(tree: &Tree) -> BTreeMap<String, i64> {
     let mut sums = BTreeMap::new();
     for (path, (_, own)) in tree.iter().filter(|(_, (_, own))| *own != 0) {
@@ -60,7 +60,7 @@ fn by_function(tree: &Tree) -> BTreeMap<String, i64> {
     sums
 }
 
-/// CPU and heap profiles of three services, some with spans; returns how many of each service.
+/// Pushes CPU and heap profiles for three services, some with spans. Returns the number of profiles per service and type.
 async fn push_round(server: &Server, round: i64) -> anyhow::Result<BTreeMap<String, i64>> {
     let mut pushed = BTreeMap::new();
     for (number, service) in ["shop", "payment, ü", "idle"].into_iter().enumerate() {
@@ -96,19 +96,19 @@ async fn duckdb_sees_what_the_api_answers() -> anyhow::Result<()> {
         }
         server.flush().await?;
     }
-    let seen = duckdb(&python, &server.data().join("tenants/anonymous/blocks"))?;
-    ensure!(seen.blocks == 3, "{} blocks of three flushes", seen.blocks);
+    let duckdb_sums = duckdb(&python, &server.data().join("tenants/anonymous/blocks"))?;
+    ensure!(duckdb_sums.blocks == 3, "{} blocks of three flushes", duckdb_sums.blocks);
     let (client, range) = (server.client(), Range::around_now());
     for (service, profiles) in &pushed {
         for profile_type in [CPU, HEAP] {
             let key = (service.clone(), profile_type.to_owned());
             let selector = format!("{{service_name={service:?}}}");
             let tree = flame_of(&client, profile_type, &selector, range).await?;
-            let sums = seen.sums.get(&key).with_context(|| format!("DuckDB does not see {key:?}"))?;
+            let sums = duckdb_sums.sums.get(&key).with_context(|| format!("DuckDB does not see {key:?}"))?;
             let sums: BTreeMap<_, _> =
                 sums.iter().filter(|(_, sum)| **sum != 0).map(|(f, s)| (f.clone(), *s)).collect();
             ensure!(by_function(&tree) == sums, "{key:?}: the API {tree:?}, DuckDB {sums:?}");
-            let (count, total) = seen.profiles[&key];
+            let (count, total) = duckdb_sums.profiles[&key];
             ensure!(flame_sum(&tree) == total, "{key:?}: the API {}, DuckDB {total}", flame_sum(&tree));
             let series = series_sum_of(&client, profile_type, &selector, range).await?;
             ensure!(series == total as f64, "{key:?}: the series {series}, DuckDB {total}");
@@ -116,7 +116,8 @@ async fn duckdb_sees_what_the_api_answers() -> anyhow::Result<()> {
         }
     }
     let all = flame_of(&client, CPU, "{}", range).await?;
-    let total: i64 = seen.profiles.iter().filter(|((_, kind), _)| kind == CPU).map(|(_, (_, total))| total).sum();
+    let total: i64 =
+        duckdb_sums.profiles.iter().filter(|((_, kind), _)| kind == CPU).map(|(_, (_, total))| total).sum();
     ensure!(flame_sum(&all) == total, "all: the API {}, DuckDB {total}", flame_sum(&all));
     Ok(())
 }
@@ -134,7 +135,7 @@ async fn the_lines_of_the_documentation_work() -> anyhow::Result<()> {
     };
     let folder = server.data().parent().context("the server's folder")?.to_owned();
     let block = std::fs::read_dir(server.data().join("tenants/anonymous/blocks"))?.next().context("a block")??.path();
-    // As if the clone lay where block.sql says that one stands.
+    // The command in `block.sql` expects that file in the block's folder.
     std::fs::copy(file("docs/formats/block.sql"), block.join("block.sql"))?;
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let path = format!("{bin}:{}", std::env::var("PATH").unwrap_or_default());

@@ -1,5 +1,4 @@
-//! A file is the same profile whichever way it takes: `POST /ingest` without a word about its format, `flamelake push`, and an upload to
-//! look at it.
+//! A file gives the same profile however it is sent: by `POST /ingest` without a `format`, by `flamelake push`, or as an ad hoc upload.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,13 +11,13 @@ use flamelake_integration_tests::{Server, ServerOptions};
 use serde_json::{Value, json};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
-/// One sample of 100 a second.
+/// The time that one sample represents at the default rate of 100 per second.
 const SAMPLE_NS: i64 = 10_000_000;
 
 const PERF: &str = "shop  4711/4712 [001] 12.5:     250000 cpu-clock:u: \n\t 401136 work+0x10 (/bin/shop)\n\t 401200 main+0x1a (/bin/shop)\n\n\
     shop  4711/4712 [001] 12.6:     250000 cpu-clock:u: \n\t 401136 work+0x10 (/bin/shop)\n  shop.c:9\n\t 401200 main+0x1a (/bin/shop)\n\n";
 
-/// File, CPU time once it is stored, and what is shown of it without storing.
+/// Each case has a name, the file's content, the CPU time once it is stored, and the total that an ad hoc upload shows.
 fn files() -> Vec<(&'static str, Vec<u8>, i64, i64)> {
     let utf16: Vec<u8> = "\u{feff}main;work 3\r\nmain;idle 2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     let deep = format!("main;{}work 5\n", "com/acme/Handler.run;".repeat(400));
@@ -35,12 +34,12 @@ fn files() -> Vec<(&'static str, Vec<u8>, i64, i64)> {
     ]
 }
 
-async fn stored(server: &Server, service: &str) -> anyhow::Result<i64> {
+async fn stored_total(server: &Server, service: &str) -> anyhow::Result<i64> {
     let selector = format!("{{service_name=\"{service}\"}}");
     Ok(flame_sum(&flame_of(&server.client(), CPU, &selector, Range::around_now()).await?))
 }
 
-/// What the command says.
+/// Runs `flamelake push` and returns its output.
 fn push(server: &Server, file: &Path, service: &str) -> anyhow::Result<String> {
     let label = format!("service_name={service}");
     let output =
@@ -50,7 +49,7 @@ fn push(server: &Server, file: &Path, service: &str) -> anyhow::Result<String> {
     Ok(text)
 }
 
-async fn looked_at(server: &Server, name: &str, file: &[u8]) -> anyhow::Result<Value> {
+async fn upload_ad_hoc(server: &Server, name: &str, file: &[u8]) -> anyhow::Result<Value> {
     let profile = base64::engine::general_purpose::STANDARD.encode(file);
     let method = "adhocprofiles.v1.AdHocProfileService/Upload";
     let (status, answer) = server.client().json(method, &json!({"name": name, "profile": profile})).await?;
@@ -68,22 +67,34 @@ async fn every_way_in_reads_a_file_alike() -> anyhow::Result<()> {
         let (status, _, answer) = server.client().post(&format!("/ingest?name={service}"), &[], file.clone()).await?;
         let answer = String::from_utf8_lossy(&answer).into_owned();
         ensure!(status == 200 && answer.is_empty() == (name != "cut"), "{name}: {status} {answer}");
-        ensure!(stored(&server, &service).await? == total, "{name} by /ingest: {}", stored(&server, &service).await?);
+        ensure!(
+            stored_total(&server, &service).await? == total,
+            "{name} by /ingest: {}",
+            stored_total(&server, &service).await?
+        );
         let path = folder.path().join(name);
         std::fs::write(&path, &file)?;
         let pushed = format!("{name}-pushed");
         let text = push(&server, &path, &pushed)?;
         ensure!(text.contains("left out") == (name == "cut"), "{text}");
-        ensure!(stored(&server, &pushed).await? == total, "{name} by push: {}", stored(&server, &pushed).await?);
-        let document = looked_at(&server, name, &file).await?;
+        ensure!(
+            stored_total(&server, &pushed).await? == total,
+            "{name} by push: {}",
+            stored_total(&server, &pushed).await?
+        );
+        let document = upload_ad_hoc(&server, name, &file).await?;
         ensure!(document["flamebearer"]["numTicks"] == json!(shown), "{name}: {document}");
     }
-    let told = server.client().get_text("/api/v1/discarded").await?;
-    ensure!(told.contains("line 3 has no count and was left out") && told.contains("com.acme.cut"), "{told}");
+    let discarded = server.client().get_text("/api/v1/discarded").await?;
+    ensure!(
+        discarded.contains("line 3 has no count and was left out") && discarded.contains("com.acme.cut"),
+        "{discarded}"
+    );
     Ok(())
 }
 
-/// Sums of real files, where they are at hand: those of folded stacks by their counts, those of `perf script` by their events.
+/// Checks the totals of real files in `../shared`. The expected values are the sums of the counts for folded stacks, and of the events for
+/// `perf script`.
 #[tokio::test]
 async fn real_files_keep_their_totals() -> anyhow::Result<()> {
     let Some(files) = flamelake_testkit::shared_path("real_files_keep_their_totals", "field/files") else {
@@ -110,9 +121,9 @@ async fn real_files_keep_their_totals() -> anyhow::Result<()> {
         let body = std::fs::read(files.join(file))?;
         let (status, _, answer) = server.client().post(&format!("/ingest?name={service}"), &[], body).await?;
         ensure!(status == 200 && answer.is_empty(), "{file}: {status} {}", String::from_utf8_lossy(&answer));
-        ensure!(stored(&server, &service).await? == total, "{file}: {}", stored(&server, &service).await?);
+        ensure!(stored_total(&server, &service).await? == total, "{file}: {}", stored_total(&server, &service).await?);
         push(&server, &files.join(file), &format!("{service}-pushed"))?;
-        ensure!(stored(&server, &format!("{service}-pushed")).await? == total, "{file} by push");
+        ensure!(stored_total(&server, &format!("{service}-pushed")).await? == total, "{file} by push");
     }
     Ok(())
 }

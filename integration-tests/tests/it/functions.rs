@@ -1,4 +1,5 @@
-//! Functions over time: the same from the head, from blocks, and from a cluster whose parts hold pieces.
+//! The function index and the time series of functions give the same results from the head, from blocks, and from a cluster in which each
+//! member holds part of the data.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::CPU;
@@ -14,12 +15,12 @@ async fn get(client: &Client, path: &str) -> anyhow::Result<Value> {
     serde_json::from_str(&text).with_context(|| format!("{path}: {text}"))
 }
 
-/// A minute of some time ago, in seconds.
+/// The start of a minute about five minutes ago, in Unix seconds.
 fn start() -> i64 {
     now_ns() / SECOND / 60 * 60 - 300
 }
 
-/// Three minutes of two services.
+/// Pushes three minutes of profiles for two services.
 async fn push_some(client: &Client, start: i64) -> anyhow::Result<()> {
     for (minute, shop, bank) in [
         (0, "main;work;work 5\nmain;idle 2", "main;pay 1"),
@@ -83,7 +84,7 @@ async fn costliest_functions_over_time_from_head_and_blocks() -> anyhow::Result<
         ("&function=a&regex=b", "not both"),
         ("&step=soon", "is not a duration"),
     ] {
-        // Of parameters given twice the first counts.
+        // If a parameter is repeated, the first value wins, so put the wrong one before `step`.
         let path = series_path(start, "").replace("&step=", &format!("{wrong}&step="));
         let answer = get(&client, &path).await?;
         ensure!(answer["code"] == "invalid_argument", "{wrong}: {answer}");
@@ -94,7 +95,7 @@ async fn costliest_functions_over_time_from_head_and_blocks() -> anyhow::Result<
     Ok(())
 }
 
-/// Which services run `work`, and their shares.
+/// Checks which services run the function `work`, and its share in each.
 async fn expect_index(client: &Client, start: i64) -> anyhow::Result<()> {
     let found = get(client, &format!("/api/v1/functions?q=WOR&from={}&until={}", start - 60, start + 180)).await?;
     ensure!(found["functions"].as_array().map(Vec::len) == Some(1) && found["more"] == false, "{found}");
@@ -155,5 +156,5 @@ async fn a_cluster_adds_up_the_functions_of_its_parts() -> anyhow::Result<()> {
     cluster.flush(&["ingester-0", "ingester-1"]).await?;
     expect_series(&query, start).await?;
     expect_index(&query, start).await?;
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }

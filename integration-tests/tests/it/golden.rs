@@ -1,4 +1,4 @@
-//! Promise: the recorded questions get the recorded answers, wherever the data lie.
+//! The recorded queries of `../shared/golden` get the recorded results, whether the data is in memory, in blocks or replayed from the log.
 
 use flamelake_integration_tests::golden::Golden;
 use flamelake_integration_tests::{Server, ServerOptions};
@@ -11,7 +11,7 @@ async fn server() -> anyhow::Result<Server> {
 async fn as_the_checker_plays_it() -> anyhow::Result<()> {
     let server = server().await?;
     match Golden::find("as_the_checker_plays_it")? {
-        Some(golden) => golden.play(&server).await,
+        Some(golden) => golden.replay(&server).await,
         None => Ok(()),
     }
 }
@@ -21,11 +21,11 @@ async fn from_blocks_cut_after_every_push_and_after_restarts() -> anyhow::Result
     let mut server = server().await?;
     let Some(golden) = Golden::find("from_blocks_cut_after_every_push")? else { return Ok(()) };
     golden.push(&server, Server::flush).await?;
-    golden.ask(&server).await?;
+    golden.check_queries(&server).await?;
     server.restart().await?;
-    golden.ask(&server).await?;
+    golden.check_queries(&server).await?;
     server.crash().await?;
-    golden.ask(&server).await
+    golden.check_queries(&server).await
 }
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn from_the_log_after_a_kill() -> anyhow::Result<()> {
     let Some(golden) = Golden::find("from_the_log_after_a_kill")? else { return Ok(()) };
     golden.push(&server, async |_| Ok(())).await?;
     server.crash().await?;
-    golden.ask(&server).await?;
+    golden.check_queries(&server).await?;
     server.restart().await?;
-    golden.ask(&server).await
+    golden.check_queries(&server).await
 }

@@ -1,5 +1,5 @@
-//! Promise: Grafana's Pyroscope data source and Profiles Drilldown work: their requests, one by one, as Grafana sends them, and
-//! the answers read as they read them. (Neither program can be had here.)
+//! Grafana's Pyroscope data source and Profiles Drilldown work. These tests send each of their requests as Grafana does, and read the
+//! responses as they do. They do not run Grafana itself.
 
 use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1 as pprof;
@@ -12,7 +12,7 @@ use flamelake_testkit::ProfileBuilder;
 use prost::Message;
 use serde_json::{Value, json};
 
-/// What the data source's client sends with every call; the last two only the newest versions.
+/// The headers that the data source sends with every call. Only its newest versions send the last two.
 const DATA_SOURCE: [(&str, &str); 6] = [
     ("content-type", "application/proto"),
     ("accept-encoding", "gzip"),
@@ -21,7 +21,7 @@ const DATA_SOURCE: [(&str, &str); 6] = [
     ("accept", "*/*; allow-utf8-labelnames=true"),
     ("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"),
 ];
-/// What Grafana's proxy sends for the app in the browser.
+/// The headers that Grafana's proxy sends on behalf of Drilldown in the browser.
 const DRILLDOWN: [(&str, &str); 4] = [
     ("content-type", "application/json"),
     ("x-grafana-org-id", "1"),
@@ -43,8 +43,9 @@ async fn browser(client: &Client, path: &str, request: Value) -> anyhow::Result<
     Ok(serde_json::from_slice(&body)?)
 }
 
-/// A service `shop` with two pods, one of them with spans and a label that is no legal name of old.
-async fn filled() -> anyhow::Result<Server> {
+/// Starts a server with a service `shop` that has two pods, one of them with spans. The label `k8s.namespace` is only valid with UTF-8
+/// label names.
+async fn start_with_data() -> anyhow::Result<Server> {
     let server = Server::start(ServerOptions::new()).await?;
     let of_pod = |pod: &'static str| {
         [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", pod), ("k8s.namespace", "eu")]
@@ -63,12 +64,12 @@ async fn filled() -> anyhow::Result<Server> {
 async fn the_data_source_is_tested_and_finds_labels() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let client = server.client();
-    // CheckHealth, of a server that has nothing: a range in 1970, and by old versions none.
+    // The data source's `CheckHealth` against an empty server. It sends a range in 1970, or no range in old versions.
     for request in [querier::ProfileTypesRequest { start: 1000, end: 4000 }, querier::ProfileTypesRequest::default()] {
         let answer: querier::ProfileTypesResponse = unary(&client, "ProfileTypes", &request).await?;
         ensure!(answer.profile_types.is_empty(), "{answer:?}");
     }
-    let server = filled().await?;
+    let server = start_with_data().await?;
     let client = server.client();
     let Range { start_ms: start, end_ms: end } = Range::around_now();
     for request in [querier::ProfileTypesRequest { start, end }, querier::ProfileTypesRequest::default()] {
@@ -85,7 +86,7 @@ async fn the_data_source_is_tested_and_finds_labels() -> anyhow::Result<()> {
     let request = types::LabelValuesRequest { name: "pod".to_owned(), matchers: matchers.clone(), start, end };
     let values: types::LabelValuesResponse = unary(&client, "LabelValues", &request).await?;
     ensure!(values.names == ["a", "b"], "{values:?}");
-    // Old callers leave the range out: an answer or a clear refusal, never a failure of the server.
+    // Old clients omit the range. The server may answer or reject the request, but must not fail with a 5xx.
     let request = types::LabelNamesRequest { matchers, start: 0, end: 0 };
     let path = "/querier.v1.QuerierService/LabelNames";
     let (status, ..) = client.post(path, &DATA_SOURCE, request.encode_to_vec()).await?;
@@ -95,7 +96,7 @@ async fn the_data_source_is_tested_and_finds_labels() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_data_source_draws() -> anyhow::Result<()> {
-    let server = filled().await?;
+    let server = start_with_data().await?;
     let client = server.client();
     let Range { start_ms: start, end_ms: end } = Range::around_now();
     let (profile_type_id, label_selector) =
@@ -110,7 +111,7 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
     };
     let answer: querier::SelectMergeStacktracesResponse = unary(&client, "SelectMergeStacktraces", &request).await?;
     let graph = answer.flamegraph.context("a flame graph")?;
-    // It takes the first number of the first level for the index of the root's name.
+    // The data source uses the first number of the first level as the index of the root's name.
     ensure!(graph.levels[0].values[0] == 0 && graph.names[0] == "total", "{graph:?}");
     let tree = tree_of(&graph)?;
     ensure!(tree["main;work"] == (8, 8) && tree["main;other"] == (1, 1), "{tree:?}");
@@ -144,7 +145,7 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
     ensure!(sums == [("b".to_owned(), 5.0), ("a".to_owned(), 4.0)], "{sums:?}");
     let exemplar = answer.series.iter().flat_map(|series| &series.points).find_map(|point| point.exemplars.first());
     let id = exemplar.context("an exemplar")?.profile_id.clone();
-    // Its link opens the one profile.
+    // The exemplar's link opens that single profile.
     let one = querier::SelectMergeStacktracesRequest {
         profile_type_id: CPU.to_owned(),
         label_selector: "{}".to_owned(),
@@ -155,7 +156,7 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
     };
     let answer: querier::SelectMergeStacktracesResponse = unary(&client, "SelectMergeStacktraces", &one).await?;
     ensure!(tree_of(&answer.flamegraph.context("a flame graph")?)?["main"].0 == 5, "the exemplar's profile");
-    // A selector that it could not build is refused in words, as Connect has errors.
+    // If the data source could not build a selector, it gets a Connect error in JSON.
     request.label_selector = String::new();
     let path = "/querier.v1.QuerierService/SelectSeries";
     let (status, kind, body) = client.post(path, &DATA_SOURCE, request.encode_to_vec()).await?;
@@ -182,7 +183,8 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What is thinned out says so: the data source shows it beside the series, from the head and from blocks.
+/// A series that the distributor has sampled carries an annotation, which the data source displays. This works from the head and from
+/// blocks.
 #[tokio::test]
 async fn sampled_series_carry_annotations() -> anyhow::Result<()> {
     let options = ServerOptions::new().flags([
@@ -232,7 +234,7 @@ async fn sampled_series_carry_annotations() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn drilldown_asks_in_json() -> anyhow::Result<()> {
-    let server = filled().await?;
+    let server = start_with_data().await?;
     let client = server.client();
     let Range { start_ms: start, end_ms: end } = Range::around_now();
     let of = |method: &str| format!("/querier.v1.QuerierService/{method}");
@@ -251,7 +253,7 @@ async fn drilldown_asks_in_json() -> anyhow::Result<()> {
     ensure!(stats["dataIngested"] == json!(true) && stats["oldestProfileTime"].is_string(), "{stats}");
     let query = format!(r#"{CPU}{{service_name="shop",}}"#);
     browser(&client, &of("AnalyzeQuery"), json!({"start": start, "end": end, "query": query})).await?;
-    // The export: protobuf both ways, the profile itself and nothing around it.
+    // The export uses protobuf in both directions, and the response is the bare profile.
     let request = querier::SelectMergeProfileRequest {
         profile_type_id: CPU.to_owned(),
         label_selector: r#"{service_name="shop",}"#.to_owned(),
@@ -262,7 +264,7 @@ async fn drilldown_asks_in_json() -> anyhow::Result<()> {
     };
     let exported: pprof::Profile = unary(&client, "SelectMergeProfile", &request).await?;
     ensure!(exported.sample.iter().map(|sample| sample.value[0]).sum::<i64>() == 9, "{exported:?}");
-    // Details of a function: names in two spellings at once.
+    // The request for function details mixes camelCase and snake_case field names.
     let request = json!({
         "profile_typeID": CPU, "label_selector": r#"{service_name="shop",}"#, "start": start, "end": end,
         "stackTraceSelector": {"call_site": [{"name": "main"}, {"name": "work"}]}, "maxNodes": 500,
@@ -277,7 +279,7 @@ async fn drilldown_asks_in_json() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn drilldown_keeps_settings_and_files_and_draws_differences() -> anyhow::Result<()> {
-    let server = filled().await?;
+    let server = start_with_data().await?;
     let client = server.client();
     let Range { start_ms: start, end_ms: end } = Range::around_now();
     let settings = |method: &str| format!("/settings.v1.SettingsService/{method}");
@@ -293,7 +295,7 @@ async fn drilldown_keeps_settings_and_files_and_draws_differences() -> anyhow::R
     let names: Vec<&Value> =
         flags["featureFlags"].as_array().context("flags")?.iter().map(|flag| &flag["name"]).collect();
     ensure!(!names.contains(&&json!("functionProjections")), "{flags}");
-    // A format of tomorrow is no error.
+    // A format that only newer servers know is not an error.
     let request = json!({
         "profileTypeID": CPU, "labelSelector": "{}", "start": start, "end": end, "format": "PROFILE_FORMAT_FUNCTIONS",
         "formatOptions": {"limit": 3},

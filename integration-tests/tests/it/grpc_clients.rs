@@ -1,4 +1,4 @@
-//! Promise: gRPC works for clients that know nothing of us but the proto files: generated ones, and `grpcurl` by reflection.
+//! gRPC works for generic clients: those generated from the proto files, and `grpcurl`, which uses reflection.
 
 use std::process::Command;
 
@@ -15,7 +15,7 @@ use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, pu
 use flamelake_testkit::{ProfileBuilder, tools};
 use tonic::{Code, Request};
 
-/// A request as the tenant of these tests.
+/// Wraps a message in a request that carries the tenant of these tests.
 fn of_tenant<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("x-scope-orgid", "grpc".parse().expect("plain text"));

@@ -1,4 +1,4 @@
-//! `POST /ingest`: every format reaches the same flame graph, and what is wrong is told, counted and not stored.
+//! `POST /ingest`: every format gives the same flame graph. Invalid input is reported, counted and not stored.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame_of, flame_sum};
@@ -43,7 +43,7 @@ async fn every_format_is_the_same_flame_graph() -> anyhow::Result<()> {
         let tree = flame_of(&server.client(), CPU, &selector, Range::around_now()).await?;
         ensure!(flame_sum(&tree) == 30_000_000, "{service}: {tree:?}");
     }
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -102,11 +102,11 @@ async fn what_is_wrong_is_told_and_counted() -> anyhow::Result<()> {
     }
     let tree = flame_of(&server.client(), CPU, "{}", Range::around_now()).await?;
     ensure!(tree.is_empty(), "something was stored: {tree:?}");
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
-/// Whole requests of the Node SDK, as it sent them.
+/// Replays complete requests that were captured from the Node SDK.
 #[tokio::test]
 async fn what_the_node_sdk_sends_is_taken() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("what_the_node_sdk_sends_is_taken") else { return Ok(()) };

@@ -1,8 +1,8 @@
-//! Ten investigations as a careful engineer would lead them through the tools of `/mcp`: each begins with a complaint, decides by what the last answer said,
-//! and must end at the function that was planted, within 30 KB of answers in all.
+//! Ten investigations with the tools of `/mcp`, as a careful engineer would conduct them. Each starts from a complaint and bases every step
+//! on the previous result. It must end at the planted function, using at most 30 KB of responses in total.
 //!
-//! The planted regression: since 25 minutes, version 1.1 of `checkout` in the region `eu` spends ten times as much on applying discount rules, and keeps
-//! their results in memory.
+//! The planted regression started 25 minutes ago. Version 1.1 of `checkout` in the region `eu` spends ten times as much on applying
+//! discount rules, and keeps their results in memory.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
@@ -14,12 +14,12 @@ const PLANTED: &str = "github.com/example/shop/discount.(*Engine).applyRules";
 const SERVICES: [&str; 5] = ["billing", "cart", "checkout", "mail", "search"];
 const SECOND: i64 = 1_000_000_000;
 const MINUTE: i64 = 60 * SECOND;
-/// Since when the new version runs, and how much was before it.
+/// How long ago the new version was deployed. The data also covers the same length of time before that.
 const AGO: i64 = 25 * MINUTE;
 const PROFILES: i64 = 60;
 const BYTES_MAX: usize = 30 * 1024;
 
-/// The stacks of a service: requests through handlers to some forty functions, each with some per cent of noise.
+/// Generates the stacks of a service: requests that pass through handlers to about forty functions. Every cost has up to 5 % of noise.
 fn stacks(service: &str, random: &mut impl rand::Rng, is_worse: bool) -> Vec<(String, i64)> {
     let mut cost = |whole: i64| (whole as f64 * random.random_range(0.95..1.05)) as i64;
     let root = "runtime.main:250;net/http.(*conn).serve:1995;net/http.HandlerFunc.ServeHTTP:2136";
@@ -58,7 +58,7 @@ async fn fill(client: &Client) -> anyhow::Result<()> {
                 let profile =
                     stacks.iter().fold(of(ProfileBuilder::cpu()), |all, (stack, cost)| all.stack(stack, &[*cost]));
                 cpu.push((profile.gzip(), ""));
-                // What was allocated is in use: a byte for each nanosecond.
+                // Everything allocated is still in use, with one byte per nanosecond of CPU time.
                 let values = |cost: i64| [cost / 1_000, cost, cost / 1_000, cost];
                 let profile = stacks
                     .iter()
@@ -74,7 +74,7 @@ async fn fill(client: &Client) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Calls tools and counts what comes back: the text and the structured content.
+/// Calls MCP tools and counts the bytes of their results, both the text and the structured content.
 struct Assistant {
     client: Client,
     bytes: usize,
@@ -112,19 +112,19 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or_default()
 }
 
-/// The one with the highest score.
-fn most(values: &Value, score: impl Fn(&Value) -> f64) -> anyhow::Result<Value> {
+/// Returns the element of a JSON array with the highest score.
+fn max_by_score(values: &Value, score: impl Fn(&Value) -> f64) -> anyhow::Result<Value> {
     list(values)?.into_iter().max_by(|one, other| score(one).total_cmp(&score(other))).context("an empty list")
 }
 
-/// Where the heaviest path of a tree ends, a frame a line.
+/// Returns the function at the end of a tree's heaviest path. `frames` lists the nodes depth first, starting with that path.
 fn end_of_heaviest_path(frames: &Value) -> anyhow::Result<String> {
     let frames = list(frames)?;
     let path = frames.iter().enumerate().take_while(|(at, frame)| frame["depth"] == *at);
     text(&path.last().context("no frames")?.1["function"])
 }
 
-/// What somebody complains about.
+/// The symptom that an investigation starts from.
 #[derive(Clone, Copy, Debug)]
 enum Complaint {
     TheBillGrew,
@@ -141,28 +141,29 @@ enum Complaint {
 
 use Complaint::*;
 
-/// The function that the investigation ends with.
-async fn investigate(complaint: Complaint, ask: &mut Assistant) -> anyhow::Result<String> {
+/// Runs one investigation and returns the function that it blames.
+async fn investigate(complaint: Complaint, assistant: &mut Assistant) -> anyhow::Result<String> {
     let recent = "now-25m";
     Ok(match complaint {
         TheBillGrew => {
-            let services = ask.call("list_services", json!({ "from": recent })).await?;
-            let grown = most(&services["services"], |one| number(&one["cost"]) / number(&one["before"]))?;
-            let found = ask.call("find_hotspots", json!({ "service": grown["service"], "from": recent })).await?;
+            let services = assistant.call("list_services", json!({ "from": recent })).await?;
+            let grown = max_by_score(&services["services"], |one| number(&one["cost"]) / number(&one["before"]))?;
+            let found = assistant.call("find_hotspots", json!({ "service": grown["service"], "from": recent })).await?;
             text(&found["functions"][0]["function"])?
         }
         ANewRelease => {
-            let labels = ask.call("label_values", json!({ "service": "checkout" })).await?;
+            let labels = assistant.call("label_values", json!({ "service": "checkout" })).await?;
             ensure!(list(&labels["labels"])?.iter().any(|one| one["label"] == "version"), "{labels}");
-            let versions = ask.call("label_values", json!({ "service": "checkout", "label": "version" })).await?;
+            let versions = assistant.call("label_values", json!({ "service": "checkout", "label": "version" })).await?;
             let mut versions: Vec<String> =
                 list(&versions["values"])?.iter().map(|one| text(&one["value"])).collect::<Result<_, _>>()?;
             versions.sort();
             let [old, new] = &versions[..] else { anyhow::bail!("{versions:?}") };
             let sides = json!({ "service": "checkout", "labels": format!("version=\"{new}\""), "against": format!("version=\"{old}\"") });
-            let changes = ask.call("compare", sides).await?;
-            let grown = most(&changes["changed"], |one| number(&one["share_after"]) - number(&one["share_before"]))?;
-            let callers = ask
+            let changes = assistant.call("compare", sides).await?;
+            let grown =
+                max_by_score(&changes["changed"], |one| number(&one["share_after"]) - number(&one["share_before"]))?;
+            let callers = assistant
                 .call("callers_and_callees", json!({ "service": "checkout", "function": grown["function"] }))
                 .await?;
             ensure!(
@@ -172,70 +173,73 @@ async fn investigate(complaint: Complaint, ask: &mut Assistant) -> anyhow::Resul
             text(&grown["function"])?
         }
         AnAlertRang => {
-            let series =
-                ask.call("cost_over_time", json!({ "service": "checkout", "from": "now-50m", "points": 10 })).await?;
+            let series = assistant
+                .call("cost_over_time", json!({ "service": "checkout", "from": "now-50m", "points": 10 }))
+                .await?;
             let points = list(&series["points"])?;
             let jump = |pair: &[Value]| number(&pair[1][1][0]) - number(&pair[0][1][0]);
             let at = points.windows(2).max_by(|one, other| jump(one).total_cmp(&jump(other))).context("points")?;
-            let changes = ask.call("compare", json!({ "service": "checkout", "from": at[1][0] })).await?;
+            let changes = assistant.call("compare", json!({ "service": "checkout", "from": at[1][0] })).await?;
             text(&changes["changed"][0]["function"])?
         }
         OrdersAreSlow => {
-            let found =
-                ask.call("find_hotspots", json!({ "service": "checkout", "sort_by": "total", "from": recent })).await?;
+            let found = assistant
+                .call("find_hotspots", json!({ "service": "checkout", "sort_by": "total", "from": recent }))
+                .await?;
             let is_handler = |one: &&Value| one["function"].as_str().is_some_and(|name| name.contains("CreateOrder"));
             let all = list(&found["functions"])?;
             let handler = all.iter().find(is_handler).with_context(|| format!("{found}"))?;
             let tree =
                 json!({ "service": "checkout", "function": handler["function"], "from": recent, "min_percent": 5 });
-            end_of_heaviest_path(&ask.call("explore_flame_graph", tree).await?["frames"])?
+            end_of_heaviest_path(&assistant.call("explore_flame_graph", tree).await?["frames"])?
         }
         MemoryGrew => {
             let arguments = json!({ "service": "checkout", "profile_type": "memory", "from": recent });
-            let changes = ask.call("compare", arguments.clone()).await?;
-            let hotspots = ask.call("find_hotspots", arguments).await?;
+            let changes = assistant.call("compare", arguments.clone()).await?;
+            let hotspots = assistant.call("find_hotspots", arguments).await?;
             ensure!(hotspots["functions"][0]["function"] == changes["changed"][0]["function"], "{hotspots} {changes}");
             text(&changes["changed"][0]["function"])?
         }
         OnlyEuropeIsSlow => {
-            let regions =
-                ask.call("label_values", json!({ "service": "checkout", "label": "region", "from": recent })).await?;
+            let regions = assistant
+                .call("label_values", json!({ "service": "checkout", "label": "region", "from": recent }))
+                .await?;
             ensure!(regions["values"][0]["value"] == "eu", "the costliest comes first: {regions}");
             let sides =
                 json!({ "service": "checkout", "labels": "region=\"eu\"", "against": "region=\"us\"", "from": recent });
-            text(&ask.call("compare", sides).await?["changed"][0]["function"])?
+            text(&assistant.call("compare", sides).await?["changed"][0]["function"])?
         }
         AVersionIsCostlier => {
             let series = json!({ "service": "checkout", "group_by": "version", "from": recent, "points": 5 });
-            let series = ask.call("cost_over_time", series).await?;
+            let series = assistant.call("cost_over_time", series).await?;
             let labels = format!("version=\"{}\"", text(&series["groups"][0])?);
             let found =
-                ask.call("find_hotspots", json!({ "service": "checkout", "labels": labels, "limit": 5 })).await?;
+                assistant.call("find_hotspots", json!({ "service": "checkout", "labels": labels, "limit": 5 })).await?;
             text(&found["functions"][0]["function"])?
         }
         AStackTraceNamesIt => {
-            let found = ask.call("find_function", json!({ "name": "engine).applyrules" })).await?;
+            let found = assistant.call("find_function", json!({ "name": "engine).applyrules" })).await?;
             let one = &found["functions"][0];
             ensure!(one["service"] == "checkout" && one["file"] == "shop/server.go", "{found}");
             let series = json!({ "service": one["service"], "function": one["function"], "from": "now-50m" });
-            let points = list(&ask.call("cost_over_time", series).await?["points"])?;
+            let points = list(&assistant.call("cost_over_time", series).await?["points"])?;
             let (first, last) = (&points[1][1][0], &points[points.len() - 2][1][0]);
-            // Of two regions one got ten times worse.
+            // One of the two regions became ten times worse, so their sum grew about fivefold.
             ensure!(number(last) > 4.0 * number(first), "{points:?}");
             text(&one["function"])?
         }
         ItWasBetterBefore => {
             let sides = json!({ "service": "checkout", "from": "now-20m", "against": "25m", "by": "own" });
-            let changes = ask.call("compare", sides).await?;
+            let changes = assistant.call("compare", sides).await?;
             let callers =
                 json!({ "service": "checkout", "function": changes["changed"][0]["function"], "from": recent });
-            text(&ask.call("callers_and_callees", callers).await?["function"])?
+            text(&assistant.call("callers_and_callees", callers).await?["function"])?
         }
         WhereDoesTheTimeGo => {
             let tree = json!({ "service": "checkout", "from": recent, "min_percent": 20, "depth": 5 });
-            let deep = end_of_heaviest_path(&ask.call("explore_flame_graph", tree).await?["frames"])?;
+            let deep = end_of_heaviest_path(&assistant.call("explore_flame_graph", tree).await?["frames"])?;
             let tree = json!({ "service": "checkout", "from": recent, "min_percent": 20, "function": deep });
-            end_of_heaviest_path(&ask.call("explore_flame_graph", tree).await?["frames"])?
+            end_of_heaviest_path(&assistant.call("explore_flame_graph", tree).await?["frames"])?
         }
     })
 }

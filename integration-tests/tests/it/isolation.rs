@@ -1,4 +1,4 @@
-//! Promise P4: no answer to a tenant holds a byte of another's, whatever is asked.
+//! Promise P4: no response to one tenant contains any data of another, whatever the request.
 
 use anyhow::ensure;
 use flamelake_api::METHODS;
@@ -7,9 +7,9 @@ use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request};
 use serde_json::json;
 
-/// In every text that the other tenant pushes.
+/// Every string that the other tenant pushes contains this word.
 const SECRET: &str = "bravo";
-/// Plain routes that answer tenants.
+/// The plain HTTP routes that a tenant can call.
 const ROUTES: [&str; 15] = [
     "/",
     "/ready",
@@ -40,7 +40,7 @@ async fn push_word(client: &Client, word: &str, number: usize) -> anyhow::Result
 async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
     let (a, b) = (server.tenant("team-a"), server.tenant("team-b"));
-    // One half in blocks, one in heads.
+    // Put half of the data in blocks and half in heads.
     for number in 0..2 {
         push_word(&a, "alpha", number).await?;
         push_word(&b, SECRET, number).await?;
@@ -48,18 +48,18 @@ async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> 
             server.flush().await?;
         }
     }
-    // Each has a refused profile, too.
+    // Each tenant also has a rejected profile.
     for (client, word) in [(&a, "alpha"), (&b, SECRET)] {
         let service = format!("{word}-refused");
         let labels = [("__name__", "process_cpu"), ("service_name", service.as_str()), ("b\u{7f}ad", word)];
         ensure!(push(client, &push_request(&labels, vec![(cpu_profile("main 1", 1), "")])).await?.is_err());
-        let told = client.get_text("/api/v1/discarded").await?;
-        ensure!(told.contains(&service) && told.matches("reason").count() == 1, "{told}");
+        let discarded = client.get_text("/api/v1/discarded").await?;
+        ensure!(discarded.contains(&service) && discarded.matches("reason").count() == 1, "{discarded}");
     }
     let range = Range::around_now();
     let (mut answered, mut own) = (0, 0);
     for method in METHODS {
-        // All fields that some method wants; others ignore or refuse them.
+        // This has every field that any method needs. The other methods ignore or reject the extra fields.
         let all = json!({
             "profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 1000,
             "groupBy": ["service_name", "pod"], "step": 15, "name": "service_name", "matchers": ["{}"], "labelNames": ["pod"],
@@ -86,7 +86,7 @@ async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> 
         let body = a.get_text(route).await?;
         ensure!(!body.contains(SECRET), "{route}: {body}");
     }
-    // The other way round it is there.
+    // Settings are isolated too, and the other tenant does see its own data.
     let settings = |client: Client| async move { client.json("settings.v1.SettingsService/Get", &json!({})).await };
     let set = json!({"setting": {"name": "pluginSettings", "value": SECRET}});
     ensure!(b.json("settings.v1.SettingsService/Set", &set).await?.0 == 200);
@@ -111,7 +111,7 @@ async fn hostile_tenant_names_are_refused() -> anyhow::Result<()> {
         let (status, _) = client.json("querier.v1.QuerierService/ProfileTypes", &json!({})).await.unwrap_or_default();
         ensure!(status != 200, "tenant {name:?} may ask");
     }
-    // `a|b` reads both, and writes to none.
+    // `a|b` can query both tenants, but cannot push.
     let request = push_request(
         &[("__name__", "process_cpu"), ("service_name", "s")],
         vec![(cpu_profile("main 1", now_ns()), "")],

@@ -1,5 +1,5 @@
-//! Promise P1 and P2 at the worst moments: the process dies right before or right after a chosen write of a flush, of a catalog commit, of a
-//! log, or of a start.
+//! Promises P1 and P2 at the worst moments: the process dies just before or just after a chosen write, during a flush, a catalog commit, a
+//! log write or startup.
 #![expect(clippy::print_stdout, reason = "which points were met is what a reader of the test wants to see")]
 
 use std::time::Duration;
@@ -13,7 +13,7 @@ use rand::seq::SliceRandom;
 
 use crate::delete;
 
-/// Long enough for several flushes, each of which passes every point.
+/// Long enough for several flushes, each of which passes every kill point.
 const DEAD_WITHIN: Duration = Duration::from_secs(40);
 
 const FLUSH: [&str; 10] = [
@@ -29,7 +29,8 @@ const FLUSH: [&str; 10] = [
     "create /catalog/checkpoints/",
 ];
 
-/// Dies once before and once after each write, in random order, at its first to `nth_max`-th turn of a life.
+/// Kills the server once before and once after each of `writes`, in random order. It dies at the nth such write since its start, where n is
+/// random from 1 to `nth_max`.
 async fn run(who: &str, writes: &[&str], nth_max: u32, flags: &[&str]) -> anyhow::Result<()> {
     let mut rng = seeded_rng(who);
     let quick = ["ingester.flush-interval=200ms", "ingester.retain-after-commit=1s", "catalog.checkpoint-every=2"];
@@ -50,20 +51,20 @@ async fn run(who: &str, writes: &[&str], nth_max: u32, flags: &[&str]) -> anyhow
         if rng.random_range(0..4) == 0 {
             server.set_flags(&[]);
             server.launch().await?;
-            pushers.ledger().account(&server.client()).await?;
+            pushers.ledger().verify(&server.client()).await?;
             server.kill()?;
         }
     }
     server.set_flags(&[]);
     server.launch().await?;
     let ledger = pushers.stop().await?;
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.flush().await?;
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.restart().await?;
-    ledger.account_at_rest(&server.client()).await?;
-    let troubles = server.troubles();
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    ledger.verify_at_rest(&server.client()).await?;
+    let logged_errors = server.logged_errors();
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }
 
@@ -72,7 +73,7 @@ async fn survives_death_at_every_write_of_a_flush() -> anyhow::Result<()> {
     run("survives_death_at_every_write_of_a_flush", &FLUSH, 2, &[]).await
 }
 
-/// The log lies in the bucket too: its segments, its end marks, its deletions.
+/// With the log in the bucket, the kill points also cover its segments, end markers and deletions.
 #[tokio::test]
 async fn survives_death_at_writes_of_a_log_in_a_bucket() -> anyhow::Result<()> {
     let writes = ["create log/", "delete log/", "create /catalog/0", "put /samples.parquet"];
@@ -80,7 +81,7 @@ async fn survives_death_at_writes_of_a_log_in_a_bucket() -> anyhow::Result<()> {
     run("survives_death_at_writes_of_a_log_in_a_bucket", &writes, 3, &flags).await
 }
 
-/// A kill while a file is written leaves it under a name that no listing shows. It must not keep a delete from ending.
+/// A kill during a write leaves a temporary file that listings of the bucket do not show. It must not keep a delete from finishing.
 #[tokio::test]
 async fn a_delete_ends_after_a_kill_amid_a_write() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().flags(delete::FLAGS)).await?;
@@ -89,7 +90,7 @@ async fn a_delete_ends_after_a_kill_amid_a_write() -> anyhow::Result<()> {
     server.kill()?;
     let blocks = server.data().join("tenants/anonymous/blocks");
     let live = std::fs::read_dir(&blocks)?.next().context("a block")??.path();
-    // Of a flush, of a merge that had just begun, and of a commit.
+    // Simulate the leftovers of a flush, of a merge that had just started, and of a commit.
     let begun = blocks.join("01ARZ3NDEKTSV4RRFFQ69G5FAV");
     std::fs::create_dir(&begun)?;
     std::fs::create_dir(blocks.join("01ARZ3NDEKTSV4RRFFQ69G5FAW"))?;

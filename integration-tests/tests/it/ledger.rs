@@ -1,4 +1,4 @@
-//! Promise P1 and P2: what was acknowledged is there exactly once, whatever the moment of a SIGKILL.
+//! Promises P1 and P2: every acknowledged profile is counted exactly once, whenever the server is killed with SIGKILL.
 #![expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
 
 use std::time::Duration;
@@ -21,17 +21,17 @@ async fn run(who: &str, kills: usize, mean: Duration, retrying_clients: usize, f
     tokio::time::sleep(mean).await;
     let ledger = pushers.stop().await?;
     println!("slowest start {:?}", ready.iter().max());
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.flush().await?;
-    ledger.account_at_rest(&server.client()).await?;
+    ledger.verify_at_rest(&server.client()).await?;
     server.restart().await?;
-    ledger.account_at_rest(&server.client()).await?;
-    let troubles = server.troubles();
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    ledger.verify_at_rest(&server.client()).await?;
+    let logged_errors = server.logged_errors();
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }
 
-/// `FLAMELAKE_KILLS` asks for more.
+/// The number of kills per test: 20, or the value of `FLAMELAKE_KILLS`.
 fn kills() -> usize {
     std::env::var("FLAMELAKE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(20)
 }

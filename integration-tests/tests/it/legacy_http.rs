@@ -1,4 +1,4 @@
-//! Promise: the routes that older clients know answer what the RPC methods answer, from the head as from blocks.
+//! The HTTP routes that older clients use return the same results as the RPC methods, from the head and from blocks.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{CPU, Range};

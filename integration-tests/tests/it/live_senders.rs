@@ -1,7 +1,8 @@
-//! Promise: the public SDKs of Node, Java and Go, and exporters of OpenTelemetry's own messages in each layout, unmodified, push every type of
-//! profile they have, and what arrives has sane totals.
-//! (Python and Rust are in `real_clients.rs`.) Each runs a program of `clients/` until its functions are seen, and is skipped with a
-//! line where the SDK or its language cannot be had.
+//! The unmodified public SDKs for Node, Java and Go push every profile type that they support, and the totals are plausible. So do
+//! exporters that use OpenTelemetry's own messages, in each layout. The Python and Rust SDKs are tested in `real_clients.rs`.
+//!
+//! Each test runs a program in `clients/` until its functions appear in queries. It reports a skip if the SDK or its language is not
+//! installed.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::fs::File;
@@ -15,11 +16,11 @@ use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::{SkipKind, skip, tools};
 use serde_json::json;
 
-/// What a sender may take; it is ended as soon as everything has been seen.
+/// The longest that a sender may run. It is killed as soon as all its profiles have arrived.
 const SECONDS_MAX: u64 = 60;
 const MS: i64 = 1_000_000;
 
-/// A program that pushes, ended with the test.
+/// A process that pushes profiles. It is killed on drop.
 struct Sender {
     child: Child,
     begun: Instant,
@@ -27,7 +28,7 @@ struct Sender {
 }
 
 impl Sender {
-    /// Runs a command as `COMMAND URL SECONDS`.
+    /// Starts `command` with two more arguments: the server's URL and the number of seconds to run.
     fn start(mut command: Command, server: &Server) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let log = File::create(folder.path().join("log"))?;
@@ -45,28 +46,29 @@ impl Sender {
         std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
-    /// Nanoseconds since its start.
+    /// The time since the sender started, in nanoseconds.
     fn age(&self) -> i64 {
         i64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(i64::MAX)
     }
 
-    /// Polls until a flame graph of the type has the function: (total below the function, total of the graph).
-    async fn sees(&self, server: &Server, service: &str, kind: &str, function: &str) -> anyhow::Result<(i64, i64)> {
-        self.sees_when(server, service, kind, function, |own, _| own > 0).await
+    /// Polls until `function` appears in the flame graph of this profile type. Returns the function's total and the total of the graph.
+    async fn wait_for(&self, server: &Server, service: &str, kind: &str, function: &str) -> anyhow::Result<(i64, i64)> {
+        self.wait_until(server, service, kind, function, |own, _| own > 0).await
     }
 
-    /// As [`sees`](Self::sees), until most of the graph is below the function. On a busy machine a program first takes long to start.
-    async fn sees_most(
+    /// Like [`wait_for`](Self::wait_for), but waits until the function has more than half of the total. On a busy machine, the program's
+    /// startup dominates at first.
+    async fn wait_for_majority(
         &self,
         server: &Server,
         service: &str,
         kind: &str,
         function: &str,
     ) -> anyhow::Result<(i64, i64)> {
-        self.sees_when(server, service, kind, function, |own, all| own * 2 > all).await
+        self.wait_until(server, service, kind, function, |own, all| own * 2 > all).await
     }
 
-    async fn sees_when(
+    async fn wait_until(
         &self,
         server: &Server,
         service: &str,
@@ -87,14 +89,14 @@ impl Sender {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let (own, all) = last;
-        let told = format!("it said: {}; server: {}", self.log(), server.log());
-        anyhow::bail!("{service} sent {own} of {all} {kind} with {function}; {told}")
+        let logs = format!("it said: {}; server: {}", self.log(), server.log());
+        anyhow::bail!("{service} sent {own} of {all} {kind} with {function}; {logs}")
     }
 }
 
 impl Drop for Sender {
     fn drop(&mut self) {
-        // It may have ended; both answers are fine then.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -104,7 +106,8 @@ fn client(path: &str) -> PathBuf {
     flamelake_testkit::package_dir().join("clients").join(path)
 }
 
-/// Where `scripts/lib/install-tools.sh test` puts what clients need: `<target>/clients`, for a test in `<target>/release/deps`.
+/// The folder `<target>/clients`, where `scripts/lib/install-tools.sh test` installs the SDKs. The test binary is in
+/// `<target>/release/deps`.
 fn clients_dir() -> anyhow::Result<PathBuf> {
     Ok(std::env::current_exe()?.ancestors().nth(3).context("a test lies in deps/")?.join("clients"))
 }
@@ -121,8 +124,8 @@ fn has_sdk(who: &str, program: &str, installer: &str, sdk: &Path) -> bool {
     is_installed
 }
 
-/// Time that one thread spent somewhere: some, and no more than there was.
-fn time_of_one_thread(what: &str, nanos: i64, age: i64) -> anyhow::Result<()> {
+/// Checks that a time is plausible for one thread: at least 10 ms, and at most about the sender's `age`.
+fn check_thread_time(what: &str, nanos: i64, age: i64) -> anyhow::Result<()> {
     ensure!((10 * MS..=age + 100 * MS).contains(&nanos), "{what}: {nanos} ns of {age}");
     Ok(())
 }
@@ -137,20 +140,20 @@ async fn the_node_sdk_pushes() -> anyhow::Result<()> {
     let mut node = Command::new("node");
     node.arg(client("node/sender.js")).env("NODE_PATH", modules);
     let sender = Sender::start(node, &server)?;
-    let sees = |kind, function| sender.sees(&server, "nodebusy", kind, function);
+    let wait_for = |kind, function| sender.wait_for(&server, "nodebusy", kind, function);
 
-    let (cpu, _) = sees("wall:cpu:nanoseconds:wall:nanoseconds", "nodeSpinHere").await?;
+    let (cpu, _) = wait_for("wall:cpu:nanoseconds:wall:nanoseconds", "nodeSpinHere").await?;
     let kind = "wall:wall:nanoseconds:wall:nanoseconds";
-    let (wall, _) = sender.sees_most(&server, "nodebusy", kind, "nodeSpinHere").await?;
-    time_of_one_thread("cpu", cpu, sender.age())?;
-    time_of_one_thread("wall", wall, sender.age())?;
-    // Of about as much time: more comes all the while.
-    let (samples, _) = sees("wall:samples:count:wall:nanoseconds", "nodeSpinHere").await?;
+    let (wall, _) = sender.wait_for_majority(&server, "nodebusy", kind, "nodeSpinHere").await?;
+    check_thread_time("cpu", cpu, sender.age())?;
+    check_thread_time("wall", wall, sender.age())?;
+    // The samples cover only roughly the same time as `wall`, because profiles keep arriving between the queries.
+    let (samples, _) = wait_for("wall:samples:count:wall:nanoseconds", "nodeSpinHere").await?;
     let each = wall / samples;
     ensure!((MS..=200 * MS).contains(&each), "a sample stands for about 10 ms: {each} ns");
 
-    let (objects, _) = sees("memory:inuse_objects:count:inuse_space:bytes", "nodeAllocatesHere").await?;
-    let (bytes, _) = sees("memory:inuse_space:bytes:inuse_space:bytes", "nodeAllocatesHere").await?;
+    let (objects, _) = wait_for("memory:inuse_objects:count:inuse_space:bytes", "nodeAllocatesHere").await?;
+    let (bytes, _) = wait_for("memory:inuse_space:bytes:inuse_space:bytes", "nodeAllocatesHere").await?;
     ensure!((100..=5000).contains(&(bytes / objects)), "arrays of 100 numbers: {bytes} bytes of {objects}");
     Ok(())
 }
@@ -158,7 +161,7 @@ async fn the_node_sdk_pushes() -> anyhow::Result<()> {
 #[tokio::test]
 async fn the_java_agent_pushes() -> anyhow::Result<()> {
     let agent = clients_dir()?.join("java/agent-2.9.2.jar");
-    // `javac` because the program is started from its source.
+    // Check for `javac`, because running a program from its source file needs a full JDK.
     if !has_sdk("the_java_agent_pushes", "javac", "mvn", &agent) {
         return Ok(());
     }
@@ -166,24 +169,25 @@ async fn the_java_agent_pushes() -> anyhow::Result<()> {
     let mut java = Command::new("java");
     java.arg("-cp").arg(agent).arg(client("java/Sender.java"));
     let sender = Sender::start(java, &server)?;
-    let sees = |kind, function| sender.sees(&server, "javabusy", kind, function);
+    let wait_for = |kind, function| sender.wait_for(&server, "javabusy", kind, function);
 
-    let (cpu, all) = sees(CPU, "Sender.javaSpinHere").await?;
-    time_of_one_thread("cpu", cpu, sender.age())?;
+    let (cpu, all) = wait_for(CPU, "Sender.javaSpinHere").await?;
+    check_thread_time("cpu", cpu, sender.age())?;
     ensure!(cpu % (10 * MS) == 0 && all < 16 * sender.age(), "100 samples a second: {cpu} of {all}");
 
-    let (objects, _) = sees("memory:alloc_in_new_tlab_objects:count:space:bytes", "Sender.javaAllocatesHere").await?;
-    let (bytes, _) = sees("memory:alloc_in_new_tlab_bytes:bytes:space:bytes", "Sender.javaAllocatesHere").await?;
+    let (objects, _) =
+        wait_for("memory:alloc_in_new_tlab_objects:count:space:bytes", "Sender.javaAllocatesHere").await?;
+    let (bytes, _) = wait_for("memory:alloc_in_new_tlab_bytes:bytes:space:bytes", "Sender.javaAllocatesHere").await?;
     ensure!((4096..64 << 20).contains(&(bytes / objects)), "buffers for arrays of 4 KiB: {bytes} of {objects}");
 
-    let (contentions, _) = sees("mutex:contentions:count:mutex:count", "Sender.javaWaitsHere").await?;
-    let (delay, _) = sees("mutex:delay:nanoseconds:mutex:count", "Sender.javaWaitsHere").await?;
+    let (contentions, _) = wait_for("mutex:contentions:count:mutex:count", "Sender.javaWaitsHere").await?;
+    let (delay, _) = wait_for("mutex:delay:nanoseconds:mutex:count", "Sender.javaWaitsHere").await?;
     ensure!(delay / contentions >= MS, "only waits of 1 ms and more are counted: {delay} ns in {contentions}");
     ensure!(delay <= 3 * sender.age(), "three threads wait: {delay} ns");
     Ok(())
 }
 
-/// Builds the program of `clients/go`; `None` with a line if its modules cannot be had.
+/// Builds the program in `clients/go`. If Go is missing or the build fails, reports a skip and returns `None`.
 fn go_client() -> anyhow::Result<Option<PathBuf>> {
     let who = "the_go_sdk_pushes";
     let Some(go) = tools::program(who, "go", &["version"]) else { return Ok(None) };
@@ -203,33 +207,35 @@ async fn the_go_sdk_pushes() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let sender = Sender::start(Command::new(binary), &server)?;
     let (sender, server) = (&sender, &server);
-    let sees = |kind: String, function| async move { sender.sees(server, "gobusy", &kind, function).await };
+    let wait_for = |kind: String, function| async move { sender.wait_for(server, "gobusy", &kind, function).await };
 
-    let (samples, _) = sees("process_cpu:samples:count:cpu:nanoseconds".to_owned(), "main.goSpinHere").await?;
-    let (cpu, _) = sees(CPU.to_owned(), "main.goSpinHere").await?;
-    time_of_one_thread("cpu", cpu, sender.age())?;
+    let (samples, _) = wait_for("process_cpu:samples:count:cpu:nanoseconds".to_owned(), "main.goSpinHere").await?;
+    let (cpu, _) = wait_for(CPU.to_owned(), "main.goSpinHere").await?;
+    check_thread_time("cpu", cpu, sender.age())?;
     ensure!(cpu >= samples * 10 * MS && cpu % (10 * MS) == 0, "100 samples a second: {cpu} ns of {samples}");
 
     for name in ["alloc", "inuse"] {
         let kind = |value: &str| format!("memory:{name}_{value}:space:bytes");
-        let (objects, _) = sees(kind("objects:count"), "main.goAllocatesHere").await?;
-        let (bytes, _) = sees(kind("space:bytes"), "main.goAllocatesHere").await?;
-        // Growing the slice is an object too; more may have come between the two questions.
+        let (objects, _) = wait_for(kind("objects:count"), "main.goAllocatesHere").await?;
+        let (bytes, _) = wait_for(kind("space:bytes"), "main.goAllocatesHere").await?;
+        // The bounds are wide: growing the slice also allocates objects, and more profiles may arrive between the two queries.
         ensure!((512 << 10..8 << 20).contains(&(bytes / objects)), "{name}: {bytes} bytes of {objects} megabytes");
     }
 
-    let (goroutines, _) = sees("goroutines:goroutine:count:goroutine:count".to_owned(), "main.goContendsHere").await?;
+    let (goroutines, _) =
+        wait_for("goroutines:goroutine:count:goroutine:count".to_owned(), "main.goContendsHere").await?;
     ensure!((goroutines - 6) * 1000 * MS <= 3 * sender.age(), "three run it, asked once a second: {goroutines}");
     for name in ["mutex", "block"] {
         let kind = |value: &str| format!("{name}:{value}:contentions:count");
-        let (contentions, _) = sees(kind("contentions:count"), "main.goContendsHere").await?;
-        let (delay, _) = sees(kind("delay:nanoseconds"), "main.goContendsHere").await?;
+        let (contentions, _) = wait_for(kind("contentions:count"), "main.goContendsHere").await?;
+        let (delay, _) = wait_for(kind("delay:nanoseconds"), "main.goContendsHere").await?;
         ensure!(contentions > 0 && delay <= 4 * sender.age(), "{name}: {delay} ns in {contentions}");
     }
     Ok(())
 }
 
-/// By the messages that OpenTelemetry publishes for Python: 1.38 has those of opentelemetry-proto 1.7, 1.40 of 1.9, 1.45 of 1.10.
+/// Uses the messages that OpenTelemetry publishes for Python. Package versions 1.38, 1.40 and 1.45 contain opentelemetry-proto 1.7, 1.9 and
+/// 1.10.
 #[tokio::test]
 async fn opentelemetry_exports_in_every_layout() -> anyhow::Result<()> {
     let who = "opentelemetry_exports_in_every_layout";
@@ -245,9 +251,9 @@ async fn opentelemetry_exports_in_every_layout() -> anyhow::Result<()> {
         let sender = Sender::start(python, &server)?;
         for way in ["grpc", "http", "json", "base64"] {
             let service = format!("otlp-{layout}-{way}");
-            let (own, _) = sender.sees_most(&server, &service, CPU, "otlp_spin_here").await?;
-            time_of_one_thread(&service, own, sender.age())?;
-            // Every sample is linked to one span.
+            let (own, _) = sender.wait_for_majority(&server, &service, CPU, "otlp_spin_here").await?;
+            check_thread_time(&service, own, sender.age())?;
+            // The exporter links every sample to the same span.
             let selector = format!(r#"{{service_name="{service}"}}"#);
             let of_span = total_of_span(&server, &selector, "0102030405060708").await?;
             ensure!(of_span >= own, "{service}: {of_span} of {own} in its span");
@@ -256,7 +262,7 @@ async fn opentelemetry_exports_in_every_layout() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Total of the samples that a span has.
+/// Queries the total of the samples that belong to a span.
 async fn total_of_span(server: &Server, selector: &str, span: &str) -> anyhow::Result<i64> {
     let Range { start_ms, end_ms } = Range::around_now();
     let request = json!({

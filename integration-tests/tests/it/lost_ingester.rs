@@ -1,6 +1,8 @@
-//! No query fails when one of two processes dies, hangs or is stopped, and each answer is whole: the other reads its log in the bucket.
+//! When one of two processes dies, hangs or is stopped, no query fails and every result is complete, because the other process reads its
+//! log from the bucket.
 //!
-//! `FLAMELAKE_PUSH_SECONDS=60` pushes for longer before that, which makes the log longer. `scripts/drill/lost-ingester.py` measures how long queries take.
+//! Set `FLAMELAKE_PUSH_SECONDS=60` to push for longer beforehand, which makes the log longer. `scripts/drill/lost-ingester.py` measures how
+//! long the queries take.
 #![expect(clippy::print_stdout, reason = "how long queries took is what a reader of the test wants to see")]
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 
@@ -11,91 +13,91 @@ use flamelake_integration_tests::ServerOptions;
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::ledger::Pushers;
 
-/// A store some way off, and the times of the defaults.
+/// Simulates the latency of a remote object store, with the default flush interval of a log in a bucket.
 const FLAGS: [&str; 2] = ["testing.storage-faults=any * delay:25ms", "log.flush-interval=250ms"];
 
-/// What happens to the log of the lost process while queries are sent.
+/// When the lost process's log is recovered, and for how long the test sends queries.
 struct Recovery {
     flags: &'static [&'static str],
-    watched: Duration,
+    query_duration: Duration,
 }
 
-/// The queries go on until after the recovery.
-const BY_DEFAULT: Recovery = Recovery { flags: &[], watched: Duration::from_secs(25) };
-/// A query that waited for the recovery would fail.
-const NEVER: Recovery = Recovery { flags: &["ring.forget-after=1h"], watched: Duration::from_secs(1) };
+/// Recovery starts at the default time, and the queries continue until after it.
+const BY_DEFAULT: Recovery = Recovery { flags: &[], query_duration: Duration::from_secs(25) };
+/// Recovery does not start during the test, so a query that waited for it would fail.
+const NEVER: Recovery = Recovery { flags: &["ring.forget-after=1h"], query_duration: Duration::from_secs(1) };
 
 #[derive(Clone, Copy, Debug)]
-enum End {
+enum Failure {
     Killed,
     Paused,
     Stopped,
 }
 
-async fn run(who: &str, end: End, recovery: Recovery) -> anyhow::Result<()> {
+async fn run(who: &str, failure: Failure, recovery: Recovery) -> anyhow::Result<()> {
     let processes = [("a", "all"), ("b", "all")];
     let options = ServerOptions::new().flags(FLAGS).flags(recovery.flags.iter().copied());
     let Some(mut cluster) = Cluster::start(who, options, &processes).await? else {
         return Ok(());
     };
-    let pushers = Pushers::over(&[cluster.client("a"), cluster.client("b")], 0);
+    let pushers = Pushers::start_on(&[cluster.client("a"), cluster.client("b")], 0);
     let seconds = std::env::var("FLAMELAKE_PUSH_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(5);
     tokio::time::sleep(Duration::from_secs(seconds)).await;
     let mut stopping = None;
-    match end {
-        End::Killed => cluster.server("a").kill()?,
-        End::Paused => cluster.server("a").pause()?,
-        End::Stopped => {
+    match failure {
+        Failure::Killed => cluster.server("a").kill()?,
+        Failure::Paused => cluster.server("a").pause()?,
+        Failure::Stopped => {
             let mut server = cluster.take("a").expect("it runs");
             stopping = Some(tokio::spawn(async move { server.stop().await }));
         }
     }
     let (client, begun) = (cluster.client("b"), Instant::now());
-    let (mut asked, mut failed, mut slowest) = (0, Vec::new(), Duration::ZERO);
-    while asked == 0 || begun.elapsed() < recovery.watched {
+    let (mut queries, mut failed, mut slowest) = (0, Vec::new(), Duration::ZERO);
+    while queries == 0 || begun.elapsed() < recovery.query_duration {
         let one = Instant::now();
-        if let Err(error) = pushers.ledger().account_at_once(&client).await {
+        if let Err(error) = pushers.ledger().verify_once(&client).await {
             failed.push(format!("after {:?}: {error}", begun.elapsed()));
         }
         slowest = slowest.max(one.elapsed());
-        asked += 1;
+        queries += 1;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     println!(
-        "{end:?} after {seconds} s of pushes: {asked} queries, {} failed, the slowest took {slowest:?}",
+        "{failure:?} after {seconds} s of pushes: {queries} queries, {} failed, the slowest took {slowest:?}",
         failed.len()
     );
-    ensure!(failed.is_empty(), "{} of {asked} queries failed, the first {}", failed.len(), failed[0]);
+    ensure!(failed.is_empty(), "{} of {queries} queries failed, the first {}", failed.len(), failed[0]);
     if let Some(stopping) = stopping {
         ensure!(stopping.await??.success(), "a stop in order is a failure");
     }
-    if matches!(end, End::Paused) {
+    if matches!(failure, Failure::Paused) {
         cluster.server("a").resume()?;
     }
-    pushers.stop().await?.account_at_rest(&client).await
+    pushers.stop().await?.verify_at_rest(&client).await
 }
 
 #[tokio::test]
 async fn no_query_fails_when_a_process_is_killed() -> anyhow::Result<()> {
-    run("no_query_fails_when_a_process_is_killed", End::Killed, BY_DEFAULT).await
+    run("no_query_fails_when_a_process_is_killed", Failure::Killed, BY_DEFAULT).await
 }
 
 #[tokio::test]
 async fn no_query_fails_when_a_process_hangs() -> anyhow::Result<()> {
-    run("no_query_fails_when_a_process_hangs", End::Paused, BY_DEFAULT).await
+    run("no_query_fails_when_a_process_hangs", Failure::Paused, BY_DEFAULT).await
 }
 
 #[tokio::test]
 async fn no_query_fails_when_a_process_is_stopped() -> anyhow::Result<()> {
-    run("no_query_fails_when_a_process_is_stopped", End::Stopped, BY_DEFAULT).await
+    run("no_query_fails_when_a_process_is_stopped", Failure::Stopped, BY_DEFAULT).await
 }
 
 #[tokio::test]
 async fn no_query_waits_for_the_recovery_of_a_killed_process() -> anyhow::Result<()> {
-    run("no_query_waits_for_the_recovery_of_a_killed_process", End::Killed, NEVER).await
+    run("no_query_waits_for_the_recovery_of_a_killed_process", Failure::Killed, NEVER).await
 }
 
 #[tokio::test]
 async fn no_query_waits_for_the_recovery_of_a_hanging_process() -> anyhow::Result<()> {
-    run("no_query_waits_for_the_recovery_of_a_hanging_process", End::Paused, NEVER).await
+    run("no_query_waits_for_the_recovery_of_a_hanging_process", Failure::Paused, NEVER).await
 }

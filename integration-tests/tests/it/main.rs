@@ -1,4 +1,5 @@
-//! One binary for all tests of the system: linking everything once saves minutes. One file a promise; each starts processes of its own.
+//! All system tests are in one binary, because linking only once saves minutes. Each module covers one subject, and each test starts its
+//! own processes.
 
 mod access;
 mod admin;

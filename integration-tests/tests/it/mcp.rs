@@ -1,5 +1,5 @@
-//! Promise: assistants ask the server with the rights of their token, for one tenant, over both transports. The clients are the official Python SDK and the
-//! MCP Inspector; each is skipped with a line where it cannot be had.
+//! Coding assistants query the server with the rights of their token and for one tenant, over both MCP transports. The clients are the
+//! official Python SDK and the MCP Inspector. A test reports a skip if its client is not installed.
 #![expect(clippy::disallowed_methods, reason = "it waits for real clients")]
 
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, pu
 use flamelake_testkit::tools;
 use serde_json::{Value, json};
 
-use super::auth::draw;
+use super::auth::generate_token;
 
 const TOOLS: [&str; 8] = [
     "list_services",
@@ -33,7 +33,7 @@ fn text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// Runs an assistant that makes these calls; tells what it saw.
+/// Runs the Python MCP client, which makes these tool calls and prints the results as JSON.
 async fn assistant(
     python: &PathBuf,
     mode: &str,
@@ -52,7 +52,7 @@ async fn assistant(
     tokio::task::spawn_blocking(run).await?
 }
 
-fn seen(output: &Output) -> anyhow::Result<Value> {
+fn parse_output(output: &Output) -> anyhow::Result<Value> {
     ensure!(output.status.success(), "{}", text(output));
     serde_json::from_slice(&output.stdout).with_context(|| text(output))
 }
@@ -64,7 +64,7 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
     let file = folder.path().join("tokens");
     let [query_a, query_b, push_a, push_b] =
         [("team-a", "query"), ("team-b", "query"), ("team-a", "push"), ("team-b", "push")]
-            .map(|(tenant, right)| draw(&file, tenant, right));
+            .map(|(tenant, right)| generate_token(&file, tenant, right));
     let (query_a, query_b, push_a, push_b) = (query_a?, query_b?, push_a?, push_b?);
     let server =
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.display()))).await?;
@@ -77,7 +77,7 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
     for mode in ["legacy", "auto"] {
         for (token, own, other) in [(&query_a, "shop-of-a", "shop-of-b"), (&query_b, "shop-of-b", "shop-of-a")] {
             let headers = json!({ "Authorization": format!("Bearer {token}") });
-            let found = seen(&assistant(&python, mode, headers, &[&url], calls.clone()).await?)?;
+            let found = parse_output(&assistant(&python, mode, headers, &[&url], calls.clone()).await?)?;
             ensure!(found["server"] == "flamelake" && found["tools"] == json!(TOOLS), "{mode}: {found}");
             ensure!(found["resources"][0].as_str().is_some_and(|text| text.contains("Own cost")), "{mode}: {found}");
             ensure!(found["prompts"].as_array().is_some_and(|prompts| prompts.len() == 2), "{mode}: {found}");
@@ -98,13 +98,13 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
         let refused = assistant(&python, "legacy", headers, &[&url], json!([])).await?;
         ensure!(!refused.status.success() && refused.stdout.is_empty(), "{}", text(&refused));
     }
-    // The same by a process of its own, whose token the assistant does not see.
+    // Repeat over stdio with `flamelake mcp`, which reads the token from a file so that the assistant never sees it.
     let token_file = folder.path().join("token");
     std::fs::write(&token_file, &query_a)?;
     let (binary, url) = (binary()?, server.url());
     let (program, token_file) = (binary.to_string_lossy(), token_file.to_string_lossy());
     let words = [&*program, "mcp", "--url", &url, "--token-file", &token_file, "--tenant", "team-a"];
-    let found = seen(&assistant(&python, "legacy", json!({}), &words, calls).await?)?;
+    let found = parse_output(&assistant(&python, "legacy", json!({}), &words, calls).await?)?;
     let services = found["answers"][0]["text"].as_str().context("a text")?;
     ensure!(services.contains("shop-of-a") && !services.contains("shop-of-b"), "{services}");
     ensure!(found["answers"][1]["structured"]["functions"][0]["function"] == "work", "{found}");
@@ -117,7 +117,7 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = |name: &str, folded: &str| {
         let path = folder.path().join(name);
-        // Of last year: it is stored as taken now.
+        // The profile is a year old, but is stored with the current time.
         std::fs::write(&path, cpu_profile(folded, now_ns() - 365 * 86_400_000_000_000))
             .map(|()| path.to_string_lossy().into_owned())
     };
@@ -131,7 +131,7 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
     let binary = binary()?;
     let program = binary.to_string_lossy();
     let words = [&*program, "mcp", &before, &after];
-    let found = seen(&assistant(&python, "auto", json!({}), &words, calls).await?)?;
+    let found = parse_output(&assistant(&python, "auto", json!({}), &words, calls).await?)?;
     let [services, hotspots, compared] = [0, 1, 2].map(|at| found["answers"][at].clone());
     ensure!(services["structured"]["services"].as_array().is_some_and(|all| all.len() == 2), "{services}");
     let top = &hotspots["structured"]["functions"][0];
@@ -145,7 +145,7 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
-    // <target>/release/deps/<this test>, beside which scripts/lib/install-tools.sh puts clients.
+    // The test binary is in `<target>/release/deps`, and `scripts/lib/install-tools.sh` installs clients in `<target>/clients`.
     let test = std::env::current_exe()?;
     let target = test.ancestors().nth(3).context("a test lies in deps/")?;
     let program = target.join("clients/inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
@@ -159,15 +159,15 @@ async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
     let inspect = |arguments: &[&str]| {
         let mut command = Command::new("node");
         command.arg(&program).args(["--cli", &url, "--transport", "http"]).args(arguments).env("NO_PROXY", "*");
-        // It looks for its own version from there.
+        // The Inspector looks up its own version relative to the working directory.
         command.current_dir(program.parent().unwrap_or(&program));
         tokio::task::spawn_blocking(move || command.output())
     };
     let listed = inspect(&["--method", "tools/list"]).await??;
-    let found = seen(&listed)?;
+    let found = parse_output(&listed)?;
     ensure!(found["tools"].as_array().is_some_and(|tools| tools.len() == TOOLS.len()), "{found}");
     let called =
         inspect(&["--method", "tools/call", "--tool-name", "find_hotspots", "--tool-arg", "service=shop"]).await??;
-    ensure!(seen(&called)?["structuredContent"]["functions"][0]["function"] == "work", "{}", text(&called));
+    ensure!(parse_output(&called)?["structuredContent"]["functions"][0]["function"] == "work", "{}", text(&called));
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Promise P9 on real processes: mistakes of operators destroy nothing. Days pass by a shifted wall clock.
+//! Promise P9 with real processes: an operator's mistake destroys no data. The tests simulate the passing of days by shifting the wall
+//! clock.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::fs;
@@ -31,7 +32,7 @@ fn options() -> ServerOptions {
     ])
 }
 
-/// The wall clock of the servers that are started with its options.
+/// Controls the wall clock of the servers that are started with its `options`.
 struct ShiftedClock {
     folder: tempfile::TempDir,
     library: String,
@@ -70,8 +71,8 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Re
     Ok(())
 }
 
-/// Returns when a whole round of cleanup has begun and ended since the call.
-async fn cleaned(server: &Server) -> anyhow::Result<()> {
+/// Waits until a complete cleanup round has run that started after this call.
+async fn wait_for_cleanup(server: &Server) -> anyhow::Result<()> {
     let rounds = async || server.metric("flamelake_compactor_cleanups_total").await;
     let before = rounds().await?;
     until("two cleanups", async || Ok(rounds().await? >= before + 2.0)).await
@@ -82,7 +83,7 @@ async fn total(server: &Server) -> anyhow::Result<i64> {
     Ok(flame_sum(&flame(&server.client(), "{}", range).await?))
 }
 
-/// One block with one profile for each of these ages in days.
+/// Creates one block with one profile for each of these ages, in days.
 async fn fill(server: &Server, ages: impl IntoIterator<Item = i64>) -> anyhow::Result<()> {
     for age in ages {
         push_cpu(&server.client(), "shop", "main;work 1", now_ns() - age * DAY_NS).await?;
@@ -100,7 +101,7 @@ fn blocks(server: &Server) -> anyhow::Result<usize> {
     Ok(folders.flatten().filter(|folder| folder.path().join("block.json").exists()).count())
 }
 
-/// A stopped server that has run on five earlier days. On each it has flushed two profiles, merged them, and cleaned up.
+/// Returns a stopped server that has run on five earlier days. On each day it flushed two profiles, merged their blocks and ran a cleanup.
 async fn several_days_old(clock: &ShiftedClock, checkpoint_every: u32) -> anyhow::Result<Server> {
     let checkpoints = format!("catalog.checkpoint-every={checkpoint_every}");
     let merges = ["compactor.compaction-interval=200ms", "compactor.window-grace=30m", &checkpoints];
@@ -114,7 +115,7 @@ async fn several_days_old(clock: &ShiftedClock, checkpoint_every: u32) -> anyhow
             server.flush().await?;
         }
         until("a merge", async || Ok(server.metric("flamelake_compactor_merges_total").await? > 0.0)).await?;
-        cleaned(&server).await?;
+        wait_for_cleanup(&server).await?;
         server.stop().await?;
     }
     clock.shift(0)?;
@@ -134,17 +135,17 @@ async fn whatever_is_lost_of_an_old_catalog_no_profile_is() -> anyhow::Result<()
             "an old commit is cut" => fs::File::options().write(true).open(&objects[2])?.set_len(50)?,
             _ => objects.iter().filter(|path| path.file_name() <= Some(last)).try_for_each(fs::remove_file)?,
         }
-        let (is_well, text) = admin(&server, "catalog verify anonymous")?;
-        ensure!(!is_well && text.contains("damaged"), "{loss}: {text}");
-        // The sweeper may destroy at once what it takes for garbage.
+        let (is_ok, text) = admin(&server, "catalog verify anonymous")?;
+        ensure!(!is_ok && text.contains("damaged"), "{loss}: {text}");
+        // Without a grace period, the sweeper immediately deletes whatever it considers garbage.
         server.set_flags(&["catalog.orphan-grace=0".to_owned()]);
         server.launch().await?;
         ensure!(total(&server).await? == 10, "{loss}: at the start");
-        cleaned(&server).await?;
+        wait_for_cleanup(&server).await?;
         ensure!(total(&server).await? == 10, "{loss}: after a cleanup");
         ensure!(server.metric("flamelake_catalog_damaged_objects_total").await? > 0.0, "{loss}: no alert");
-        let (is_well, text) = admin(&server, "catalog verify anonymous")?;
-        ensure!(is_well && text.contains("5 live blocks, 0 missing, 0 without a commit, 0 kept"), "{loss}: {text}");
+        let (is_ok, text) = admin(&server, "catalog verify anonymous")?;
+        ensure!(is_ok && text.contains("5 live blocks, 0 missing, 0 without a commit, 0 kept"), "{loss}: {text}");
     }
     Ok(())
 }
@@ -155,22 +156,22 @@ async fn a_mistyped_retention_hides_and_alerts_and_is_undone() -> anyhow::Result
     fill(&server, 1..=6).await?;
     server.set_flags(&["retention-period=6m".to_owned()]);
     server.restart().await?;
-    cleaned(&server).await?;
+    wait_for_cleanup(&server).await?;
     ensure!(total(&server).await? == 0 && blocks(&server)? == 6);
     ensure!(server.metric("flamelake_compactor_sudden_expiry_tenants").await? == 1.0);
     ensure!(server.log().contains("`m` means minutes") && server.log().contains("percent=100"), "{}", server.log());
     server.set_flags(&[]);
     server.restart().await?;
-    cleaned(&server).await?;
+    wait_for_cleanup(&server).await?;
     ensure!(total(&server).await? == 6 && server.metric("flamelake_compactor_expired_bytes").await? == 0.0);
 
-    // On purpose this time.
+    // This time the retention is shortened on purpose, so expired blocks must be destroyed.
     let flags = ["retention-period=84h", "compactor.retention-grace=1s", "catalog.delete-delay=1s"];
     server.set_flags(&flags.map(str::to_owned));
     server.restart().await?;
     let destroyed = async || server.metric("flamelake_catalog_destroyed_blocks_total").await;
     until("three blocks are destroyed", async || Ok(destroyed().await? == 3.0)).await?;
-    cleaned(&server).await?;
+    wait_for_cleanup(&server).await?;
     let lines =
         server.log().lines().filter(|line| line.contains("block destroyed") && line.contains("expired")).count();
     ensure!((lines, blocks(&server)?, total(&server).await?) == (3, 3, 3), "{}", server.log());
@@ -187,7 +188,7 @@ async fn jumps_of_the_clock_do_not_shorten_the_grace() -> anyhow::Result<()> {
         .await?;
     clock.shift(730)?;
     server.restart().await?;
-    cleaned(&server).await?;
+    wait_for_cleanup(&server).await?;
     clock.shift(0)?;
     until("the rows are back", async || Ok(total(&server).await? == 5)).await?;
     ensure!(blocks(&server)? == 5);
@@ -205,7 +206,7 @@ async fn an_empty_file_of_limits_keeps_the_last_good_one() -> anyhow::Result<()>
     fs::write(&file, "")?;
     let is_broken = async || Ok(server.client().get_text("/metrics").await?.contains(r#"file_good{file="limits"} 0"#));
     until("the file counts as broken", is_broken).await?;
-    cleaned(&server).await?;
+    wait_for_cleanup(&server).await?;
     ensure!(total(&server).await? == 3);
     Ok(())
 }
@@ -220,7 +221,7 @@ async fn a_delete_survives_a_rebuild_and_empty_folders_do_not_hold_it_up() -> an
     let id = delete(&server.client(), r#"{service_name="secret"}"#).await?;
     let status = async || server.client().get_text(&format!("/api/v1/delete/{id}")).await;
     until("the delete is purging", async || Ok(status().await?.contains("purging"))).await?;
-    // The log still has the deleted profile.
+    // After a kill, the log still contains the deleted profile.
     server.kill()?;
     fs::remove_dir_all(tenant_folder(&server, "catalog"))?;
     let (is_done, text) = admin(&server, "catalog rebuild anonymous")?;
@@ -255,7 +256,7 @@ async fn a_full_disk_is_freed_by_a_delete_and_by_a_shorter_retention() -> anyhow
     receipt(&server.client(), &delete(&server.client(), r#"{service_name="unwanted"}"#).await?).await?;
     push_cpu(&server.client(), "shop", "main 1", now_ns()).await?;
 
-    // Another program takes the reserve too, so that not even a commit fits.
+    // Another program fills the reserve too, so that not even a commit fits on the disk.
     server.stop().await?;
     crate::disk_full::fill(&server, "ballast")?;
     server.set_flags(&["retention-period=2d".to_owned(), "catalog.delete-delay=2h".to_owned()]);

@@ -1,5 +1,4 @@
-//! Promise: times compare in milliseconds. Who pushes at `now` and asks for the millisecond of `now` finds the profile, by every method, from
-//! memory and from a block.
+//! Times are compared in milliseconds. A query for the millisecond of a profile finds it with every method, in memory and in a block.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{CPU, Range, flame};
@@ -8,8 +7,8 @@ use serde_json::{Value, json};
 
 const SELECTOR: &str = "{service_name=\"moment\"}";
 
-/// The methods that do not find the profile in `[start_ms, end_ms]`.
-async fn blind(client: &Client, start_ms: i64, end_ms: i64) -> anyhow::Result<Vec<String>> {
+/// Returns the query methods that do not find the profile in `[start_ms, end_ms]`.
+async fn methods_without_result(client: &Client, start_ms: i64, end_ms: i64) -> anyhow::Result<Vec<String>> {
     let values = json!({"profileTypeID": CPU, "labelSelector": SELECTOR, "start": start_ms, "end": end_ms, "step": 1.0, "maxNodes": 0});
     let labels = json!({"matchers": [SELECTOR], "start": start_ms, "end": end_ms, "name": "service_name", "labelNames": ["service_name"]});
     let heatmap = {
@@ -17,7 +16,7 @@ async fn blind(client: &Client, start_ms: i64, end_ms: i64) -> anyhow::Result<Ve
         request["queryType"] = json!("HEATMAP_QUERY_TYPE_INDIVIDUAL");
         request
     };
-    let mut blind = Vec::new();
+    let mut missed = Vec::new();
     for (method, request, field) in [
         ("SelectSeries", &values, "series"),
         ("SelectMergeStacktraces", &values, "flamegraph"),
@@ -28,7 +27,7 @@ async fn blind(client: &Client, start_ms: i64, end_ms: i64) -> anyhow::Result<Ve
         ("LabelValues", &labels, "names"),
         ("Series", &labels, "labelsSet"),
     ] {
-        // A heatmap has a width.
+        // A heatmap requires a range of non-zero length.
         if method == "SelectHeatmap" && start_ms == end_ms {
             continue;
         }
@@ -40,7 +39,7 @@ async fn blind(client: &Client, start_ms: i64, end_ms: i64) -> anyhow::Result<Ve
             _ => false,
         };
         if !found {
-            blind.push(method.to_owned());
+            missed.push(method.to_owned());
         }
     }
     let question = format!("query={CPU}{SELECTOR}&from={start_ms}&until={end_ms}")
@@ -49,9 +48,9 @@ async fn blind(client: &Client, start_ms: i64, end_ms: i64) -> anyhow::Result<Ve
         .replace('}', "%7D");
     let render: Value = serde_json::from_str(&client.get_text(&format!("/pyroscope/render?{question}")).await?)?;
     if render["flamebearer"]["numTicks"] != 7 {
-        blind.push("render".to_owned());
+        missed.push("render".to_owned());
     }
-    Ok(blind)
+    Ok(missed)
 }
 
 #[tokio::test]
@@ -62,8 +61,8 @@ async fn a_profile_is_found_in_its_own_millisecond() -> anyhow::Result<()> {
     push_cpu(&client, "moment", "main;work 7", at_ms * 1_000_000 + 700_000).await?;
     for place in ["memory", "a block"] {
         for (start, end) in [(at_ms, at_ms + 5_000), (at_ms - 5_000, at_ms), (at_ms, at_ms)] {
-            let blind = blind(&client, start, end).await?;
-            ensure!(blind.is_empty(), "in {place}, {}..{}: {blind:?}", start - at_ms, end - at_ms);
+            let missed = methods_without_result(&client, start, end).await?;
+            ensure!(missed.is_empty(), "in {place}, {}..{}: {missed:?}", start - at_ms, end - at_ms);
         }
         for range in
             [Range { start_ms: at_ms + 1, end_ms: at_ms + 9 }, Range { start_ms: at_ms - 9, end_ms: at_ms - 1 }]

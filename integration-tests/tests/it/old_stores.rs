@@ -1,5 +1,5 @@
-//! Promise: what an older version has written is read, its blocks, its log, its catalog and its settings, and goes on being read when this version
-//! has written to it (`integration-tests/testdata/stores`).
+//! The server reads the blocks, log, catalog and settings that an older version wrote, also after it has added data of its own. The old
+//! data is in `integration-tests/testdata/stores`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,11 @@ use flamelake_integration_tests::{Server, ServerOptions, server};
 use serde::Deserialize;
 use serde_json::json;
 
-/// What the version that wrote the store answered.
+/// The query results of the version that wrote the data.
 #[derive(Debug, Deserialize)]
 struct Store {
     written_by: String,
-    /// Of the first tenant.
+    /// The settings of the first tenant.
     settings: BTreeMap<String, String>,
     range_ms: [i64; 2],
     answers: Vec<Answer>,
@@ -25,7 +25,7 @@ struct Store {
 struct Answer {
     tenant: String,
     service: String,
-    /// Stack to its own value.
+    /// The self value of each stack.
     own: BTreeMap<String, i64>,
 }
 
@@ -39,7 +39,7 @@ fn stores() -> anyhow::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-async fn answers_as_before(server: &Server, store: &Store) -> anyhow::Result<()> {
+async fn expect_old_results(server: &Server, store: &Store) -> anyhow::Result<()> {
     for answer in &store.answers {
         let [start_ms, end_ms] = store.range_ms;
         let selector = format!("{{service_name={:?}}}", answer.service);
@@ -58,8 +58,8 @@ async fn answers_as_before(server: &Server, store: &Store) -> anyhow::Result<()>
     Ok(())
 }
 
-/// `flamelake admin` finds no fault in the blocks and the catalog.
-fn verified(data: &Path, tenant: &str) -> anyhow::Result<()> {
+/// Checks that `flamelake admin` finds no fault in a tenant's catalog and blocks.
+fn verify_storage(data: &Path, tenant: &str) -> anyhow::Result<()> {
     for what in ["catalog", "blocks"] {
         let output = Command::new(server::binary()?)
             .args(["admin", what, "verify", tenant])
@@ -80,17 +80,17 @@ async fn stores_of_older_versions_are_read_and_written_on() -> anyhow::Result<()
             Command::new("tar").arg("-xzf").arg(path.with_extension("tar.gz")).arg("-C").arg(&folder).status()?;
         ensure!(unpacked.success(), "unpack {}", path.display());
         server.launch().await.with_context(|| format!("on a store of {}", store.written_by))?;
-        answers_as_before(&server, &store).await.with_context(|| store.written_by.clone())?;
-        // What lay in the old log becomes a block of this version, beside the old ones, in the same catalog.
+        expect_old_results(&server, &store).await.with_context(|| store.written_by.clone())?;
+        // The rows of the old log become a block in the current format, next to the old blocks in the same catalog.
         server.flush().await?;
-        answers_as_before(&server, &store).await.context("after a flush")?;
+        expect_old_results(&server, &store).await.context("after a flush")?;
         server.crash().await?;
-        answers_as_before(&server, &store).await.context("after a crash")?;
+        expect_old_results(&server, &store).await.context("after a crash")?;
         server.stop().await?;
         for tenant in store.answers.iter().map(|answer| &answer.tenant) {
-            verified(&server.data(), tenant)?;
+            verify_storage(&server.data(), tenant)?;
         }
-        ensure!(server.troubles().is_empty(), "{}: {:#?}", store.written_by, server.troubles());
+        ensure!(server.logged_errors().is_empty(), "{}: {:#?}", store.written_by, server.logged_errors());
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Promise: OTLP profiles arrive over gRPC, binary HTTP and JSON, and are found as any other profile.
+//! OTLP profiles are accepted over gRPC and over HTTP with protobuf or JSON, and can be queried like any other profile.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const EXPORT: &str = "opentelemetry.proto.collector.profiles.v1development.ProfilesService/Export";
 
-/// A request whose parts are encoded already.
+/// An export request whose fields are already encoded.
 #[derive(Clone, PartialEq, Message, serde::Serialize)]
 struct Export {
     #[prost(bytes = "vec", repeated, tag = "1")]
@@ -21,7 +21,7 @@ struct Export {
 #[derive(Clone, PartialEq, Message, serde::Deserialize)]
 struct Nothing {}
 
-/// A field that holds bytes or a message.
+/// Encodes a short length-delimited field: bytes or a message.
 fn field(tag: u8, content: &[u8]) -> Vec<u8> {
     [&[tag << 3 | 2, u8::try_from(content.len()).expect("a short field")], content].concat()
 }
@@ -30,7 +30,7 @@ fn number(tag: u8, value: u8) -> Vec<u8> {
     vec![tag << 3, value]
 }
 
-/// `main;work`, seen twice with a period of 10 ns: 20 ns of CPU time.
+/// Builds a request with two samples of `main;work` at a period of 10 ns, which is 20 ns of CPU time.
 fn export(service: &str) -> Export {
     let strings = ["", "samples", "count", "cpu", "nanoseconds", "main", "work"];
     let strings = strings.iter().flat_map(|text| field(5, text.as_bytes()));
@@ -132,7 +132,7 @@ async fn a_request_says_its_version_or_none() -> anyhow::Result<()> {
     let json = ("content-type", "application/json");
     for (versions, expected) in [(&["1"][..], 200), (&["2"], 400), (&["01"], 400), (&["1", "1"], 400)] {
         let headers: Vec<_> = versions.iter().map(|version| (VERSION, *version)).chain([json]).collect();
-        // What cannot be read is refused before anybody tries.
+        // An unsupported version must be rejected before the body is parsed, so send a body that would not parse.
         let body = if expected == 200 { export_json("said").to_string() } else { "no JSON".to_owned() };
         let (status, _, body) = client.post("/v1development/profiles", &headers, body.into_bytes()).await?;
         let text = String::from_utf8_lossy(&body);

@@ -1,4 +1,4 @@
-//! Promise: the trees of docs/compatibility/query.md#flame-graph-encoding come out of the public API as they stand there.
+//! The public API returns the example trees of docs/compatibility/query.md#flame-graph-encoding exactly as they are printed there.
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
@@ -32,8 +32,8 @@ async fn ask(server: &Server, method: &str, request: &Value) -> anyhow::Result<V
     Ok(answer)
 }
 
-/// `names; level / level; total; max self`, levels as numbers.
-fn drawn(graph: &Value) -> anyhow::Result<String> {
+/// Formats a flame graph as `names; level / level; total; max self`, with each level as a list of numbers.
+fn format_graph(graph: &Value) -> anyhow::Result<String> {
     let list = |key: &str| graph.get(key).and_then(Value::as_array).cloned().unwrap_or_default();
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let names: Vec<String> = list("names").iter().map(text).collect();
@@ -51,7 +51,7 @@ fn drawn(graph: &Value) -> anyhow::Result<String> {
 async fn flame(server: &Server, service: &str, max_nodes: i64) -> anyhow::Result<String> {
     let answer =
         ask(server, "SelectMergeStacktraces", &select(service, max_nodes, "PROFILE_FORMAT_FLAMEGRAPH")).await?;
-    drawn(answer.get("flamegraph").context("a flame graph")?)
+    format_graph(answer.get("flamegraph").context("a flame graph")?)
 }
 
 async fn tree_hex(server: &Server, service: &str, max_nodes: i64) -> anyhow::Result<String> {
@@ -63,7 +63,7 @@ async fn tree_hex(server: &Server, service: &str, max_nodes: i64) -> anyhow::Res
 async fn diff(server: &Server, left: &str, right: &str, max_nodes: i64) -> anyhow::Result<String> {
     let request = json!({"left": select(left, max_nodes, "PROFILE_FORMAT_UNSPECIFIED"), "right": select(right, max_nodes, "PROFILE_FORMAT_UNSPECIFIED")});
     let answer = ask(server, "Diff", &request).await?;
-    drawn(answer.get("flamegraph").context("a flame graph")?)
+    format_graph(answer.get("flamegraph").context("a flame graph")?)
 }
 
 #[tokio::test]

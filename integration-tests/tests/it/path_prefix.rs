@@ -1,4 +1,5 @@
-//! Promise: a reverse proxy may show the server below a path. Every way in and out works there, whether the proxy keeps the path or removes it.
+//! A reverse proxy can serve Flamelake under a path prefix. Pushes, queries and the web UI work whether the proxy keeps the prefix or
+//! strips it.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -12,14 +13,14 @@ use reqwest::Url;
 
 const WHO: &str = "routes_work_below_a_path";
 
-/// A proxy before the server: `/kept` is passed on as it is, `/removed` is taken away.
+/// An nginx in front of the server. It forwards the prefix `/kept` unchanged and strips the prefix `/removed`.
 struct Nginx {
     child: Child,
     port: u16,
 }
 
 impl Nginx {
-    async fn before(server: &str, program: &Path, folder: &Path) -> anyhow::Result<Self> {
+    async fn start(server: &str, program: &Path, folder: &Path) -> anyhow::Result<Self> {
         for _ in 0..5 {
             let port = free_port();
             std::fs::write(folder.join("nginx.conf"), configuration(server, port))?;
@@ -65,7 +66,7 @@ async fn routes_work_below_a_path() -> anyhow::Result<()> {
     let Some(program) = tools::program(WHO, "nginx", &["-v"]) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = Server::start(ServerOptions::new().flag("server.path-prefix=/kept")).await?;
-    let nginx = Nginx::before(&server.url(), &program, folder.path()).await?;
+    let nginx = Nginx::start(&server.url(), &program, folder.path()).await?;
     for prefix in ["kept", "removed"] {
         let base = format!("http://127.0.0.1:{}/{prefix}", nginx.port);
         let client = Client::new(&base);
@@ -77,15 +78,15 @@ async fn routes_work_below_a_path() -> anyhow::Result<()> {
         let tree = flame(&client, &format!("{{service_name=\"{prefix}\"}}"), Range::around_now()).await?;
         ensure!(flame_sum(&tree) > 0, "{base}: {tree:#?}");
         ensure!(client.get_text("/ready").await?.contains("ready"), "{base}");
-        the_page_is_there(&base).await?;
+        expect_web_ui(&base).await?;
     }
-    let troubles = server.troubles();
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    let logged_errors = server.logged_errors();
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }
 
-/// By the address without its last slash, and by one that older links have.
-async fn the_page_is_there(base: &str) -> anyhow::Result<()> {
+/// Checks that the web UI loads from the address without a trailing slash, and from the addresses that older links use.
+async fn expect_web_ui(base: &str) -> anyhow::Result<()> {
     for address in [base.to_owned(), format!("{base}/ui/explore"), format!("{base}/comparison")] {
         let page = reqwest::get(&address).await?;
         ensure!(page.status() == 200 && page.url().as_str().starts_with(&format!("{base}/")), "{address}: {page:?}");

@@ -1,4 +1,5 @@
-//! Profile-guided optimisation: a Go program profiles itself, its profile is pushed, and what comes back makes the compiler inline its hot call.
+//! Profile-guided optimisation: a Go program profiles itself and its profile is pushed. The profile that the server returns makes the
+//! compiler inline the hot call.
 
 use std::fs;
 use std::path::Path;
@@ -13,21 +14,22 @@ fn go(folder: &Path, arguments: &[&str]) -> anyhow::Result<Output> {
     Command::new("go").args(arguments).current_dir(folder).output().context("go")
 }
 
-fn done(output: Output) -> anyhow::Result<String> {
+fn expect_success(output: Output) -> anyhow::Result<String> {
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "{text}");
     Ok(text)
 }
 
-/// What the compiler says of its inlining of package `hot`, with a profile or without. As `go build -pgo` does it, for this package alone.
-fn inlined(program: &Path, profile: Option<&str>) -> anyhow::Result<String> {
+/// Compiles the package `hot`, with or without a profile, and returns the compiler's inlining report. It takes the same steps as
+/// `go build -pgo`, but only for this package.
+fn inlining_report(program: &Path, profile: Option<&str>) -> anyhow::Result<String> {
     let mut arguments = vec!["tool", "compile", "-p", "example/hot", "-m", "-o", "/dev/null"];
     if let Some(profile) = profile {
-        done(go(program, &["tool", "preprofile", "-i", profile, "-o", "hot.pre"])?)?;
+        expect_success(go(program, &["tool", "preprofile", "-i", profile, "-o", "hot.pre"])?)?;
         arguments.extend(["-pgoprofile", "hot.pre"]);
     }
     arguments.push("hot/hot.go");
-    done(go(program, &arguments)?)
+    expect_success(go(program, &arguments)?)
 }
 
 #[tokio::test]
@@ -39,10 +41,10 @@ async fn go_inlines_what_our_profile_says_is_hot() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let program = flamelake_testkit::package_dir().join("clients/go-hot");
     let built = folder.path().join("hot").display().to_string();
-    done(go(&program, &["build", "-o", &built, "."])?)?;
+    expect_success(go(&program, &["build", "-o", &built, "."])?)?;
     let own = folder.path().join("cpu.pb.gz");
-    done(Command::new(&built).arg(&own).output()?)?;
-    // The compiler writes beside its input.
+    expect_success(Command::new(&built).arg(&own).output()?)?;
+    // Work on a copy of the source, because the Go tools write files next to it.
     fs::create_dir(folder.path().join("hot_source"))?;
     let source = folder.path().join("hot_source");
     fs::create_dir(source.join("hot"))?;
@@ -57,10 +59,13 @@ async fn go_inlines_what_our_profile_says_is_hot() -> anyhow::Result<()> {
         }
         let profile = server.client().get_bytes("/api/v1/pgo/go?service=hot").await?;
         fs::write(source.join("default.pgo"), &profile)?;
-        let told = inlined(&source, Some("default.pgo"))?;
-        ensure!(told.contains("inlining call to mix"), "flushed: {flushed}: {told}");
+        let report = inlining_report(&source, Some("default.pgo"))?;
+        ensure!(report.contains("inlining call to mix"), "flushed: {flushed}: {report}");
     }
-    ensure!(!inlined(&source, None)?.contains("inlining call to mix"), "it is inlined anyway: the test asks nothing");
+    ensure!(
+        !inlining_report(&source, None)?.contains("inlining call to mix"),
+        "it is inlined anyway: the test asks nothing"
+    );
     ensure!(server.client().get_status("/api/v1/pgo/go?service=nobody").await? == 404);
     Ok(())
 }

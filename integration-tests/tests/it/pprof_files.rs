@@ -1,4 +1,4 @@
-//! pprof files as profilers write them: what goes in comes out, in flame graphs and in the files that we write.
+//! pprof files as real profilers write them keep their data, both in flame graphs and in the pprof files that the server returns.
 
 use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1::Profile;
@@ -17,7 +17,7 @@ async fn store(server: &Server, service: &str, name: &str, pprof: Vec<u8>) -> an
     Ok(push(&server.client(), &push_request(&labels, vec![(pprof, "")])).await??)
 }
 
-/// As `flamelake query pprof` and the page ask for it.
+/// Queries a merged pprof in the same way as `flamelake query pprof` and the web UI.
 async fn file(server: &Server, service: &str) -> anyhow::Result<Profile> {
     let Range { start_ms, end_ms } = Range::around_now();
     let request = SelectMergeStacktracesRequest {
@@ -56,7 +56,7 @@ async fn a_file_says_when_its_data_were_taken() -> anyhow::Result<()> {
 #[tokio::test]
 async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    // The mapping claims to have functions, and the locations have none.
+    // The mapping claims to have functions, but its locations have none.
     let native = ProfileBuilder::cpu().mapping("/usr/bin/shop", "", 0x1000, 0x9000, true).time_ns(now_ns());
     store(&server, "native", "process_cpu", native.folded("@0x1100;@0x1200 3\n@0x1100 1").gzip()).await?;
     let mixed = ProfileBuilder::cpu().mapping("/usr/bin/shop", "", 0x1000, 0x9000, false).time_ns(now_ns());
@@ -78,7 +78,7 @@ async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()>
     Ok(())
 }
 
-/// Files of public repositories, with their totals by the files themselves.
+/// Uses files from public repositories. The expected totals were computed from the files themselves.
 #[tokio::test]
 async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
     let Some(files) = flamelake_testkit::shared_path("real_files_have_their_true_totals", "field/files") else {
@@ -100,7 +100,7 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
         let selector = format!("{{service_name={service:?}}}");
         for total in totals.split(", ") {
             let (kind, total) = total.split_once('=').with_context(|| format!("{name}: {total}"))?;
-            // Columns with negative values lose these.
+            // The server drops negative values, so the totals of such columns differ.
             if expected.contains("negative") && kind.starts_with("inuse") {
                 continue;
             }
@@ -114,7 +114,7 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The profile type of a service whose id has these words for type and unit.
+/// Finds the id of the selected service's profile type whose sample type and unit are `kind`.
 async fn of_kind(server: &Server, selector: &str, kind: &str) -> anyhow::Result<Option<String>> {
     let Range { start_ms, end_ms } = Range::around_now();
     let request = serde_json::json!({

@@ -1,4 +1,4 @@
-//! Promise: what profiles cost can be asked for in PromQL, by Grafana's data source, by Prometheus' own tools, and by alert rules that fire.
+//! Profile data can be queried with PromQL: by Grafana's Prometheus data source, by `promtool`, and by a Prometheus with alert rules.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use flamelake_testkit::{free_port, tools};
 use serde_json::{Value, json};
 
 const SECOND_NS: i64 = 1_000_000_000;
-/// Of 100 ms.
+/// The maximum number of polls, 100 ms apart.
 const TRIES: usize = 600;
 
 fn form(pairs: &[(&str, &str)]) -> String {
@@ -34,18 +34,18 @@ async fn post(client: &Client, path: &str, pairs: &[(&str, &str)]) -> anyhow::Re
     Ok((status, serde_json::from_slice(&body)?))
 }
 
-/// What a good answer holds.
+/// Checks that a response is successful and returns its `data`.
 fn data(answer: &Value) -> anyhow::Result<&Value> {
     ensure!(answer["status"] == "success", "{answer}");
     Ok(&answer["data"])
 }
 
-/// Pushes a profile of ten milliseconds of CPU in `main.work` and thirty in `main.rest` at each of these moments.
+/// Pushes a profile at each of these times, with 10 ms of CPU time in `main.work` and 30 ms in `main.rest`.
 async fn push_at(client: &Client, service: &str, pod: &str, times_ns: &[i64]) -> anyhow::Result<()> {
     push_on(client, service, pod, "k8s.node", times_ns).await
 }
 
-/// The same with another name for the label of the node.
+/// Like `push_at`, but `node` is the name of the node label.
 async fn push_on(client: &Client, service: &str, pod: &str, node: &str, times_ns: &[i64]) -> anyhow::Result<()> {
     for time_ns in times_ns {
         let labels = [("__name__", "process_cpu"), ("service_name", service), ("pod", pod), (node, "n1")];
@@ -55,7 +55,7 @@ async fn push_on(client: &Client, service: &str, pod: &str, node: &str, times_ns
     Ok(())
 }
 
-/// Whole seconds, some minutes ago.
+/// The start of a minute about ten minutes ago, in Unix seconds.
 fn base_s() -> i64 {
     now_ns() / SECOND_NS / 60 * 60 - 600
 }
@@ -107,7 +107,7 @@ async fn grafanas_data_source_gets_what_it_asks_for() -> anyhow::Result<()> {
         let quoted =
             ask(r#"sum by ("k8s.node") (rate({"flamelake_profile_value", "k8s.node"="n1"}[2m]))"#, "120").await?;
         ensure!(quoted["result"][0]["metric"] == json!({"k8s.node": "n1"}), "{place}: {quoted}");
-        // 280 ms in 120 s.
+        // The profiles total 280 ms of CPU time in 120 s.
         let last = quoted["result"][0]["values"][0][1].as_str().context("a value")?.parse::<f64>()?;
         ensure!((last - 280e6 / 120.0).abs() < 1e-6, "{place}: {quoted}");
 
@@ -197,7 +197,7 @@ async fn refusals_and_borders_are_those_of_prometheus() -> anyhow::Result<()> {
         let error = answer["error"].as_str().unwrap_or_default();
         ensure!(found == status && answer["errorType"] == kind && error.contains(part), "{query}: {found} {answer}");
     }
-    // Read in buckets, the same profiles are few.
+    // This query reads sums per time bucket instead of single profiles, so the same data stays below the sample limit.
     let (status, answer) = refused("sum(increase(flamelake_profile_value[5m]))").await?;
     ensure!(status == 200 && data(&answer)?["result"][0]["value"][1] == "2400000000", "{answer}");
     let ends = [("query", "x"), ("start", "10"), ("end", "5"), ("step", "1")];
@@ -217,7 +217,7 @@ async fn promtool_asks_as_it_asks_prometheus() -> anyhow::Result<()> {
     let Some(promtool) = tools::program("promtool_asks", "promtool", &["--version"]) else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     let base = base_s();
-    // This promtool is of Prometheus 2: it refuses names that are quoted in Prometheus 3.
+    // The installed promtool is from Prometheus 2, which rejects label names that need quoting in Prometheus 3.
     push_on(&server.client(), "shop", "a", "node", &[(base + 5) * SECOND_NS, (base + 15) * SECOND_NS]).await?;
     let url = format!("{}/prometheus", server.url());
     let run = |arguments: &[&str]| -> anyhow::Result<String> {
@@ -242,7 +242,7 @@ async fn promtool_asks_as_it_asks_prometheus() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A Prometheus on loopback; ended with the test.
+/// A Prometheus process on loopback, which is killed on drop.
 struct Prometheus {
     child: Child,
     url: String,
@@ -250,7 +250,7 @@ struct Prometheus {
 
 impl Drop for Prometheus {
     fn drop(&mut self) {
-        // It may have ended; both answers are fine then.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -272,11 +272,11 @@ impl Prometheus {
         Ok(Self { child, url: format!("http://{address}") })
     }
 
-    /// Waits for a firing alert.
+    /// Waits until an alert fires, and returns it.
     async fn firing(&self, folder: &Path) -> anyhow::Result<Value> {
         let (client, mut last) = (Client::new(&self.url), String::new());
         for _ in 0..TRIES {
-            // It may not listen yet.
+            // The request fails until Prometheus has started listening.
             last = client.get_text("/api/v1/alerts").await.unwrap_or_else(|error| error.to_string());
             let alerts: Value = serde_json::from_str(&last).unwrap_or_default();
             let all = alerts["data"]["alerts"].as_array().cloned().unwrap_or_default();
@@ -290,7 +290,7 @@ impl Prometheus {
     }
 }
 
-/// A share of the total as a metric: what `match[]` of a scrape asks for.
+/// Builds a query for the ratio of `part` to `whole` under the metric name `name`, for use as `match[]` of a scrape.
 fn share(part: &str, whole: &str, name: &str) -> String {
     format!(
         r#"label_replace(sum by (service_name) (rate({part}[10m])) / sum by (service_name) (rate({whole}[10m])), "__name__", "{name}", "", "")"#
@@ -324,7 +324,7 @@ async fn an_alert_over_the_share_of_a_function_fires() -> anyhow::Result<()> {
         .await?;
     ensure!(nameless.contains("has no name"), "{nameless}");
 
-    // A scrape of its own header: this Prometheus has no http_headers yet, so the tenant goes through a server for one tenant.
+    // This version of Prometheus has no `http_headers` and cannot send a tenant, so it scrapes a single-tenant server.
     let single = Server::start(ServerOptions::new()).await?;
     push_at(&single.client(), "shop", "a", &recent).await?;
     push_at(&single.client(), "shop", "b", &recent[1..]).await?;
@@ -342,14 +342,14 @@ async fn an_alert_over_the_share_of_a_function_fires() -> anyhow::Result<()> {
         {"alert": "RestTakesTooMuch", "expr": "rest_share > 0.5", "labels": {"severity": "page"}},
         {"alert": "Never", "expr": "rest_share > 0.99"},
     ]}]});
-    // YAML holds JSON.
+    // JSON is valid YAML.
     let prometheus = Prometheus::start(&program, folder.path(), &config.to_string(), &rules.to_string())?;
     let alert = prometheus.firing(folder.path()).await?;
     ensure!(alert["labels"]["alertname"] == "RestTakesTooMuch", "{alert}");
     ensure!(alert["labels"]["service_name"] == "shop" && alert["labels"]["job"] == "flamelake", "{alert}");
     let value = alert["value"].as_str().context("a value")?.parse::<f64>()?;
     ensure!((value - 0.75).abs() < 1e-9, "{alert}");
-    let troubles = single.troubles();
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    let logged_errors = single.logged_errors();
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Promise: one question gets one answer over every protocol, and one mistake one code.
+//! A query gets the same result over every protocol, and an invalid request gets the same error code.
 
 use anyhow::{Context as _, ensure};
 use flamelake_api::push::v1::{PushRequest, PushResponse};
@@ -16,8 +16,8 @@ use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Asks over every protocol and wants equal answers.
-async fn everywhere<Req, Resp>(client: &Client, method: &str, request: &Req) -> anyhow::Result<Resp>
+/// Sends a query over every protocol, checks that the responses are equal, and returns the response.
+async fn query_all_protocols<Req, Resp>(client: &Client, method: &str, request: &Req) -> anyhow::Result<Resp>
 where
     Req: Message + Serialize + Clone + 'static,
     Resp: Message + DeserializeOwned + Default + PartialEq + std::fmt::Debug + 'static,
@@ -48,13 +48,14 @@ async fn pushes_and_queries_mean_the_same_over_every_protocol() -> anyhow::Resul
         answer.with_context(|| format!("push over {protocol:?}"))??;
     }
     let Range { start_ms: start, end_ms: end } = Range::around_now();
-    let types: ProfileTypesResponse = everywhere(&client, "ProfileTypes", &ProfileTypesRequest { start, end }).await?;
+    let types: ProfileTypesResponse =
+        query_all_protocols(&client, "ProfileTypes", &ProfileTypesRequest { start, end }).await?;
     ensure!(types.profile_types.len() == 1 && types.profile_types[0].id == CPU, "{types:?}");
     let values = LabelValuesRequest { name: "pod".to_owned(), start, end, ..Default::default() };
-    let values: LabelValuesResponse = everywhere(&client, "LabelValues", &values).await?;
+    let values: LabelValuesResponse = query_all_protocols(&client, "LabelValues", &values).await?;
     ensure!(values.names.len() == Protocol::ALL.len(), "{values:?}");
     let series = SeriesRequest { label_names: vec!["pod".to_owned()], start, end, ..Default::default() };
-    let series: SeriesResponse = everywhere(&client, "Series", &series).await?;
+    let series: SeriesResponse = query_all_protocols(&client, "Series", &series).await?;
     ensure!(series.labels_set.len() == Protocol::ALL.len(), "{series:?}");
     let stacks = SelectMergeStacktracesRequest {
         profile_type_id: CPU.to_owned(),
@@ -63,7 +64,8 @@ async fn pushes_and_queries_mean_the_same_over_every_protocol() -> anyhow::Resul
         end,
         ..Default::default()
     };
-    let stacks: SelectMergeStacktracesResponse = everywhere(&client, "SelectMergeStacktraces", &stacks).await?;
+    let stacks: SelectMergeStacktracesResponse =
+        query_all_protocols(&client, "SelectMergeStacktraces", &stacks).await?;
     let tree = tree_of(stacks.flamegraph.as_ref().context("a flame graph")?)?;
     ensure!(tree["main;a"] == (Protocol::ALL.len() as i64, Protocol::ALL.len() as i64), "{tree:?}");
     let points = SelectSeriesRequest {
@@ -75,7 +77,7 @@ async fn pushes_and_queries_mean_the_same_over_every_protocol() -> anyhow::Resul
         step: 15.0,
         ..Default::default()
     };
-    let points: SelectSeriesResponse = everywhere(&client, "SelectSeries", &points).await?;
+    let points: SelectSeriesResponse = query_all_protocols(&client, "SelectSeries", &points).await?;
     ensure!(points.series.len() == Protocol::ALL.len(), "{points:?}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Promise: who pulls needs no agent: `curl …/debug/pprof/profile | flamelake push -` stores what any Go service serves.
+//! Profiles can be pulled without an agent: `curl …/debug/pprof/profile | flamelake push -` stores the profile of any Go service.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::io::{BufRead as _, BufReader};
@@ -10,22 +10,22 @@ use flamelake_integration_tests::server::binary;
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::tools;
 
-/// It is ended with the test, long before.
+/// How long the service runs at most. The test normally kills it much earlier.
 const SECONDS_MAX: &str = "60";
 const SECOND_NS: i64 = 1_000_000_000;
 
-/// Ended with the test.
+/// The Go service's process, which is killed on drop.
 struct Service(Child);
 
 impl Drop for Service {
     fn drop(&mut self) {
-        // It may have ended; both answers are fine then.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// A Go service and its URL; `None` with a line if there is no Go.
+/// Builds and starts a Go service, and returns it with its URL. If Go is missing, reports a skip and returns `None`.
 fn service() -> anyhow::Result<Option<(Service, String)>> {
     let Some(go) = tools::program("what_curl_pulls_is_pushed", "go", &["version"]) else { return Ok(None) };
     let folder = tempfile::tempdir()?;

@@ -1,6 +1,6 @@
-//! Promise: existing clients work unchanged. Each is skipped with a line where it cannot be had.
+//! Existing clients work unchanged. A test reports a skip if its client is not installed.
 //!
-//! The SDKs of Node, Java and Go are in `live_senders.rs`, gRPC clients in `grpc_clients.rs`, DuckDB is in `duckdb.rs`.
+//! The SDKs for Node, Java and Go are tested in `live_senders.rs`, gRPC clients in `grpc_clients.rs`, and DuckDB in `duckdb.rs`.
 #![expect(clippy::disallowed_methods, reason = "it waits for real processes")]
 
 use std::fs;
@@ -50,11 +50,11 @@ async fn the_python_sdk_pushes() -> anyhow::Result<()> {
         tokio::task::spawn_blocking(move || run(&python.to_string_lossy(), &[&script.to_string_lossy(), &url, "12"]))
             .await??;
     ensure!(output.status.success(), "{}", text(&output));
-    arrives(&server, r#"{service_name="pybusy", region="eu"}"#, "spin_here", &text(&output)).await
+    wait_for_function(&server, r#"{service_name="pybusy", region="eu"}"#, "spin_here", &text(&output)).await
 }
 
-/// Waits until a flame graph of the selector has a function.
-async fn arrives(server: &Server, selector: &str, function: &str, client_said: &str) -> anyhow::Result<()> {
+/// Waits until `function` appears in the flame graph of the selector.
+async fn wait_for_function(server: &Server, selector: &str, function: &str, client_output: &str) -> anyhow::Result<()> {
     for _ in 0..100 {
         let tree = flame(&server.client(), selector, Range::around_now()).await?;
         if tree.keys().any(|path| path.contains(function)) {
@@ -62,13 +62,13 @@ async fn arrives(server: &Server, selector: &str, function: &str, client_said: &
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    anyhow::bail!("no profile with {function} arrived; the client said: {client_said}; server: {}", server.log())
+    anyhow::bail!("no profile with {function} arrived; the client said: {client_output}; server: {}", server.log())
 }
 
-/// Builds the program of `clients/rust` beside the server's target folder; `None` with a line if its crates cannot be had.
+/// Builds the program in `clients/rust` into `<target>/clients`. If the build fails, reports a skip and returns `None`.
 fn rust_client() -> anyhow::Result<Option<PathBuf>> {
     let manifest = flamelake_testkit::package_dir().join("clients/rust/Cargo.toml");
-    // <target>/release/deps/<this test>.
+    // The test binary is `<target>/release/deps/<name>`.
     let test = std::env::current_exe()?;
     let target = test.ancestors().nth(3).context("a test lies in deps/")?.join("clients");
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
@@ -92,7 +92,7 @@ async fn the_rust_sdk_pushes() -> anyhow::Result<()> {
     let url = server.url();
     let output = tokio::task::spawn_blocking(move || run(&client.to_string_lossy(), &[&url, "12"])).await??;
     ensure!(output.status.success(), "{}", text(&output));
-    arrives(&server, r#"{service_name="rustbusy", region="eu"}"#, "rust_spin_here", &text(&output)).await
+    wait_for_function(&server, r#"{service_name="rustbusy", region="eu"}"#, "rust_spin_here", &text(&output)).await
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Real recordings, as far as they are in the shared corpus: what each recording is sent as,
-//! how it is answered, and which types of profiles it becomes.
+//! Sends the real profiles in the shared corpus. A table lists how each file is sent, the expected status, and the profile types that it
+//! must produce.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,18 +11,19 @@ use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, push_request};
 use serde_json::{Value, json};
 
-/// How a file is sent.
-enum Way {
-    /// `push.v1`, with this `__name__`.
+/// How a file is sent to the server.
+enum Transport {
+    /// With `push.v1`, under this `__name__`.
     Push(&'static str),
-    /// `/ingest` with more of the query, and the body as it is.
+    /// As the raw body of `/ingest`, with these extra query parameters.
     Body(&'static str),
-    /// `/ingest` with more of the query, in a form: the file's part, and other parts by their files.
+    /// As a multipart form to `/ingest`. The fields are the name of the file's part, extra query parameters, and further parts as (name,
+    /// file).
     Form(&'static str, &'static str, &'static [(&'static str, &'static str)]),
     /// OTLP over HTTP.
     Otlp,
 }
-use Way::{Body, Form, Otlp, Push};
+use Transport::{Body, Form, Otlp, Push};
 
 const GO_CPU: &[&str] = &["process_cpu:cpu:nanoseconds:cpu:nanoseconds", "process_cpu:samples:count:cpu:nanoseconds"];
 const GO_HEAP: &[&str] = &[
@@ -33,8 +34,8 @@ const GO_HEAP: &[&str] = &[
 ];
 const DOTNET: &str = "&spyName=dotnetspy";
 
-/// File, how it is sent, the answer's status, and the types that are there then.
-type Row = (&'static str, Way, u16, &'static [&'static str]);
+/// The file, how it is sent, the expected status, and the profile types that must exist afterwards.
+type Row = (&'static str, Transport, u16, &'static [&'static str]);
 
 fn rows() -> Vec<Row> {
     let refused: &[&str] = &[];
@@ -142,10 +143,10 @@ fn form(parts: &[(&str, Vec<u8>)]) -> Vec<u8> {
     [parts.iter().flat_map(part).collect(), b"--b0--\r\n".to_vec()].concat()
 }
 
-async fn send(client: &Client, corpus: &Path, file: &str, way: &Way) -> anyhow::Result<(u16, String)> {
+async fn send(client: &Client, corpus: &Path, file: &str, transport: &Transport) -> anyhow::Result<(u16, String)> {
     let read = |file: &str| std::fs::read(corpus.join(file)).with_context(|| file.to_owned());
     let content = read(file)?;
-    let (path, kind, body) = match way {
+    let (path, kind, body) = match transport {
         Push(name) => {
             let labels = [("__name__", *name), ("service_name", "real")];
             let answer = push(client, &push_request(&labels, vec![(content, "")])).await?;
@@ -181,9 +182,9 @@ async fn every_recording_is_taken_as_what_it_is() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("every_recording_is_taken_as_what_it_is") else { return Ok(()) };
     let server = Server::start(ServerOptions::new().golden()).await?;
     let mut wrong = Vec::new();
-    for (at, (file, way, expected, expected_types)) in rows().into_iter().enumerate() {
+    for (at, (file, transport, expected, expected_types)) in rows().into_iter().enumerate() {
         let client = server.tenant(&format!("row-{at}"));
-        let (status, answer) = send(&client, &shared.join("corpus"), file, &way).await?;
+        let (status, answer) = send(&client, &shared.join("corpus"), file, &transport).await?;
         let found = types(&client).await?;
         let expected_types: BTreeSet<String> = expected_types.iter().map(|each| (*each).to_owned()).collect();
         if status != expected || found != expected_types {
@@ -194,7 +195,7 @@ async fn every_recording_is_taken_as_what_it_is() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whole requests of the SDKs that speak Push, as they sent them (those of Node are in `ingest.rs`).
+/// Replays complete requests that were captured from the SDKs that use `Push`. Those of the Node SDK are in `ingest.rs`.
 #[tokio::test]
 async fn captured_pushes_are_taken_byte_for_byte() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("captured_pushes_are_taken_byte_for_byte") else { return Ok(()) };
@@ -207,7 +208,7 @@ async fn captured_pushes_are_taken_byte_for_byte() -> anyhow::Result<()> {
             .context("headers")?
             .iter()
             .filter_map(|pair| Some((pair[0].as_str()?, pair[1].as_str()?)))
-            // Of the connection, which is another.
+            // These headers describe the original connection, so the client sets its own.
             .filter(|(name, _)| !["host", "content-length"].contains(name))
             .collect();
         let path = request["path"].as_str().context("a path")?;
@@ -220,7 +221,7 @@ async fn captured_pushes_are_taken_byte_for_byte() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Services that have a type of profiles.
+/// Lists the services that have profiles of this type.
 async fn services(client: &Client, profile_type: &str) -> anyhow::Result<Vec<String>> {
     let matchers = [format!("{{__profile_type__=\"{profile_type}\"}}")];
     let request = json!({"name": "service_name", "matchers": matchers, "start": 1, "end": Range::around_now().end_ms});
@@ -236,15 +237,15 @@ async fn what_else_the_table_says() -> anyhow::Result<()> {
     let client = server.tenant("ebpf");
     send(&client, &corpus, "otlp/otel-ebpf-profile.pb.bin", &Otlp).await?;
     let found = services(&client, "process_cpu:cpu:nanoseconds:cpu:nanoseconds").await?;
-    // Samples with a process are its own; the others have the name that all have without one.
+    // The file names no service, so all samples go to `unknown_service`. Those that name a process get it as a suffix.
     ensure!(found.iter().any(|name| name == "unknown_service"), "{found:?}");
     ensure!(found.iter().all(|name| name.starts_with("unknown_service")), "{found:?}");
-    // A recording whose first byte was zeroed is none.
+    // A recording whose first byte is zeroed is not a valid JFR file.
     let mut broken = flamelake_testkit::profile::gunzip(&std::fs::read(corpus.join("jfr/kafka-cpu.jfr.gz"))?);
     broken[0] = 0;
     let (status, _, _) = server.tenant("jfr").post("/ingest?name=a&format=jfr", &[], broken).await?;
     ensure!(status == 422, "a broken recording: {status}");
-    // .NET's functions with id 0 are named as what they are.
+    // This .NET profile has functions with id 0, and the error must say so.
     let (_, why) = send(&client, &corpus, "pprof/dotnet-pprof-3.pb.gz", &Push("process_cpu")).await?;
     ensure!(why.contains("function id is 0"), "{why}");
     Ok(())

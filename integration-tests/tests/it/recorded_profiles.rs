@@ -108,7 +108,7 @@ async fn check_recordings(prefix: &str, count: usize) -> anyhow::Result<()> {
             check(&server.tenant(tenant), expected).await.with_context(|| format!("{tenant}, from {source}"))?;
         }
     }
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 

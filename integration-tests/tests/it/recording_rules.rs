@@ -1,4 +1,5 @@
-//! Recording rules into a real Prometheus: the values are those of `SelectSeries`, each window has one, whatever is killed between.
+//! Recording rules write to a real Prometheus. Each window gets exactly one value, which equals that of `SelectSeries`, whichever process
+//! is killed in between.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +14,7 @@ use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, no
 use serde_json::{Value, json};
 
 const UPSERT: &str = "settings.v1.RecordingRulesService/UpsertRecordingRule";
-/// Windows of this length, so that a test sees many.
+/// The length of a window in seconds. It is short so that a test covers many windows.
 const STEP: i64 = 2;
 
 fn options(prometheus: &Prometheus) -> ServerOptions {
@@ -38,7 +39,7 @@ async fn create(client: &Client, rule: &Value) -> anyhow::Result<Value> {
     Ok(body["rule"].clone())
 }
 
-/// A profile of each pod, with a time of now.
+/// Pushes one profile per pod, with the current time.
 async fn push_pods(client: &Client, number: i64) -> anyhow::Result<()> {
     for (pod, count) in [("p1", 3 + number), ("p2", 50 * number)] {
         let labels = [("__name__", "process_cpu"), ("service_name", "ruled"), ("k8s.pod", pod)];
@@ -48,7 +49,7 @@ async fn push_pods(client: &Client, number: i64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Pushes twice a window for so long.
+/// Pushes twice per window, for the given number of windows.
 async fn push_for(client: &Client, windows: i64, number: &mut i64) -> anyhow::Result<()> {
     for _ in 0..windows * 2 {
         *number += 1;
@@ -58,7 +59,8 @@ async fn push_for(client: &Client, windows: i64, number: &mut i64) -> anyhow::Re
     Ok(())
 }
 
-/// What `SelectSeries` says of windows that end after `from_ms` and up to `until_ms`, as Prometheus would name it.
+/// Queries `SelectSeries` for the windows that end after `from_ms` and no later than `until_ms`. The labels are named as Prometheus stores
+/// them.
 async fn expected(
     client: &Client,
     tenant: &str,
@@ -101,8 +103,8 @@ fn window_ends(from_ms: i64, samples: &Samples) -> anyhow::Result<Vec<i64>> {
     Ok(ends.into_keys().filter(|at| *at > from_ms).collect())
 }
 
-/// Until Prometheus has a sample at `at_ms` or later.
-async fn arrived(prometheus: &Prometheus, metric: &str, at_ms: i64) -> anyhow::Result<Samples> {
+/// Waits until Prometheus has a sample at or after `at_ms`, and returns all samples of the metric.
+async fn wait_for_sample(prometheus: &Prometheus, metric: &str, at_ms: i64) -> anyhow::Result<Samples> {
     for _ in 0..600 {
         let samples = prometheus.samples(metric).await?;
         if samples.values().flatten().any(|(at, _)| *at >= at_ms) {
@@ -130,7 +132,7 @@ async fn each_window_has_the_value_of_select_series_whatever_is_killed() -> anyh
     let mut number = 0;
     push_for(&a, 2, &mut number).await?;
     push_pods(&b, 1000).await?;
-    // Killed again and again, the receiver too; pushes go on between.
+    // Kill the server repeatedly, and Prometheus once, with pushes in between.
     for round in 0..4 {
         server.kill()?;
         if round == 1 {
@@ -148,10 +150,10 @@ async fn each_window_has_the_value_of_select_series_whatever_is_killed() -> anyh
     for (metric, group_by, call_site) in [
         ("ruled_pods", Some("k8s.pod"), &[][..]),
         ("ruled_all", None, &[]),
-        // Nothing else has the function.
+        // The function occurs only in this stack, so this call site selects the same samples as the rule's filter.
         ("ruled_work", Some("k8s.pod"), &["main", "work"]),
     ] {
-        let mut got = arrived(&prometheus, metric, until_ms).await?;
+        let mut got = wait_for_sample(&prometheus, metric, until_ms).await?;
         let of_b = got.remove("tenant=b");
         for samples in got.values_mut() {
             samples.retain(|(at, _)| *at > from_ms && *at <= until_ms);
@@ -168,12 +170,12 @@ async fn each_window_has_the_value_of_select_series_whatever_is_killed() -> anyh
     Ok(())
 }
 
-/// So many that each of two queriers owns some.
+/// There are enough tenants that each of the two queriers owns some.
 const TENANTS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// Kills the queriers in turn, the first one twice. Before, both had a share of the tenants.
+/// Checks that both queriers own tenants, then kills them alternately, twice each.
 async fn kill_queriers_in_turn(cluster: &mut Cluster) -> anyhow::Result<()> {
-    // Windows until the other has noticed, and has made up for what was missed.
+    // Enough windows for the other querier to notice the kill and to catch up on the windows that were missed.
     let while_dead = Duration::from_secs(4 * STEP as u64);
     tokio::time::sleep(while_dead).await;
     for name in ["querier-0", "querier-1"] {
@@ -184,7 +186,7 @@ async fn kill_queriers_in_turn(cluster: &mut Cluster) -> anyhow::Result<()> {
         cluster.server(name).kill()?;
         tokio::time::sleep(while_dead).await;
         cluster.server(name).launch().await?;
-        // Owned by this one again, which knows nothing of what it did before.
+        // The restarted querier takes its tenants back, without any memory of its earlier work.
         tokio::time::sleep(while_dead / 2).await;
     }
     cluster.server("querier-1").kill()?;
@@ -248,7 +250,7 @@ async fn each_window_has_one_value_whichever_querier_is_killed() -> anyhow::Resu
     let windows = window_ends(from_ms, &got)?;
     let all: Vec<i64> = (from_ms + STEP * 1000..=until_ms).step_by(STEP as usize * 1000).collect();
     ensure!(windows == all, "pushes went on all the time, so no window is empty: {windows:?} of {all:?}");
-    // A second value for a window would be refused.
+    // Prometheus would have rejected a second, different value for a window.
     let metrics = cluster.client("querier-0").get_text("/metrics").await?;
     let refused = |line: &&str| line.starts_with("flamelake_rules_samples_total{outcome=\"refused\"}");
     ensure!(metrics.lines().find(refused).is_none_or(|line| line.ends_with(" 0")), "{metrics}");
@@ -293,7 +295,7 @@ async fn rules_are_kept_changed_and_deleted() -> anyhow::Result<()> {
             == json!({"name": "pyroscopeRuler", "enabled": true, "description": "Recording rules are kept and evaluated"}),
         "{flags}"
     );
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Promise P1: a stop, a crash or a torn log loses nothing that was acknowledged; two servers never share a folder.
+//! Promise P1: a shutdown, a crash or a torn log write loses no acknowledged profile. Two servers never share a folder.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use anyhow::ensure;
@@ -14,7 +14,7 @@ async fn with_data() -> anyhow::Result<Server> {
     Ok(server)
 }
 
-async fn unchanged(server: &Server) -> anyhow::Result<()> {
+async fn expect_unchanged(server: &Server) -> anyhow::Result<()> {
     let tree = flame(&server.client(), r#"{service_name="restart"}"#, Range::around_now()).await?;
     let got: Vec<String> = tree.iter().map(|(path, (total, own))| format!("{path} {total} {own}")).collect();
     let want = ["main 20 0", "main;a 11 11", "main;b 2 2", "main;c 7 0", "main;c;d 7 7"];
@@ -25,12 +25,12 @@ async fn unchanged(server: &Server) -> anyhow::Result<()> {
 #[tokio::test]
 async fn sigterm_ends_well_and_loses_nothing() -> anyhow::Result<()> {
     let mut server = with_data().await?;
-    unchanged(&server).await?;
+    expect_unchanged(&server).await?;
     for _ in 0..3 {
         server.restart().await?;
-        unchanged(&server).await?;
+        expect_unchanged(&server).await?;
     }
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -38,11 +38,11 @@ async fn sigterm_ends_well_and_loses_nothing() -> anyhow::Result<()> {
 async fn a_crash_loses_nothing_before_and_after_a_flush() -> anyhow::Result<()> {
     let mut server = with_data().await?;
     server.crash().await?;
-    unchanged(&server).await?;
+    expect_unchanged(&server).await?;
     server.flush().await?;
-    unchanged(&server).await?;
+    expect_unchanged(&server).await?;
     server.crash().await?;
-    unchanged(&server).await
+    expect_unchanged(&server).await
 }
 
 #[tokio::test]
@@ -51,10 +51,10 @@ async fn a_torn_last_record_is_cut_off() -> anyhow::Result<()> {
     server.kill()?;
     tear_tail(&newest_log(&server.data())?, &[0x5a; 37])?;
     server.launch().await?;
-    unchanged(&server).await?;
+    expect_unchanged(&server).await?;
     push_cpu(&server.client(), "after", "main 1", now_ns()).await?;
     server.crash().await?;
-    unchanged(&server).await
+    expect_unchanged(&server).await
 }
 
 #[tokio::test]
@@ -63,5 +63,5 @@ async fn a_second_server_on_the_same_folder_refuses_to_start() -> anyhow::Result
     let mut rival = server.spawn_rival()?;
     let status = tokio::task::spawn_blocking(move || rival.wait()).await??;
     ensure!(!status.success(), "the second server ended with {status}");
-    unchanged(&server).await
+    expect_unchanged(&server).await
 }

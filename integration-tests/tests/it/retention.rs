@@ -1,4 +1,4 @@
-//! Promise: what is older than the retention is not shown, whatever has become of its files; the rest is.
+//! Queries return only profiles within the retention period, whether or not the files of older ones have been deleted yet.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn old_profiles_are_hidden_and_their_blocks_deleted() -> anyhow::Result<()
     server.flush().await?;
     let tree = flame(&server.client(), "{}", range).await?;
     ensure!(tree.keys().eq(["main", "main;new"]), "{tree:?}");
-    // One block is left when the old one's files are gone.
+    // Once the expired block's files are deleted, one block remains.
     let blocks = || -> anyhow::Result<usize> {
         Ok(files(&server.data())?.iter().filter(|path| path.ends_with("samples.parquet")).count())
     };

@@ -1,4 +1,4 @@
-//! A server that keeps everything in S3, its log too: what was acknowledged survives any kill, and no local file is needed.
+//! A server that stores everything in S3, including its log, needs no local files and keeps acknowledged profiles when it is killed.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub(crate) fn options(endpoint: &str) -> ServerOptions {
         format!("storage.s3.secret-access-key={SECRET_KEY}"),
         "storage.s3.insecure=true".to_owned(),
         "storage.s3.force-path-style=true".to_owned(),
-        // Quick for a test: a bucket's own default is 250ms.
+        // This keeps the test fast. The default for a log in a bucket is 250 ms.
         "log.flush-interval=20ms".to_owned(),
     ];
     ServerOptions::new().flags(flags.iter().map(String::as_str))
@@ -52,8 +52,8 @@ async fn everything_lies_in_the_bucket() -> anyhow::Result<()> {
         check(&server, pushed).await?;
     }
     ensure!(!server.data().exists(), "nothing is written to the machine");
-    let troubles = server.troubles();
-    ensure!(troubles.is_empty(), "{troubles:#?}");
+    let logged_errors = server.logged_errors();
+    ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
 }
 
@@ -87,10 +87,10 @@ async fn a_store_that_overwrites_is_refused_or_decided_by_etcd() -> anyhow::Resu
             check(&two, pushed).await?;
         }
     }
-    // The log of the dead one is sealed and recovered by the other, both by puts that etcd decides.
+    // The surviving member seals and recovers the log of the killed one. Both steps use puts that etcd arbitrates.
     one.kill()?;
     while let Err(error) = check(&two, pushed).await {
-        ensure!(two.troubles().is_empty(), "{error:#}\n{:#?}", two.troubles());
+        ensure!(two.logged_errors().is_empty(), "{error:#}\n{:#?}", two.logged_errors());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     one.launch().await?;

@@ -1,5 +1,5 @@
-//! What an attacker and a careless operator try (`docs/security.md`): secrets come out nowhere, requests that two parsers could read in two
-//! ways are never read in the dangerous one, slow clients are cut off, and TLS is what it should be.
+//! Defences against attackers and careless operators (`docs/security.md`). Secrets never leak, ambiguous requests cannot smuggle a second
+//! request, slow clients are disconnected, and TLS accepts only safe versions and ciphers.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::collections::BTreeSet;
@@ -18,10 +18,10 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// In every secret of these tests.
+/// Every secret in these tests contains this word, so that a leak can be found by searching for it.
 const CANARY: &str = "kanarienvogel";
 
-/// The keys of type secret, as the program itself lists them: a new one is covered at once.
+/// Lists the configuration keys of type secret. The list comes from the binary, so new keys are covered automatically.
 fn secret_keys() -> anyhow::Result<Vec<String>> {
     let output = Command::new(server::binary()?).arg("--config.docs").output()?;
     let page = String::from_utf8(output.stdout)?;
@@ -35,8 +35,8 @@ fn canary(what: &str) -> String {
     format!("{CANARY}-{what}-{:x}", now_ns())
 }
 
-/// Fails with the first place where a canary stands.
-fn no_canary(texts: &[(&str, String)]) -> anyhow::Result<()> {
+/// Fails with the first line that contains the canary.
+fn expect_no_canary(texts: &[(&str, String)]) -> anyhow::Result<()> {
     for (where_, text) in texts {
         let found = text.lines().find(|line| line.contains(CANARY));
         ensure!(found.is_none(), "{where_}: {found:?}");
@@ -49,7 +49,7 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let mut yaml = String::new();
     for (n, key) in secret_keys()?.iter().enumerate() {
-        // In turn written out, from a variable, and from a file.
+        // Alternate between the three sources of a secret: a literal, an environment variable and a file.
         match n % 3 {
             0 => yaml += &format!("{key}: {}\n", canary("literal")),
             1 => yaml += &format!("{key}: ${{CANARY_VARIABLE}}\n"),
@@ -60,9 +60,9 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
             }
         }
     }
-    // Some secrets belong to names that are none.
+    // Some secrets are only valid together with a key that is not secret.
     yaml += "vcs.github.client-id: someone\n";
-    // No secrets by their type, but people write passwords into URLs, and variables into anything.
+    // These keys are not typed as secrets, but people put passwords into URLs and use variables for any key.
     yaml += &format!("symbolizer.debuginfod-urls: ['http://ann:{}@127.0.0.1:9']\n", canary("url"));
     yaml += "storage.s3.access-key-id: ${CANARY_VARIABLE}\n";
     let config = folder.path().join("flamelake.yaml");
@@ -75,18 +75,18 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
         .flag("storage.filesystem.dir=data")
         .env("CANARY_VARIABLE", &variable);
     let server = Server::start(options).await?;
-    // Credentials of requests are secrets too.
+    // The credentials in a request are secrets too.
     let client = server.client().with_authorization(&format!("Bearer {token}"));
     for protocol in Protocol::ALL {
         let request = push_request(&[("service_name", "s")], vec![(b"no profile".to_vec(), "")]);
         let pushed: flamelake_integration_tests::client::Answer<flamelake_api::push::v1::PushResponse> =
             client.call(protocol, "push.v1.PusherService/Push", &request).await;
         let refused = pushed?.err().context("nonsense was taken")?;
-        no_canary(&[("an error of a push", refused.to_string())])?;
+        expect_no_canary(&[("an error of a push", refused.to_string())])?;
     }
     push_cpu(&client, "s", "main;a 1", now_ns()).await?;
     flame(&client, "{}", Range::around_now()).await?;
-    let mut told = vec![("the log", server.log())];
+    let mut outputs = vec![("the log", server.log())];
     for path in [
         "/config",
         "/config?mode=diff",
@@ -103,57 +103,57 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
         "/debug/pprof/heap",
         "/no/such/page",
     ] {
-        told.push((path, client.get_text(path).await?));
+        outputs.push((path, client.get_text(path).await?));
     }
     for method in ["GetConfig", "GetDiffConfig", "GetDefaultConfig"] {
         let (_, answer) = client.json(&format!("status.v1.StatusService/{method}"), &json!({})).await?;
-        told.push((method, answer.to_string()));
+        outputs.push((method, answer.to_string()));
     }
-    let config = &told[1].1;
+    let config = &outputs[1].1;
     ensure!(
         config.contains("${CANARY_VARIABLE}") && config.contains("********"),
         "it shows where they stand: {config}"
     );
     ensure!(config.contains("http://********@127.0.0.1:9"), "{config}");
-    no_canary(&told)
+    expect_no_canary(&outputs)
 }
 
 #[tokio::test]
 async fn a_start_that_fails_tells_no_secret() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let run = |arguments: &[String]| -> anyhow::Result<String> {
-        // One that starts against what is expected is ended by the signal that `timeout` sends, and tells so.
+        // If the server unexpectedly starts, `timeout` ends it and exits with 124, which fails the check below.
         let mut command = Command::new("timeout");
         command.arg("60").arg(server::binary()?).arg("--server.http-listen-address=127.0.0.1").args(arguments);
         let output = command.env("CANARY_VARIABLE", canary("variable")).current_dir(folder.path()).output()?;
         ensure!(output.status.code().is_some_and(|code| code != 0 && code != 124), "{arguments:?} starts");
         Ok(String::from_utf8_lossy(&output.stderr).into_owned() + &String::from_utf8_lossy(&output.stdout))
     };
-    let mut told = Vec::new();
-    // Mistyped keys, and values that are none.
-    told.push(run(&[format!("--storage.s3.secret-acces-key={}", canary("typo"))])?);
+    let mut outputs = Vec::new();
+    // Mistyped keys and invalid values.
+    outputs.push(run(&[format!("--storage.s3.secret-acces-key={}", canary("typo"))])?);
     let wrong = folder.path().join("wrong.yaml");
     std::fs::write(&wrong, "server.http-listen-port: ${CANARY_VARIABLE}\n")?;
-    told.push(run(&[format!("--config.file={}", wrong.display())])?);
+    outputs.push(run(&[format!("--config.file={}", wrong.display())])?);
     std::fs::write(&wrong, format!("storage: {{s3: {{secret_access_key: {{a: {}}}}}}}\n", canary("map")))?;
-    told.push(run(&[format!("--config.file={}", wrong.display())])?);
-    // A key of the wrong certificate: the file is named and not quoted.
+    outputs.push(run(&[format!("--config.file={}", wrong.display())])?);
+    // An invalid certificate and key: the error may name the file, but must not quote it.
     let key = folder.path().join("key.pem");
     std::fs::write(&key, format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----\n", canary("key")))?;
-    told.push(run(&[
+    outputs.push(run(&[
         format!("--server.http-tls-cert-path={}", key.display()),
         format!("--server.http-tls-key-path={}", key.display()),
     ])?);
     let url = format!("--self-profiling.push-url=http://ann:{}@127.0.0.1:9", canary("url"));
-    told.push(run(&[
+    outputs.push(run(&[
         url,
         "--server.http-listen-port=0".to_owned(),
         "--server.grpc-listen-port=0".to_owned(),
         data(&folder),
     ])?);
-    // A real store that refuses the key.
+    // A real S3 server that rejects the secret key.
     if let Some(s3) = S3Server::start("a_start_that_fails_tells_no_secret", folder.path())? {
-        told.push(run(&[
+        outputs.push(run(&[
             "--storage.backend=s3".to_owned(),
             format!("--storage.s3.endpoint={}", s3.endpoint()),
             format!("--storage.s3.bucket-name={BUCKET}"),
@@ -166,15 +166,16 @@ async fn a_start_that_fails_tells_no_secret() -> anyhow::Result<()> {
             "--log.level=trace".to_owned(),
         ])?);
     }
-    ensure!(told.iter().all(|text| !text.is_empty()), "each says why: {told:?}");
-    no_canary(&told.into_iter().map(|text| ("an error at start", text)).collect::<Vec<_>>())
+    ensure!(outputs.iter().all(|text| !text.is_empty()), "each says why: {outputs:?}");
+    expect_no_canary(&outputs.into_iter().map(|text| ("an error at start", text)).collect::<Vec<_>>())
 }
 
 fn data(folder: &tempfile::TempDir) -> String {
     format!("--storage.filesystem.dir={}", folder.path().join("data").display())
 }
 
-/// Sends bytes as they are and reads until the server closes, or says nothing more for two seconds.
+/// Sends raw bytes, then reads until the server closes the connection or is silent for two seconds. Returns the response and whether the
+/// connection was closed.
 async fn raw(server: &Server, request: &str) -> anyhow::Result<(String, bool)> {
     let mut stream = TcpStream::connect(server.url().trim_start_matches("http://")).await?;
     stream.write_all(request.as_bytes()).await?;
@@ -195,16 +196,16 @@ fn statuses(answers: &str) -> Vec<&str> {
 #[tokio::test]
 async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    // What must never be done because of any of these: it would make a block of what lies in the head.
+    // The smuggled request is a flush. Put a profile into the head, so that executing it would show in the flush metric.
     push_cpu(&server.client(), "s", "main;a 1", now_ns()).await?;
     let smuggled = "POST /ingester/flush HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
     let head = "POST /push.v1.PusherService/Push HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n";
     let length = smuggled.len();
-    // A proxy that believed the length would have passed the second request as the body of the first.
+    // A proxy that trusted `Content-Length` would have forwarded the second request as part of the first one's body.
     let both = format!("{head}Content-Length: {}\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{smuggled}", length + 5);
     let (answer, closed) = raw(&server, &both).await?;
     ensure!(statuses(&answer).len() == 1 && closed, "length and chunks: closed after the first: {answer}");
-    // Everything else is refused before anything is read of a body.
+    // All other ambiguous heads are rejected before any of the body is read.
     for (what, headers) in [
         ("two lengths", format!("Content-Length: 2\r\nContent-Length: {length}\r\n\r\n")),
         ("a list of lengths", format!("Content-Length: 2, {length}\r\n\r\n")),
@@ -236,11 +237,11 @@ async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
         ensure!(statuses(&answer).iter().all(|status| status.starts_with('4')) && closed, "{what}: {answer:?}");
     }
     ensure!(server.metric("flamelake_ingester_flushes_total").await? == 0.0, "a hidden request was obeyed");
-    // Two honest requests on one connection are two.
+    // Two valid pipelined requests still get two responses.
     let ready = "GET /ready HTTP/1.1\r\nHost: x\r\n\r\n";
     let (answer, _) = raw(&server, &format!("{ready}{ready}")).await?;
     ensure!(statuses(&answer) == ["200", "200"], "{answer}");
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -266,7 +267,7 @@ async fn no_text_of_a_request_becomes_a_header_of_its_answer() -> anyhow::Result
         ensure!(statuses(&answer).len() == 1, "{request:?}: {answer:?}");
         ensure!(!head.to_ascii_lowercase().contains("set-cookie"), "{request:?}: {head}");
     }
-    // Names that would split the label or the tenant are refused, whatever they come in.
+    // Tenant names that could split a label or a path are rejected.
     for tenant in ["a\tb", "a b", "a/b", "..", "a\u{7f}"] {
         let (answer, _) = raw(
             &server,
@@ -277,7 +278,7 @@ async fn no_text_of_a_request_becomes_a_header_of_its_answer() -> anyhow::Result
         .await?;
         ensure!(statuses(&answer).iter().all(|status| status.starts_with('4')), "{tenant:?}: {answer}");
     }
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -316,7 +317,7 @@ async fn slow_heads_and_bodies_are_cut_off() -> anyhow::Result<()> {
     }
     let text = server.client().get_text("/metrics").await?;
     let ours = |line: &&str| {
-        // `/ready` is asked before the server is.
+        // Ignore `/ready`, which returns 503 while the harness waits for the server to start.
         let is_ours = !line.contains(r#"route="/ready""#) && line.contains(r#"status_code="5"#);
         is_ours && line.starts_with("flamelake_request_duration_seconds_count")
     };
@@ -326,7 +327,7 @@ async fn slow_heads_and_bodies_are_cut_off() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A server whose public port speaks TLS by a certificate of this authority.
+/// Starts a server whose public port uses TLS, with a certificate issued by `authority`.
 async fn tls_server(folder: &Path, authority: &Authority) -> anyhow::Result<Server> {
     let own = authority.issue("own");
     let flags = [
@@ -337,7 +338,7 @@ async fn tls_server(folder: &Path, authority: &Authority) -> anyhow::Result<Serv
     Server::start(ServerOptions::new().flags(flags.iter().map(String::as_str)).https(&authority.certificate())).await
 }
 
-/// What `openssl s_client` with these arguments comes to: the protocol and the cipher, `None` = no connection.
+/// Runs `openssl s_client` with these arguments. Returns the negotiated protocol and cipher, or `None` if the handshake failed.
 fn handshake(openssl: &Path, server: &Server, arguments: &[&str]) -> anyhow::Result<Option<(String, String)>> {
     let address = server.url().trim_start_matches("https://").to_owned();
     let mut child = Command::new(openssl)
@@ -347,7 +348,7 @@ fn handshake(openssl: &Path, server: &Server, arguments: &[&str]) -> anyhow::Res
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()?;
-    // The handshake is done when it asks for more; the end of its input ends it.
+    // `s_client` reads its input only after the handshake, and exits when the input is closed.
     child.stdin.take().context("a pipe")?.write_all(b"")?;
     let text = String::from_utf8_lossy(&child.wait_with_output()?.stdout).into_owned();
     let line = text.lines().find(|line| line.starts_with("New, ") && !line.contains("(NONE)"));
@@ -357,7 +358,7 @@ fn handshake(openssl: &Path, server: &Server, arguments: &[&str]) -> anyhow::Res
     }))
 }
 
-/// A ClientHello of an old version with suites that it had: openssl builds refuse to send one themselves.
+/// Builds a `ClientHello` of an old protocol version, with cipher suites of that time. Current builds of OpenSSL refuse to send one.
 fn old_hello(minor: u8) -> Vec<u8> {
     let suites: [u16; 6] = [0x002f, 0x0035, 0x000a, 0x0005, 0xc013, 0xc014];
     let mut body = vec![3, minor];
@@ -405,7 +406,7 @@ async fn only_tls_1_2_and_1_3_with_forward_secrecy_and_authenticated_ciphers() -
         ensure!(found(&["-tls1_3", "-ciphersuites", suite])?.is_none(), "{suite}");
     }
 
-    // SSL 3, TLS 1.0 and 1.1: an alert and the end.
+    // For SSL 3, TLS 1.0 and TLS 1.1, the server sends at most an alert and closes the connection.
     for minor in 0..3 {
         let mut stream = TcpStream::connect(server.url().trim_start_matches("https://")).await?;
         stream.write_all(&old_hello(minor)).await?;
@@ -415,7 +416,7 @@ async fn only_tls_1_2_and_1_3_with_forward_secrecy_and_authenticated_ciphers() -
     }
     ensure!(Client::new(&server.url().replace("https", "http")).get_status("/ready").await? == 400);
     ensure!(server.metric("flamelake_tls_handshakes_failed_total").await? > 3.0);
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -434,7 +435,7 @@ async fn a_certificate_tells_when_it_ends_and_a_new_one_at_once() -> anyhow::Res
     let now = || now_ns() as f64 / 1e9;
     let first = expiry().await?;
     ensure!((first - now() - two_days).abs() < 600.0, "{first}");
-    // Times are whole seconds: a second later its end differs.
+    // Expiry times have a resolution of one second, so wait for the new certificate to get a different one.
     tokio::time::sleep(Duration::from_millis(1100)).await;
     authority.issue("own");
     while expiry().await? == first {

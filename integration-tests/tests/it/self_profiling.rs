@@ -1,4 +1,5 @@
-//! The server profiles itself: an operator fetches pprof from it, and it pushes its own profiles to itself, in which its own functions stand.
+//! The server profiles itself. An operator can fetch pprof files from it, and it can push its own profiles to itself, where its functions
+//! then appear.
 
 use std::time::Duration;
 
@@ -7,8 +8,8 @@ use flamelake_integration_tests::answers::{Range, flame};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, push_request, pushes};
 use serde_json::json;
 
-/// Work that needs CPU: pushes with many frames, until dropped.
-async fn works(client: Client) -> anyhow::Result<()> {
+/// Keeps the server's CPU busy with large pushes until the future is dropped.
+async fn generate_load(client: Client) -> anyhow::Result<()> {
     let stacks: String = (0..500).map(|n| format!("main;a{n};b{n};c{n};d{n} 1\n")).collect();
     for n in 0.. {
         push_cpu(&client, "busy", &stacks, now_ns() + n).await?;
@@ -26,12 +27,12 @@ async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Resu
     ]);
     server.launch().await?;
     let client = server.client();
-    let busy = tokio::spawn(works(client.clone()));
+    let busy = tokio::spawn(generate_load(client.clone()));
     let range = || Range { start_ms: now_ns() / 1_000_000 - 600_000, end_ms: now_ns() / 1_000_000 + 600_000 };
     let found = async {
         loop {
             let tree = flame(&client, r#"{service_name="flamelake", role="all"}"#, range()).await?;
-            // The decoder of pushes works in a thread of its own: its module is in the names.
+            // Decoding pushes takes CPU time on a worker thread, so the names of those crates must appear.
             if tree.keys().any(|path| path.contains("flamelake_pprof::") || path.contains("flamelake_distributor::")) {
                 return anyhow::Ok(());
             }
@@ -41,13 +42,13 @@ async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Resu
     };
     tokio::time::timeout(Duration::from_secs(60), found).await??;
 
-    // A person's profile goes first.
+    // A requested profile takes precedence over the continuous one.
     let profile = client.get_bytes("/debug/pprof/profile?seconds=1").await?;
     ensure!(profile.starts_with(&[0x1f, 0x8b]), "gzip");
     let heap = client.get_bytes("/debug/pprof/heap").await?;
     ensure!(heap.starts_with(&[0x1f, 0x8b]), "gzip");
     busy.abort();
-    // Both can be pushed as they are, and the heap went there by itself.
+    // Both files can be pushed unchanged, and their profile types can then be queried.
     for (name, profile) in [("process_cpu", profile), ("memory", heap)] {
         let labels = [("__name__", name), ("service_name", "by-hand")];
         pushes::push(&client, &push_request(&labels, vec![(profile, "")])).await??;
@@ -59,7 +60,7 @@ async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Resu
         ensure!(types.to_string().contains(name), "{types}");
     }
     ensure!(server.metric("flamelake_self_profiles_total").await? > 0.0);
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
@@ -72,7 +73,7 @@ async fn profiles_are_taken_in_turn_and_within_bounds() -> anyhow::Result<()> {
     }
     let (status, text) = (client.get_status("/debug/pprof/heap").await?, client.get_text("/debug/pprof/heap").await?);
     ensure!(status != 200 && text.contains("_RJEM_MALLOC_CONF=prof:true"), "{status} {text}");
-    // Two persons at once, the second of whom waits; a third is told so.
+    // One request runs and a second waits for it. A third concurrent request gets 429.
     let ask = || {
         let client = client.clone();
         async move { client.get_status("/debug/pprof/profile?seconds=2").await }

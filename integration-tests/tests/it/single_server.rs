@@ -1,4 +1,4 @@
-//! A server without etcd: no acknowledged profile is silently missing when its settings change, or when a second one starts.
+//! A server without etcd never silently loses an acknowledged profile when its settings change or a second server starts.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame, flame_sum};
@@ -43,7 +43,7 @@ async fn settings_of_the_log_can_be_changed_and_rolled_back() -> anyhow::Result<
 async fn a_log_that_is_out_of_reach_is_refused_with_the_remedy() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().flag("log.url=file://disk")).await?;
     let disk = server.data().with_file_name("disk");
-    // After a clean stop, the disk is not needed.
+    // After a clean shutdown, the log's disk is no longer needed.
     push(&server).await?;
     server.stop().await?;
     std::fs::remove_dir_all(&disk)?;
@@ -82,7 +82,7 @@ async fn a_second_server_on_a_bucket_takes_over_and_the_first_stops_answering() 
         let mut new = Server::prepare(crate::s3::options(&s3.endpoint()).flag(&format!("ring.instance-id={name}")))?;
         new.begin()?;
         acknowledged += 1;
-        // As in a rolling update, the old one gets pushes until it refuses them.
+        // As in a rolling update, the old server gets pushes until it rejects them.
         while push(&old).await.is_ok() {
             acknowledged += 1;
         }

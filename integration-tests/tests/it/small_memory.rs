@@ -1,5 +1,5 @@
-//! Promise P5 in a container of 512 MiB: requests that are small on the wire and become very large are refused at once, with a code that fits,
-//! and the process neither grows nor ends.
+//! Promise P5 with a memory limit of 512 MiB. Requests that are small on the wire but huge once decoded are rejected quickly with a
+//! suitable code, and the process neither exceeds the limit nor exits.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use flate2::write::ZlibEncoder;
 use serde_json::json;
 
 const MIB: usize = 1 << 20;
-/// Of the process, at its highest: an eighth below its limit.
+/// The highest resident memory that the process may reach: one eighth below its limit.
 const PEAK_BYTES_MAX: u64 = 448 << 20;
-/// Of the server, for one refusal.
+/// The CPU time that the server may spend on rejecting one request.
 const CPU_TIME_MAX: Duration = Duration::from_secs(1);
 
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -29,16 +29,16 @@ const UPLOAD: &str = "/adhocprofiles.v1.AdHocProfileService/Upload";
 const PROTO: &str = "application/proto";
 const JSON: &str = "application/json";
 
-/// A request that is small once it is packed.
-struct Small {
+/// A request that is small when compressed, but needs a lot of memory to decode.
+struct ExpandingRequest {
     what: &'static str,
     path: &'static str,
     content_type: &'static str,
-    /// Not packed.
+    /// The uncompressed body.
     body: Vec<u8>,
 }
 
-/// An empty message in field 1, so many times that they are so many bytes.
+/// Repeats an empty message in field 1 until the encoding is `bytes` long.
 fn empty_messages(bytes: usize) -> Vec<u8> {
     [0x0a, 0].repeat(bytes / 2)
 }
@@ -53,7 +53,7 @@ fn varint(mut value: usize) -> Vec<u8> {
     out
 }
 
-/// A field that holds bytes or a message.
+/// Encodes a length-delimited field: bytes or a message.
 fn field(tag: u8, content: &[u8]) -> Vec<u8> {
     [&[tag << 3 | 2], &varint(content.len())[..], content].concat()
 }
@@ -62,7 +62,7 @@ fn upload(file: &[u8]) -> Vec<u8> {
     json!({"name": "large", "profile": STANDARD.encode(gzip(file))}).to_string().into_bytes()
 }
 
-/// Samples that differ in their outermost frame alone: bytes that repeat, and a tree without a shared node.
+/// Builds a profile whose samples differ only in their outermost frame. It compresses very well, but its stacks share no tree node.
 fn deep_profile() -> Vec<u8> {
     let id = |field: u8, id: usize| [&[field << 3], &varint(id)[..]].concat();
     let strings = ["", "cpu", "nanoseconds"].iter().flat_map(|text| field(6, text.as_bytes()));
@@ -78,8 +78,8 @@ fn deep_profile() -> Vec<u8> {
     profile
 }
 
-fn requests() -> Vec<Small> {
-    let small = |what, path, content_type, body| Small { what, path, content_type, body };
+fn requests() -> Vec<ExpandingRequest> {
+    let small = |what, path, content_type, body| ExpandingRequest { what, path, content_type, body };
     let proto = |what, path, body| small(what, path, PROTO, body);
     let many = |one: &str, count: usize| one.repeat(count);
     let stacks: String = (0..2_000_000).map(|at| format!("a;{at} 1\n")).collect();
@@ -117,12 +117,12 @@ fn requests() -> Vec<Small> {
     ]
 }
 
-async fn limited(options: ServerOptions) -> anyhow::Result<Server> {
+async fn start_limited(options: ServerOptions) -> anyhow::Result<Server> {
     Server::start(options.flag("memory.limit=512MiB")).await
 }
 
-/// Not more than it may, and nothing of the request is left.
-async fn bears(server: &Server, what: &str) -> anyhow::Result<()> {
+/// Checks that the server stayed below its memory bound, is still ready, and has released the request's memory.
+async fn expect_within_bounds(server: &Server, what: &str) -> anyhow::Result<()> {
     let peak = server.peak_memory_bytes()?;
     ensure!(peak < PEAK_BYTES_MAX, "{what}: the process held {} MiB", peak >> 20);
     ensure!(server.client().get_status("/ready").await? == 200, "{what}: not ready");
@@ -133,13 +133,13 @@ async fn bears(server: &Server, what: &str) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn small_requests_that_become_large_are_refused_at_once() -> anyhow::Result<()> {
-    let server = limited(ServerOptions::new()).await?;
+    let server = start_limited(ServerOptions::new()).await?;
     let client = server.client();
-    for Small { what, path, content_type, body } in requests() {
+    for ExpandingRequest { what, path, content_type, body } in requests() {
         let packed = gzip(&body);
         drop(body);
         let headers = [("content-type", content_type), ("content-encoding", "gzip")];
-        // The least of three: the first request also pays for fresh pages.
+        // Take the fastest of three attempts, because the first one also pays for page faults.
         let mut fastest = Duration::MAX;
         for _ in 0..3 {
             let before = server.cpu_time().await?;
@@ -148,17 +148,17 @@ async fn small_requests_that_become_large_are_refused_at_once() -> anyhow::Resul
             let answer = String::from_utf8_lossy(&answer);
             ensure!([429, 503].contains(&status), "{what}: {status} {answer}");
             ensure!(answer.chars().any(|char| char.is_ascii_digit()), "{what}: no limit is named: {answer}");
-            bears(&server, what).await?;
+            expect_within_bounds(&server, what).await?;
         }
         ensure!(fastest < CPU_TIME_MAX, "{what}: the refusal took {fastest:?} of CPU time");
     }
     ensure!(server.metric("flamelake_memory_refusals_total").await? > 0.0, "no refusal was counted");
     push_cpu(&client, "after", "main 1", now_ns()).await?;
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 
-/// An ELF file of one compressed section, `.debug_info`, that unpacks to so many zeros.
+/// Builds an ELF file with a compressed `.debug_info` section that expands to `unpacked` zero bytes.
 fn elf(unpacked: usize) -> Vec<u8> {
     let half = |value: u16| value.to_le_bytes().to_vec();
     let word = |value: u32| value.to_le_bytes().to_vec();
@@ -192,12 +192,12 @@ fn elf(unpacked: usize) -> Vec<u8> {
 #[tokio::test]
 async fn debug_information_that_unpacks_to_gigabytes_is_refused() -> anyhow::Result<()> {
     const SERVICE: &str = "debuginfo.v1alpha1.DebuginfoService";
-    let server = limited(ServerOptions::new()).await?;
+    let server = start_limited(ServerOptions::new()).await?;
     let client = server.client();
     let begun =
         client.json(&format!("{SERVICE}/ShouldInitiateUpload"), &json!({"file": {"gnuBuildId": "abcd"}})).await?;
     ensure!(begun.1["shouldInitiateUpload"] == true, "{begun:?}");
-    // More than the process may hold, and less than the bound of unpacked sections.
+    // This is more than the server's memory budget allows, but below the size limit for decompressed sections.
     let uploaded = client.post("/debuginfo.v1alpha1.DebuginfoService/Upload/abcd", &[], elf(250 * MIB)).await?;
     ensure!(uploaded.0 == 200, "{uploaded:?}");
     let before = server.cpu_time().await?;
@@ -206,15 +206,15 @@ async fn debug_information_that_unpacks_to_gigabytes_is_refused() -> anyhow::Res
     ensure!(used < CPU_TIME_MAX, "the refusal took {used:?} of CPU time");
     ensure!((status, &answer["code"]) == (429, &json!("resource_exhausted")), "{status} {answer}");
     ensure!(answer["message"].as_str().is_some_and(|text| text.contains("memory")), "{answer}");
-    bears(&server, "debug information").await
+    expect_within_bounds(&server, "debug information").await
 }
 
-/// As agents and people of a large fleet may do at the same moment.
+/// The agents and users of a large fleet can cause such a burst.
 #[tokio::test]
 async fn many_large_uploads_at_once_are_taken_or_refused() -> anyhow::Result<()> {
-    let server = limited(ServerOptions::new().fast_pushes()).await?;
+    let server = start_limited(ServerOptions::new().fast_pushes()).await?;
     let client = server.client();
-    // Random, so that it is as large on the wire.
+    // Random bytes do not compress, so the body is just as large on the wire.
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let noise = std::iter::repeat_with(|| {
         state ^= state << 13;
@@ -227,10 +227,10 @@ async fn many_large_uploads_at_once_are_taken_or_refused() -> anyhow::Result<()>
         field(1, &[field(1, &[field(1, b"__name__"), field(2, b"x")].concat()), field(2, &field(1, &noise))].concat());
     let send = || client.post(PUSH, &[("content-type", PROTO)], body.clone());
     let answers = futures::future::join_all((0..40).map(|_| send())).await;
-    // A client that is still sending may find its connection closed.
+    // Transport errors are ignored, because the server may close the connection while the client is still sending.
     for (status, _, answer) in answers.into_iter().flatten() {
         ensure!([400, 429, 503].contains(&status), "{status} {}", String::from_utf8_lossy(&answer));
     }
-    bears(&server, "uploads").await?;
+    expect_within_bounds(&server, "uploads").await?;
     push_cpu(&client, "after", "main 1", now_ns()).await
 }

@@ -1,4 +1,5 @@
-//! Promise P7 for people: `flamelake sql` answers what a server answers, and counts no block twice when it was merged.
+//! Promise P7 for users: `flamelake sql` returns the same results as the server, and does not count rows twice after their blocks were
+//! merged.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -14,10 +15,10 @@ use flamelake_testkit::tools;
 use serde_json::Value;
 
 const MINUTE_NS: i64 = 60_000_000_000;
-/// Of 100 ms.
+/// The maximum number of polls, 100 ms apart.
 const TRIES: usize = 300;
 
-/// `flamelake` with a `PATH` that begins with the folder of this Python.
+/// Runs `flamelake` with the folder of `python` first on `PATH`. Returns whether it succeeded, its stdout and its stderr.
 fn flamelake(python: &Path, arguments: &[&str]) -> anyhow::Result<(bool, String, String)> {
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let path = format!("{bin}:{}", std::env::var("PATH").unwrap_or_default());
@@ -32,7 +33,7 @@ fn rows(python: &Path, arguments: &[&str]) -> anyhow::Result<Vec<Value>> {
     serde_json::from_str(&text).with_context(|| format!("{arguments:?}: {text}"))
 }
 
-/// Numbers by function.
+/// Collects the numeric `columns` of each row by the row's `function`.
 fn by_function(rows: &[Value], columns: &[&str]) -> anyhow::Result<BTreeMap<String, Vec<f64>>> {
     let mut all = BTreeMap::new();
     for row in rows {
@@ -50,7 +51,7 @@ fn close(one: &BTreeMap<String, Vec<f64>>, other: &BTreeMap<String, Vec<f64>>) -
     one.keys().eq(other.keys()) && one.values().zip(other.values()).all(near)
 }
 
-/// A flush makes it a block: two versions of a service, with recursion, and another service.
+/// Pushes two versions of one service, with recursion, and a second service, then flushes them into one block.
 async fn push_round(server: &Server, round: i64) -> anyhow::Result<()> {
     for (service, version, folded) in [
         ("shop", "1", "main;serve;work 300\nmain;serve;work;help;work 50\nmain;gc 30\nmain 7"),
@@ -178,7 +179,7 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
     bail!("the blocks were not merged: {}", live_blocks(&server, &python)?)
 }
 
-/// What is typed into `flamelake sql` in a pseudo-terminal, and what stands there afterwards.
+/// Types `keys` into `flamelake sql` in a pseudo-terminal, and returns what the terminal shows.
 fn typed(script: &Path, python: &Path, server: &Server, keys: &str) -> anyhow::Result<String> {
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let home = tempfile::tempdir()?;

@@ -1,4 +1,4 @@
-//! A server without one of its tasks is worse than a restart: whichever panics, the process says so and ends.
+//! If any long-running task panics, the process logs the panic and exits, because a restart is better than running without that task.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use anyhow::ensure;
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::free_port;
 
-/// Every task that runs for as long as a process without peers; the names are those that its last message has.
+/// Every task that runs for the lifetime of a single-process server, by the name that appears in the final log message.
 const TASKS: [&str; 20] = [
     "public port",
     "admin port",
@@ -35,7 +35,7 @@ const DEAD_WITHIN: Duration = Duration::from_secs(20);
 
 #[tokio::test]
 async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
-    // Nobody is asked before the end; should somebody be, it is this socket.
+    // No request should be sent before the process exits. If one is, it goes to this socket, which never responds.
     let nobody = TcpListener::bind("127.0.0.1:0")?;
     let url = format!("http://{}", nobody.local_addr()?);
     let admin = format!("server.admin-listen-port={}", free_port());
@@ -60,7 +60,7 @@ async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
         let last = log.lines().rev().find(|line| line.contains("on purpose")).unwrap_or_default();
         ensure!(last.contains(&format!("{task} panicked: on purpose")), "{task}: the last message is {last:?}");
     }
-    // And without one of them everything is in order.
+    // Without the injected panic, the same configuration starts and stops cleanly.
     server.set_flags(&[]);
     server.launch().await?;
     ensure!(server.stop().await?.success(), "a stop in order is a failure");

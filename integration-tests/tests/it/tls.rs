@@ -1,5 +1,5 @@
-//! TLS (`docs/security.md`): a cluster whose every connection is encrypted and, inside, authenticated both ways; certificates and authorities
-//! change under it, and who does not belong is refused.
+//! TLS (`docs/security.md`) in a cluster where every connection is encrypted, and internal ones are mutually authenticated. Certificates
+//! and CAs are replaced while it runs, and a process with an untrusted certificate is rejected.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server};
 use flamelake_testkit::certificates::Authority;
 
-/// The files that all processes of a test name; their contents change.
+/// The TLS files that all processes of a test are configured with. The tests replace their contents.
 const FILES: [&str; 3] = ["ca.pem", "own.pem", "own.key"];
 
-/// Puts an authority and a certificate of it into the files.
+/// Writes the CA certificate, and a newly issued certificate with its key, to `FILES` in `folder`.
 fn install(folder: &Path, authority: &Authority, name: &str) -> anyhow::Result<()> {
     let own = authority.issue(name);
     for (file, from) in FILES.iter().zip([authority.certificate(), own.certificate, own.key]) {
@@ -58,7 +58,7 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
     push_cpu(&client, "s", "main;a 2", now_ns()).await?;
     ensure!(sum(&client).await? == 3);
 
-    // Another authority signs everything from now on. Connections that are open live on, new ones need it.
+    // Switch to a second CA. Open connections keep working, and new ones must trust the new CA.
     let url = cluster.server("rest").url();
     install(folder.path(), &second, "second")?;
     let (old, new) = (first.certificate(), second.certificate());
@@ -69,12 +69,12 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
     ensure!(Client::trusting(&url, &old)?.get_status("/ready").await.is_err(), "the old certificate is still shown");
     let client = Client::trusting(&url, &new)?;
     push_cpu(&client, "s", "main;a 4", now_ns()).await?;
-    // A process that starts anew meets one that took the new files while it ran.
+    // A restarted process must be able to talk to one that reloaded the files while running.
     cluster.server("ingester-0").restart().await?;
     push_cpu(&client, "s", "main;a 8", now_ns()).await?;
     ensure!(sum(&client).await? == 15);
 
-    // One whose certificate the others do not trust joins the ring and gets no answer from them.
+    // A process with an untrusted certificate can join the ring, but the other members reject its requests.
     let stranger = tempfile::tempdir()?;
     install(stranger.path(), &first, "stranger")?;
     let flags = ["rpc.tls-cert-path", "rpc.tls-key-path"].into_iter().zip(&FILES[1..]);
@@ -99,7 +99,7 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
         anyhow::Ok(text.contains("flamelake_reloaded_file_good{file=\"tls-http\"} 0"))
     };
     ensure!(!bad().await?);
-    // The key of another certificate: what a reader sees between the writes of two files.
+    // Install a key that does not match the certificate, as the server may see it between the writes of the two files.
     std::fs::copy(authority.issue("second").key, folder.path().join("own.key"))?;
     while !bad().await? {
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -108,7 +108,7 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
         server.log().contains("a file is broken; the last good one holds") && !server.log().contains("PRIVATE KEY")
     );
 
-    // Plain HTTP is told so at once.
+    // A plain HTTP request immediately gets an error that says to use TLS.
     let plain = Client::new(&server.url().replace("https://", "http://"));
     ensure!(plain.get_text("/ready").await?.contains("speaks TLS only"));
     ensure!(plain.get_status("/ready").await? == 400);

@@ -1,5 +1,5 @@
-//! Own traces (`tracing.otlp-endpoint`): one trace leads from a push over the ingester into the block that its rows became, one from a query to what every
-//! process contributed, and the histograms name them as exemplars. The collector is this test.
+//! The server's own traces (`tracing.otlp-endpoint`). One trace follows a push through the ingester to its block, and another follows a
+//! query to every process that contributed. Histograms link to both as exemplars. The test acts as the collector.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone, Debug)]
-struct Seen {
-    /// `ring.instance-id` of the process.
+struct ReceivedSpan {
+    /// The `ring.instance-id` of the process that sent the span.
     process: String,
     name: String,
     id: String,
@@ -30,9 +30,9 @@ struct Seen {
     links: Vec<String>,
 }
 
-/// By trace.
+/// An OTLP trace collector that keeps the received spans by trace id.
 #[derive(Clone, Debug, Default)]
-struct Collector(Arc<Mutex<BTreeMap<String, Vec<Seen>>>>);
+struct Collector(Arc<Mutex<BTreeMap<String, Vec<ReceivedSpan>>>>);
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -61,7 +61,7 @@ impl TraceService for Collector {
             let about = texts(&resource.resource.map(|resource| resource.attributes).unwrap_or_default());
             let process = about.get("service.instance.id").cloned().unwrap_or_default();
             for span in resource.scope_spans.into_iter().flat_map(|scope| scope.spans) {
-                let seen = Seen {
+                let received = ReceivedSpan {
                     process: process.clone(),
                     name: span.name,
                     id: hex(&span.span_id),
@@ -69,7 +69,7 @@ impl TraceService for Collector {
                     attributes: texts(&span.attributes),
                     links: span.links.iter().map(|link| hex(&link.trace_id)).collect(),
                 };
-                all.entry(hex(&span.trace_id)).or_default().push(seen);
+                all.entry(hex(&span.trace_id)).or_default().push(received);
             }
         }
         Ok(Response::new(ExportTraceServiceResponse::default()))
@@ -77,7 +77,7 @@ impl TraceService for Collector {
 }
 
 impl Collector {
-    /// Serves on a free port; tells its URL.
+    /// Starts serving on a free port and returns the URL.
     async fn serve(&self) -> anyhow::Result<String> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}", listener.local_addr()?);
@@ -86,8 +86,8 @@ impl Collector {
         Ok(url)
     }
 
-    /// The spans of a trace, once all of these are there: `(process, start of its name)`.
-    async fn trace(&self, id: &str, wanted: &[(&str, &str)]) -> anyhow::Result<Vec<Seen>> {
+    /// Waits until a trace contains all `wanted` spans, each given as (process, name prefix), and returns its spans.
+    async fn trace(&self, id: &str, wanted: &[(&str, &str)]) -> anyhow::Result<Vec<ReceivedSpan>> {
         let found = async {
             loop {
                 let spans = self.0.lock().get(id).cloned().unwrap_or_default();
@@ -100,9 +100,9 @@ impl Collector {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };
-        // Spans are sent every five seconds.
+        // The timeout is generous, because spans are exported only every five seconds.
         tokio::time::timeout(Duration::from_secs(60), found).await.with_context(|| {
-            let names = |span: &Seen| format!("{} {}", span.process, span.name);
+            let names = |span: &ReceivedSpan| format!("{} {}", span.process, span.name);
             format!(
                 "not all of {wanted:?}: {:?}",
                 self.0.lock().get(id).map(|spans| spans.iter().map(names).collect::<Vec<_>>())
@@ -111,8 +111,8 @@ impl Collector {
     }
 }
 
-/// Every span hangs on another one of the trace, the first on what the client sent.
-fn hangs_together(spans: &[Seen], client: &str) -> anyhow::Result<()> {
+/// Checks that the parent of every span is either another span of the trace or the client's span.
+fn expect_connected(spans: &[ReceivedSpan], client: &str) -> anyhow::Result<()> {
     let ids: BTreeSet<&str> = spans.iter().map(|span| span.id.as_str()).chain([client]).collect();
     for span in spans {
         ensure!(ids.contains(span.parent.as_str()), "{} of {} hangs on nothing: {spans:#?}", span.name, span.process);
@@ -162,10 +162,10 @@ async fn one_trace_from_push_to_block_and_one_from_query_to_partial() -> anyhow:
         ("ingester", "in head"),
     ];
     let spans = collector.trace(PUSH.0, &wanted).await?;
-    hangs_together(&spans, PUSH.1)?;
-    let block = |spans: &[Seen]| spans.iter().find_map(|span| span.attributes.get("flamelake.block")).cloned();
+    expect_connected(&spans, PUSH.1)?;
+    let block = |spans: &[ReceivedSpan]| spans.iter().find_map(|span| span.attributes.get("flamelake.block")).cloned();
     let made = block(&spans).context("the trace of the push names the block")?;
-    // The flush is a trace of its own, with the same block, that names the push.
+    // The flush has a separate trace, which names the same block and links to the trace of the push.
     let flush = collector.0.lock().values().flatten().find(|span| span.name == "flush").cloned().context("a flush")?;
     ensure!(flush.attributes.get("flamelake.block") == Some(&made) && flush.links == [PUSH.0], "{flush:?}");
 
@@ -182,7 +182,7 @@ async fn one_trace_from_push_to_block_and_one_from_query_to_partial() -> anyhow:
         ("gateway", "bucket get"),
     ];
     let spans = collector.trace(QUERY.0, &wanted).await?;
-    hangs_together(&spans, QUERY.1)?;
+    expect_connected(&spans, QUERY.1)?;
     let read = spans.iter().find(|span| span.name == "read block").context("a block was read")?;
     ensure!(read.attributes.get("block") == Some(&made), "{read:?}");
 
@@ -198,7 +198,7 @@ async fn one_trace_from_push_to_block_and_one_from_query_to_partial() -> anyhow:
     }
     ensure!(text.ends_with("# EOF\n"));
     ensure!(!client.get_text("/metrics").await?.contains("trace_id"), "the plain text has no exemplars");
-    cluster.expect_no_trouble()
+    cluster.expect_no_errors()
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Source code from GitHub, in the name of who looks. GitHub cannot be reached from tests: a small server answers as its documentation says
-//! (https://docs.github.com/rest, https://docs.github.com/apps/creating-github-apps), and remembers what it was asked.
+//! The server fetches source code from GitHub with the rights of the user who views it. These tests use a mock that follows GitHub's
+//! documentation (https://docs.github.com/rest, https://docs.github.com/apps/creating-github-apps) and records the requests it gets.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,18 +21,18 @@ use tokio::task::JoinHandle;
 
 const SOURCE: &str = "package main\n\nfunc main() {}\n";
 
-/// See the module. Ends with this value.
+/// The mock GitHub server. It stops accepting connections when dropped.
 struct Github {
     address: SocketAddr,
-    asked: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<String>>>,
     task: JoinHandle<()>,
 }
 
 impl Github {
     async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, asked) = (listener.local_addr()?, Arc::new(Mutex::new(Vec::new())));
-        let seen = Arc::clone(&asked);
+        let (address, requests) = (listener.local_addr()?, Arc::new(Mutex::new(Vec::new())));
+        let seen = Arc::clone(&requests);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let seen = Arc::clone(&seen);
@@ -40,11 +40,11 @@ impl Github {
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
         });
-        Ok(Self { address, asked, task })
+        Ok(Self { address, requests, task })
     }
 
-    fn asked(&self) -> Vec<String> {
-        std::mem::take(&mut *self.asked.lock())
+    fn take_requests(&self) -> Vec<String> {
+        std::mem::take(&mut *self.requests.lock())
     }
 }
 
@@ -69,7 +69,7 @@ async fn answer(
     }
     let is_known = header("authorization").starts_with("Bearer ghu_") && header("user-agent").starts_with("flamelake/");
     if !is_known || header("x-github-api-version") != "2022-11-28" {
-        return Ok(told(401, &json!({"message": "Bad credentials"})));
+        return Ok(json_response(401, &json!({"message": "Bad credentials"})));
     }
     let away = |status: u16, location: String| {
         Response::builder().status(status).header("location", location).body(Full::default()).expect("a redirect")
@@ -85,17 +85,17 @@ async fn answer(
         "/api/repos/me/app/contents/away.go?ref=v1" => {
             away(302, format!("http://localhost:{}/api/repositories/7/contents/main.go?ref=v1", own.port()))
         }
-        "/api/repos/me/app/contents/folder?ref=v1" => told(200, &json!([{"type": "file", "name": "a"}])),
+        "/api/repos/me/app/contents/folder?ref=v1" => json_response(200, &json!([{"type": "file", "name": "a"}])),
         "/api/repos/me/app/contents/large.go?ref=v1" => raw(vec![b'x'; 5 << 20].into()),
         "/api/repos/me/app/contents/limited.go?ref=v1" => {
-            let mut limited = told(403, &json!({"message": "API rate limit exceeded for user"}));
+            let mut limited = json_response(403, &json!({"message": "API rate limit exceeded for user"}));
             limited.headers_mut().insert("x-ratelimit-remaining", "0".parse().expect("a header"));
             limited
         }
-        "/api/repos/me/app/contents/broken.go?ref=v1" => told(502, &json!({"message": "Server Error"})),
-        "/api/repos/me/app/commits/feature/x?per_page=1" => told(200, &commit("f00", Some("octocat"))),
-        "/api/repos/me/app/commits/b00?per_page=1" => told(200, &commit("b00", None)),
-        _ => told(404, &json!({"message": "Not Found", "documentation_url": "https://docs.github.com/rest"})),
+        "/api/repos/me/app/contents/broken.go?ref=v1" => json_response(502, &json!({"message": "Server Error"})),
+        "/api/repos/me/app/commits/feature/x?per_page=1" => json_response(200, &commit("f00", Some("octocat"))),
+        "/api/repos/me/app/commits/b00?per_page=1" => json_response(200, &commit("b00", None)),
+        _ => json_response(404, &json!({"message": "Not Found", "documentation_url": "https://docs.github.com/rest"})),
     })
 }
 
@@ -108,9 +108,9 @@ fn token(form: &Value) -> Response<Full<Bytes>> {
     };
     if !is_app || number == 0 {
         let why = "The code passed is incorrect or expired.";
-        return told(200, &json!({"error": "bad_verification_code", "error_description": why}));
+        return json_response(200, &json!({"error": "bad_verification_code", "error_description": why}));
     }
-    told(
+    json_response(
         200,
         &json!({
             "access_token": format!("ghu_{number}"), "expires_in": 28_800, "refresh_token": format!("ghr_{number}"),
@@ -132,12 +132,12 @@ fn raw(body: Bytes) -> Response<Full<Bytes>> {
     response.body(Full::new(body)).expect("a file")
 }
 
-fn told(status: u16, body: &Value) -> Response<Full<Bytes>> {
+fn json_response(status: u16, body: &Value) -> Response<Full<Bytes>> {
     let response = Response::builder().status(status).header("content-type", "application/json; charset=utf-8");
     response.body(Full::new(body.to_string().into())).expect("an answer")
 }
 
-async fn started() -> anyhow::Result<(Github, Server)> {
+async fn start_servers() -> anyhow::Result<(Github, Server)> {
     let github = Github::start().await?;
     let options = ServerOptions::new().multitenant().flags([
         "vcs.github.client-id=Iv1",
@@ -158,7 +158,7 @@ async fn ask(client: &Client, method: &str, cookie: &str, request: &Value) -> an
     Ok((status, serde_json::from_slice(&body)?))
 }
 
-/// The answer and the `Set-Cookie` header.
+/// Calls `GithubLogin`. Returns the status, the `Set-Cookie` header and the response body.
 async fn log_in(server: &Server, code: &str) -> anyhow::Result<(u16, String, Value)> {
     let http = reqwest::Client::builder().no_proxy().build()?;
     let url = format!("{}/vcs.v1.VCSService/GithubLogin", server.url());
@@ -171,7 +171,7 @@ async fn log_in(server: &Server, code: &str) -> anyhow::Result<(u16, String, Val
 
 #[tokio::test]
 async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
-    let (github, server) = started().await?;
+    let (github, server) = start_servers().await?;
     let (a, b) = (server.tenant("a"), server.tenant("b"));
     let repository = format!("http://{}/me/app", github.address);
     let app = ask(&a, "GithubApp", "", &json!({})).await?;
@@ -188,7 +188,7 @@ async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
     ensure!(!session.to_string().contains("ghu_") && session["tokenExpiresAt"].as_str().is_some());
 
     let file = |path: &str, root: &str, reference: &str| json!({"repositoryURL": repository, "ref": reference, "localPath": path, "rootPath": root, "functionName": "main.main"});
-    github.asked();
+    github.take_requests();
     for (path, root, reference, url) in [
         ("cmd/main.go", "services/x", "v1", "me/app/blob/v1/services/x/cmd/main.go"),
         ("/build/app/cmd/main.go", "services/x", "v1", "me/app/blob/v1/services/x/cmd/main.go"),
@@ -201,7 +201,7 @@ async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
         ensure!(STANDARD.decode(body["content"].as_str().context("content")?)? == SOURCE.as_bytes(), "{path}");
         ensure!(body["URL"] == format!("http://{}/{url}", github.address), "{body}");
     }
-    ensure!(github.asked().len() == 7, "one place is looked at twice, one redirect is followed");
+    ensure!(github.take_requests().len() == 7, "one place is looked at twice, one redirect is followed");
     for (path, code) in [
         ("none.go", "not_found"),
         ("folder", "not_found"),
@@ -213,7 +213,7 @@ async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
         let (_, body) = ask(&a, "GetFile", &cookie, &file(path, "", "v1")).await?;
         ensure!(body["code"] == code, "{path}: {body}");
     }
-    ensure!(github.asked().len() == 6, "no redirect to another host is followed");
+    ensure!(github.take_requests().len() == 6, "no redirect to another host is followed");
     for wrong in [file("../x", "", "v1"), file("a/../../x", "", "v1"), file("x", "../..", "v1"), file("x", "", "../y")]
     {
         ensure!(ask(&a, "GetFile", &cookie, &wrong).await?.1["code"] == "invalid_argument", "{wrong}");
@@ -221,7 +221,7 @@ async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
     let mut elsewhere = file("x", "", "v1");
     elsewhere["repositoryURL"] = json!("http://127.0.0.1:1/me/app");
     ensure!(ask(&a, "GetFile", &cookie, &elsewhere).await?.1["code"] == "invalid_argument");
-    ensure!(github.asked().is_empty(), "what is refused is not asked");
+    ensure!(github.take_requests().is_empty(), "what is refused is not asked");
 
     let (_, body) = ask(&a, "GetCommit", &cookie, &json!({"repositoryURL": repository, "ref": "feature/x"})).await?;
     let author = json!({"login": "octocat", "avatarURL": "https://avatars/1"});
@@ -236,22 +236,22 @@ async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
         body["commits"].as_array().context("commits")?.iter().map(|commit| &commit["sha"]).collect();
     ensure!(shas == ["b00", "f00"] && body["commits"][0]["author"]["login"] == "Mona", "{body}");
 
-    // A session is of one person and one tenant.
-    github.asked();
+    // A request needs a valid session, and a session is valid only for the tenant that created it.
+    github.take_requests();
     for (client, cookie) in [(&a, ""), (&a, "pyroscope_git_session=x"), (&b, cookie.as_str())] {
         let (status, body) = ask(client, "GetFile", cookie, &file("cmd/main.go", "services/x", "v1")).await?;
         ensure!(status == 401 && body["code"] == "unauthenticated", "{status} {body}");
     }
-    ensure!(github.asked().is_empty());
+    ensure!(github.take_requests().is_empty());
     let (status, renewed) = ask(&a, "GithubRefresh", &cookie, &json!({})).await?;
     let cookie =
         format!("pyroscope_git_session={}", renewed["token"].as_str().with_context(|| format!("{status} {renewed}"))?);
     ensure!(ask(&a, "GetFile", &cookie, &file("cmd/main.go", "services/x", "v1")).await?.0 == 200);
-    // Its refresh token is one that GitHub does not know.
+    // The mock does not accept the refresh token of the renewed session.
     ensure!(ask(&a, "GithubRefresh", &cookie, &json!({})).await?.0 == 401);
     let log = server.log();
     ensure!(!log.contains("ghu_") && !log.contains("ghr_") && !log.contains("app secret"), "{log}");
-    ensure!(server.troubles().is_empty(), "{:#?}", server.troubles());
+    ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Queries over many services in little memory: they wait or are refused, pushes go on, and the process stays within its limit.
+//! Queries over many services on a server with little memory wait or are rejected. Pushes continue, and the process stays within its limit.
 
 use anyhow::ensure;
 use base64::Engine as _;
@@ -12,7 +12,7 @@ const SERVICES: usize = 30;
 const STACKS: usize = 250;
 const DEPTH: usize = 100;
 
-/// No two stacks share a node, and no two services a name: 25,000 nodes for each service.
+/// Generates folded stacks with 25,000 tree nodes per service. No two stacks share a node, and no two services share a function name.
 fn stacks(service: usize) -> String {
     let frames: String = (0..DEPTH).map(|depth| format!(";s{service}f{depth}")).collect();
     (1..=STACKS).map(|stack| format!("s{service}root{stack}{frames} {}\n", stack + service * STACKS)).collect()
@@ -61,7 +61,7 @@ async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<(
                 ),
             }
         }
-        // Most of an idle server is the pages of its program, which the kernel can take back.
+        // Measure only the growth: an idle server's memory is mostly its own executable, whose pages the kernel can reclaim.
         let grown = server.peak_memory_bytes()? - idle;
         ensure!(grown < LIMIT_MIB << 20, "{method}: the process grew by {} MiB", grown >> 20);
     }
@@ -76,7 +76,7 @@ async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<(
     .await
 }
 
-/// Most of such a file only repeats its stacks, so it needs little memory beyond its bytes.
+/// The file mostly repeats the same stacks, so decoding it needs little memory beyond the file itself.
 #[tokio::test]
 async fn the_upload_of_the_web_ui_accepts_a_large_file_that_ingest_accepts() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().fast_pushes().flag("memory.limit=512MiB")).await?;
