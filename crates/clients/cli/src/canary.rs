@@ -15,6 +15,8 @@ use clap::Args;
 use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample, ValueType};
 use flamelake_api::push::v1::PushRequest;
 use flamelake_api::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
+use flamelake_client::push;
+use flamelake_client::{CallError, Client, ClientOptions};
 use flamelake_config::parse_duration;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_runtime::stop_signal;
@@ -23,8 +25,7 @@ use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts, Regist
 use prost::Message as _;
 use tokio::net::TcpListener;
 
-use super::client::{CallError, Client};
-use super::{Target, pushes, query::out};
+use super::{Target, query::out};
 use crate::terminal::say_error;
 
 const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
@@ -204,7 +205,7 @@ impl Flight {
         let pushed = Pushed { at_ms, value: 10_000_000 + at_ms.rem_euclid(1_000_000) };
         let labels = [("__name__", "process_cpu"), ("service_name", self.service.as_str())];
         let id = uuid::Uuid::from_u128(self.clock.random());
-        let request = PushRequest { series: vec![pushes::series(labels, profile(pushed).encode_to_vec(), id)] };
+        let request = PushRequest { series: vec![push::series(labels, profile(pushed).encode_to_vec(), id)] };
         loop {
             let error = match self.pushes.push(&request).await {
                 Ok(()) => break,
@@ -268,7 +269,7 @@ impl Flight {
 
 /// A refusal by intent stays one; a server that is away may come back, as may a mesh whose proxy is still starting.
 fn may_pass(error: &CallError) -> bool {
-    error.is_passing() || matches!(error, CallError::Other(_))
+    error.is_transient() || matches!(error, CallError::Other(_))
 }
 
 fn profile(pushed: Pushed) -> Profile {
@@ -349,7 +350,7 @@ async fn listen(address: &str) -> anyhow::Result<TcpListener> {
 
 async fn post(url: &str) -> anyhow::Result<()> {
     let (server, path) = url.rsplit_once('/').context("not a URL")?;
-    let client = Client::new(&Target { url: server.to_owned(), ..Target::default() })?;
+    let client = Client::new(&ClientOptions { url: server.to_owned(), ..ClientOptions::default() })?;
     client.post_body(path, "text/plain", Bytes::new()).await?;
     Ok(())
 }

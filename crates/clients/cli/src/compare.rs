@@ -3,18 +3,19 @@
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::{Change, Comparison};
+use flamelake_analysis::type_name::short;
+use flamelake_client::query::QueryClient;
 use serde_json::{Value, json};
 
 use super::Target;
 use super::against::Against;
-use super::asked::Asked;
 use super::diff::colour;
 use super::exit::Exit;
 use super::output::{Format, Rows};
-use super::profile_type::short;
 use super::query::{Which, out, percent};
 use super::time::range;
 use super::time::show_range;
+use crate::hints::{explain_empty, open_baseline, open_queries};
 use crate::terminal::{Screen, print_drawn};
 
 /// Functions asked for, so that a check misses none.
@@ -106,14 +107,14 @@ impl Compare {
         let query = self.which.selector(&self.query)?;
         let (base_query, base_times) = self.against.of(&query, times)?;
         let client = self.target.client()?;
-        let asked = Asked::new(client.clone(), query.clone(), self.profile_type.clone(), times).await;
-        let base = asked.other(base_query.clone(), base_times).await;
+        let asked = open_queries(client.clone(), query.clone(), self.profile_type.clone(), times).await;
+        let base = open_baseline(&asked, base_query.clone(), base_times).await;
         let profile_type = match asked.profile_type().await? {
             Some(found) => Some(found),
             None => base.profile_type().await?,
         };
         let Some(profile_type) = profile_type else {
-            let nothing = asked.nothing().await;
+            let nothing = explain_empty(&asked).await;
             // A gate that checked nothing is no gate that found nothing.
             ensure!(self.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
             bail!(Exit::Empty(nothing));
@@ -186,11 +187,11 @@ impl Compare {
 }
 
 /// As the server reads it. Milliseconds have 13 digits, which stand for themselves.
-fn side(asked: &Asked) -> anyhow::Result<Value> {
+fn side(asked: &QueryClient) -> anyhow::Result<Value> {
     let range = |[start, end]: [i64; 2]| json!({ "from": start.to_string(), "until": end.to_string() });
     let mut ranges = asked.pieces()?.into_iter().map(range);
     let mut side = ranges.next().context("a range has a part")?;
-    side["query"] = json!(asked.query);
+    side["query"] = json!(asked.selector);
     let more: Vec<Value> = ranges.collect();
     // Servers of earlier releases do not know the field.
     if !more.is_empty() {

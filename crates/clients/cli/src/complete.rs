@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory as _};
 use clap_complete::Shell;
+use flamelake_analysis::type_name::short;
 use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_runtime::clock::SystemClock;
 
-use super::asked::Asked;
-use super::profile_type::short;
 use super::query::out;
 use super::{Commands, ServerFlags};
+use crate::hints::open_queries;
 
 /// Who pressed Tab does not wait longer.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -83,7 +83,7 @@ pub(super) fn script(shell: Shell) -> String {
     }
 }
 
-/// Asked by the scripts.
+/// QueryClient by the scripts.
 #[derive(Debug, Args)]
 pub(super) struct Complete {
     /// The words of the command line up to the cursor.
@@ -132,7 +132,7 @@ fn is_plain(word: &str) -> bool {
 async fn ask(wanted: &Wanted, current: &str, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
     let client = ServerFlags::client(flags)?;
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
-    let asked = Asked::new(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
+    let asked = open_queries(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
     // A service that begins as a flag does would be one.
     let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
     Ok(match wanted {

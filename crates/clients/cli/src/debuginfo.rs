@@ -6,11 +6,11 @@ use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use flamelake_api::debuginfo::v1alpha1 as v1;
+use flamelake_client::Client;
 use indicatif::{ProgressBar, ProgressStyle};
 use object::Object as _;
 use serde_json::json;
 
-use super::client::Client;
 use super::output::{Format, Rows};
 use super::{Target, query::out, show_time};
 

@@ -8,6 +8,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use flamelake_api::types::v1::Labels;
+use flamelake_client::Client;
+use flamelake_client::query::QueryClient;
 use flamelake_config::format_duration;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -16,12 +18,11 @@ use flamelake_runtime::clock::SystemClock;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::asked::Asked;
-use super::client::Client;
 use super::exit::Exit;
 use super::query::{Which, out};
 use super::time::Zone;
 use super::{Target, show_time, time};
+use crate::hints::{explain_empty, open_queries};
 use crate::terminal::{remark, visible};
 
 /// Times between two looks at a delete that is under way.
@@ -131,11 +132,11 @@ impl Create {
         let (start, end) = (ms(self.from.as_ref())?, ms(self.until.as_ref())?);
         let client = self.target.client()?;
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
-        let asked = Asked::new(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
+        let asked = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
         // The server takes whole types alone: what a short name means is settled before anything is asked.
         let profile_type = if self.profile_type.is_some() { asked.profile_type().await? } else { None };
         if self.profile_type.is_some() && profile_type.is_none() {
-            bail!(Exit::Empty(asked.nothing().await));
+            bail!(Exit::Empty(explain_empty(&asked).await));
         }
         if !self.yes {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
@@ -201,7 +202,7 @@ fn meaning(state: &str) -> &'static str {
 }
 
 /// What would be deleted, as far as queries see it.
-async fn preview(asked: &Asked, has_start: bool) -> String {
+async fn preview(asked: &QueryClient, has_start: bool) -> String {
     let (zone, [start, end]) = (Zone::local(), asked.range);
     let (until, name) = (zone.show(end), zone.name(end));
     let range = if has_start {
@@ -220,7 +221,7 @@ async fn preview(asked: &Asked, has_start: bool) -> String {
     match counted.await {
         Ok(counted) => format!("This permanently deletes {counted} {range}."),
         Err(error) => {
-            format!("This permanently deletes {} {range}. The profiles could not be counted: {error}.", asked.query)
+            format!("This permanently deletes {} {range}. The profiles could not be counted: {error}.", asked.selector)
         }
     }
 }

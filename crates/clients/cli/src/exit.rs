@@ -3,6 +3,8 @@
 
 use std::process::ExitCode;
 
+use flamelake_client::UsageError;
+
 /// An exit code other than 0 although the command did its work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Exit {
@@ -29,6 +31,7 @@ impl Exit {
             Some(Self::Check(_)) => ExitCode::from(4),
             // As shells tell it.
             Some(Self::Signal(number)) => ExitCode::from(128 + number),
+            None if error.is::<UsageError>() => ExitCode::from(2),
             None => ExitCode::FAILURE,
         }
     }

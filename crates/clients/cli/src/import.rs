@@ -17,6 +17,9 @@ use flamelake_api::push::v1::PushRequest;
 use flamelake_api::querier::v1::{
     SelectMergeProfileRequest, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
+use flamelake_client::push;
+use flamelake_client::query::QUERIER;
+use flamelake_client::{Client, retry_transient};
 use flamelake_config::{Secret, parse_duration, without_passwords};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -26,12 +29,10 @@ use uuid::Uuid;
 
 use self::plan::{Unit, units, windows};
 use self::progress_file::ProgressFile;
-use super::client::{Client, patiently};
 use super::query::out;
 use super::time::range;
-use super::{Target, given_or_read, pushes, secret};
+use super::{Target, given_or_read, secret};
 
-const QUERIER: &str = "querier.v1.QuerierService";
 /// Points asked of the other server at once.
 const POINTS_MAX: usize = 1000;
 /// Nor is it asked about more time than this at once: what servers allow unless they are told otherwise.
@@ -114,7 +115,7 @@ impl Import {
             given_or_read(self.source_password, self.source_password_file.as_deref(), "--source-password-file")?;
         if let Some(user) = self.source_user {
             let password = password.context("--source-user requires --source-password or --source-password-file")?;
-            source = source.with_basic(user, password);
+            source = source.with_basic_auth(user, password);
         }
         let target = self.target.client()?;
         let job = Job { source, target, step_ms, start, end, done, bar: bar() };
@@ -256,8 +257,8 @@ impl Job {
         let merged: Profile = call(&self.source, &format!("{QUERIER}/SelectMergeProfile"), &request).await?;
         let profile = unit.restore(merged, at.saturating_mul(1_000_000))?;
         let request =
-            PushRequest { series: vec![pushes::series(unit.push_labels(), profile.encode_to_vec(), Uuid::new_v4())] };
-        let pushed = patiently(async || self.target.push(&request).await).await;
+            PushRequest { series: vec![push::series(unit.push_labels(), profile.encode_to_vec(), Uuid::new_v4())] };
+        let pushed = retry_transient(async || self.target.push(&request).await).await;
         pushed.map_err(|error| match error.to_string() {
             text if text.contains("too old") || text.contains("window") => anyhow::Error::from(error).context(
                 "the target server rejects old profiles: set reject_older_than: 0 for the tenant during the import",
@@ -273,7 +274,7 @@ async fn call<Answer: Message + Default>(
     method: &str,
     request: &impl Message,
 ) -> anyhow::Result<Answer> {
-    Ok(patiently(async || server.call(method, request).await).await?)
+    Ok(retry_transient(async || server.call(method, request).await).await?)
 }
 
 fn bar() -> ProgressBar {

@@ -3,13 +3,9 @@
 //! Nothing here knows a role, a block or the settings of a server.
 
 pub mod terminal;
-mod client;
-pub mod pushes;
 mod time;
 mod selector;
-mod profile_type;
-mod pieces;
-mod asked;
+mod hints;
 mod push;
 mod query;
 mod against;
@@ -28,7 +24,6 @@ mod token;
 mod login;
 mod debuginfo;
 mod delete;
-mod merge;
 mod render;
 mod complete;
 pub mod sql;
@@ -37,10 +32,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Parser, Subcommand};
+use flamelake_client::{Client, ClientOptions};
 use flamelake_config::{Secret, read_text};
 use futures::future::LocalBoxFuture;
 
-use client::Client;
 pub use exit::Exit;
 pub use time::show as show_time;
 pub use ui::ServerCommand;
@@ -189,7 +184,8 @@ impl Target {
     fn client(&self) -> anyhow::Result<Client> {
         let token = given_or_read(self.token.clone(), self.token_file.as_deref(), "--token-file")?;
         let token = token.or_else(|| login::session(&self.url));
-        Client::new(&Self { token, ..self.clone() })
+        let Self { url, tenant, tls_ca, tls_cert, tls_key, .. } = self.clone();
+        Client::new(&ClientOptions { url, tenant, token, tls_ca, tls_cert, tls_key })
     }
 }
 

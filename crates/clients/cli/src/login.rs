@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use flamelake_auth::{challenge_of, random_text};
 use flamelake_config::Secret;
-use flamelake_rpc::auth::{challenge_of, random_text};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

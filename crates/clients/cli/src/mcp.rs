@@ -2,18 +2,13 @@
 //! output, with the tools that a server has at `/mcp`.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use async_trait::async_trait;
 use clap::Args;
-use flamelake_config::without_passwords;
-use flamelake_mcp::{Api, ApiError, Call, PARTIAL_HEADER, Reply, Site, refusal, serve_stdio};
+use flamelake_mcp::{Site, serve_stdio};
 use flamelake_runtime::clock::SystemClock;
-use reqwest::{Method, header};
 use url::Url;
 
 use super::Target;
-use super::client::Client;
 use super::ui::{FileServer, ServerCommand, asked_to_end};
 
 /// Start of ranges that name none where profiles come from files: an assistant may run for days.
@@ -61,7 +56,7 @@ async fn serve_files(server: ServerCommand, files: &[PathBuf]) -> anyhow::Result
 async fn serve(target: &Target, site: Site) -> anyhow::Result<()> {
     let client = target.client()?;
     let site = Site { page: page(client.base()), tenant: target.tenant.clone(), ..site };
-    Ok(serve_stdio(Arc::new(Remote(client)), site, SystemClock::shared()).await?)
+    Ok(serve_stdio(client, site, SystemClock::shared()).await?)
 }
 
 /// The address for people, without a password that stands in ours.
@@ -70,37 +65,6 @@ fn page(base: &str) -> String {
     // Both fail only where an address can have neither.
     let _ = (url.set_username(""), url.set_password(None));
     url.to_string()
-}
-
-/// The API of a server.
-struct Remote(Client);
-
-#[async_trait]
-impl Api for Remote {
-    async fn call(&self, call: Call) -> Result<Reply, ApiError> {
-        let request = match call {
-            Call::Querier(method, message) => {
-                let request = self.0.request(Method::POST, &format!("/querier.v1.QuerierService/{method}"));
-                request.header(header::CONTENT_TYPE, "application/proto").body(message)
-            }
-            Call::Get(path) => self.0.request(Method::GET, &path),
-            Call::Post(path, json) => {
-                self.0.request(Method::POST, path).header(header::CONTENT_TYPE, "application/json").body(json)
-            }
-        };
-        let response = request
-            .send()
-            .await
-            .map_err(|error| ApiError(without_passwords(&self.0.unreachable(error).to_string())))?;
-        let status = response.status();
-        let missing = response.headers().get(PARTIAL_HEADER);
-        let missing = missing.map(|text| String::from_utf8_lossy(text.as_bytes()).into_owned());
-        let body = response
-            .bytes()
-            .await
-            .map_err(|_| ApiError("the server's answer was incomplete: repeat the request".to_owned()))?;
-        if status.is_success() { Ok(Reply { body, missing }) } else { Err(refusal(status.as_u16(), &body)) }
-    }
 }
 
 #[cfg(test)]

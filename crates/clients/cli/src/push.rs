@@ -13,6 +13,8 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
+use flamelake_client::push;
+use flamelake_client::{CallError, Client, retry_transient};
 use flamelake_formats::{Format, Unrecognised, is_packed, pprof_name, unpacked};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
@@ -22,8 +24,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
 use uuid::Uuid;
 
-use super::client::{CallError, Client, patiently};
-use super::{Target, pushes, query::out};
+use super::{Target, query::out};
 use crate::terminal::{remark, visible};
 
 /// Files under way at once.
@@ -234,7 +235,7 @@ impl Push {
             Format::Pprof => Request::Push(self.request(file, &bytes, &plain)?),
             format => Request::Post(wire::post(self, format, plain)?),
         };
-        match patiently(async || request.send(client).await).await {
+        match retry_transient(async || request.send(client).await).await {
             Ok(skipped) => Ok((format, skipped)),
             Err(error) => Err(self.explain(error).context(format!("as {}", format.word()))),
         }
@@ -266,7 +267,7 @@ impl Push {
         } else {
             plain.clone()
         };
-        Ok(PushRequest { series: vec![pushes::series(labels, raw_profile, Uuid::new_v4())] })
+        Ok(PushRequest { series: vec![push::series(labels, raw_profile, Uuid::new_v4())] })
     }
 }
 
@@ -398,7 +399,7 @@ mod tests {
         let sent = |now| push(now).request(Path::new("x"), &file, &file).unwrap().series.remove(0);
         assert_eq!(sent(false).samples[0].raw_profile, file);
         let labels = [("service_name", "a"), ("__name__", "process_cpu")];
-        assert_eq!(sent(false).labels, pushes::series(labels, Vec::new(), Uuid::nil()).labels);
+        assert_eq!(sent(false).labels, push::series(labels, Vec::new(), Uuid::nil()).labels);
         let moved = Profile::decode(sent(true).samples[0].raw_profile.clone()).unwrap();
         assert!(moved.time_nanos > 1_700_000_000_000_000_000);
         assert_eq!(

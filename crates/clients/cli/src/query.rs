@@ -13,12 +13,13 @@ use self::view::View;
 pub(super) use self::view::top_text;
 use super::Target;
 use super::against::Against;
-use super::asked::Asked;
 use super::exit::Exit;
+use super::functions;
 use super::output::Format;
 use super::render::Cut;
 use super::selector::selector;
 use super::time;
+use crate::hints::{open_baseline, open_queries};
 use crate::terminal::Screen;
 pub(super) use crate::terminal::print as out;
 
@@ -257,7 +258,7 @@ async fn answer(question: Question, selection: Selection, target: &Target, has_h
     let times = time::range("", &from, &until)?;
     let ask = async |which: &Which| {
         let query = which.selector(&query)?;
-        anyhow::Ok(Asked::new(target.client()?, query, profile_type.clone(), times).await)
+        anyhow::Ok(open_queries(target.client()?, query, profile_type.clone(), times).await)
     };
     match question {
         Question::Types { which } => {
@@ -286,12 +287,12 @@ async fn answer(question: Question, selection: Selection, target: &Target, has_h
         Question::Functions { text, which, regex, rows } => {
             let asked = ask(&which).await?;
             let found = asked.functions(&text, regex, rows).await?;
-            view.tell(&asked, &found.rows(), || found.table(&screen, time::Zone::local())).await
+            view.tell(&asked, &functions::rows(&found), || functions::table(&found, &screen, time::Zone::local())).await
         }
         Question::Diff { which, against, rows, fail_over } => {
             let asked = ask(&which).await?;
-            let (query, times) = against.of(&asked.query, asked.range)?;
-            view.diff(&asked, &asked.other(query, times).await, rows, fail_over).await
+            let (query, times) = against.of(&asked.selector, asked.range)?;
+            view.diff(&asked, &open_baseline(&asked, query, times).await, rows, fail_over).await
         }
         Question::GoPgo { which, file, keep_locations } => go_pgo(&ask(&which).await?, &file, keep_locations).await,
         Question::Pprof { which, file } => pprof(&ask(&which).await?, &file).await,

@@ -7,6 +7,7 @@ use flamelake_analysis::amount::cores;
 pub(super) use flamelake_analysis::amount::value;
 use flamelake_analysis::call_tree::{CallTree, Frame, FunctionCost, TieOrder};
 use flamelake_api::types::v1::Series;
+use flamelake_client::query::{Group, sum};
 use flamelake_model::function_series::FunctionValue;
 use serde_json::json;
 
@@ -182,14 +183,6 @@ pub(super) fn top(tree: &CallTree, rows: usize, cumulative: bool, canvas: &Canva
     out
 }
 
-/// A value of a label, with what its profiles add up to, or hold on average.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Group {
-    pub(super) name: String,
-    pub(super) value: f64,
-    pub(super) profiles: i64,
-}
-
 /// The groups that have most.
 pub(super) fn groups(groups: &[Group], rows: usize, label: &str, canvas: &Canvas<'_>) -> String {
     let mut out = format!("{:>9}  {}\n", "VALUE", label.to_uppercase());
@@ -244,10 +237,6 @@ impl Grid {
 /// The mean of a series' points.
 pub(super) fn mean(series: &Series) -> f64 {
     sum(series) / series.points.len().max(1) as f64
-}
-
-pub(super) fn sum(series: &Series) -> f64 {
-    series.points.iter().map(|point| point.value).sum()
 }
 
 /// One line for each series: its line of bars, its sum (its mean, if it is a state), its labels. `head` tells what it is, and of when.

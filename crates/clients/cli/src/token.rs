@@ -2,7 +2,7 @@
 
 use anyhow::Error;
 use clap::Args;
-use flamelake_rpc::auth::{Rights, TenantScope, TokenGrant, draw};
+use flamelake_auth::{Rights, TenantScope, TokenGrant, draw};
 
 use super::query::out;
 

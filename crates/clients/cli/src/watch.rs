@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
+use flamelake_client::UsageError;
 use flamelake_config::parse_duration;
 use flamelake_runtime::clock::SystemClock;
 
 use super::Target;
-use super::asked::Asked;
-use super::exit::Exit;
 use super::query::{Which, top_text};
+use crate::hints::open_queries;
 use crate::terminal::{Screen, print_drawn, visible};
 
 /// Cursor to the corner, and everything below it forgotten.
@@ -55,12 +55,12 @@ impl Watch {
         loop {
             let now = clock.unix_nanos() / 1_000_000;
             let start = now.saturating_sub(i64::try_from(self.window.as_millis()).unwrap_or(i64::MAX));
-            let asked = Asked::new(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
+            let asked = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
             // A server that is away for a moment is no reason to end.
             let text = top_text(&asked, self.rows, self.cumulative).await;
             let screen = Screen::of_stdout();
             let text = match text {
-                Err(error) if matches!(error.downcast_ref(), Some(Exit::Usage(_))) => return Err(error),
+                Err(error) if error.is::<UsageError>() => return Err(error),
                 Err(error) => visible(&format!("{error:#}\n")).into_owned(),
                 Ok(text) => text,
             };

@@ -1,1 +1,16 @@
-//! The client of the public API.
+//! The client of Flamelake's public API, used by the commands, the MCP tools, the canary and self-profiling.
+//!
+//! [`Client`] sends single requests. [`push`] and [`query`] build on it. The crate prints nothing, and knows neither the roles nor the storage.
+
+mod options;
+mod error;
+mod http;
+mod retry;
+pub mod push;
+pub mod query;
+pub mod functions;
+
+pub use error::{CallError, ServerError, UsageError};
+pub use http::Client;
+pub use options::ClientOptions;
+pub use retry::retry_transient;

@@ -2,10 +2,11 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use flamelake_client::ServerError;
 
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Call {
+pub(crate) enum Call {
     /// A method of `querier.v1.QuerierService` with its message in protobuf.
     Querier(&'static str, Vec<u8>),
     /// A GET of a path with its query string.
@@ -16,37 +17,31 @@ pub enum Call {
 
 /// What came of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reply {
+pub(crate) struct Reply {
     /// A message in protobuf, or a document in JSON.
-    pub body: Bytes,
+    pub(crate) body: Bytes,
     /// What the answer leaves out because it is damaged or missing, as the header `x-flamelake-partial` names it.
-    pub missing: Option<String>,
+    pub(crate) missing: Option<String>,
 }
 
 /// In words for the assistant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct ApiError(pub String);
+pub(crate) struct ApiError(pub(crate) String);
 
 /// Sends requests in the name of one caller.
 #[async_trait]
-pub trait Api: Send + Sync {
+pub(crate) trait Api: Send + Sync {
     /// The answer, or what the server or the network said instead.
     async fn call(&self, call: Call) -> Result<Reply, ApiError>;
 }
 
 /// The header in which the server names what an answer leaves out.
-pub const PARTIAL_HEADER: &str = "x-flamelake-partial";
+pub(crate) const PARTIAL_HEADER: &str = "x-flamelake-partial";
 
 /// What an error answer of the server says. `body` is JSON with a code and a message, or text.
-pub fn refusal(status: u16, body: &[u8]) -> ApiError {
-    #[derive(serde::Deserialize)]
-    struct Body {
-        code: String,
-        #[serde(default)]
-        message: String,
-    }
-    let Ok(Body { code, message }) = serde_json::from_slice(body) else {
+pub(crate) fn refusal(status: u16, body: &[u8]) -> ApiError {
+    let Ok(ServerError { code, message }) = serde_json::from_slice(body) else {
         return ApiError(format!("the server answered with status {status}"));
     };
     let hint = match code.as_str() {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flamelake_client::Client;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
 use http::request::Parts;
@@ -18,6 +19,7 @@ use crate::context::{Context, Site};
 use crate::inside::Inside;
 use crate::page::failure;
 use crate::queries::Queries;
+use crate::remote::Remote;
 use crate::{guide, tools};
 
 /// Where questions go.
@@ -40,8 +42,8 @@ pub(crate) struct Handler {
 ///
 /// # Errors
 /// If the client does not begin as the protocol wants, or its messages cannot be read.
-pub fn serve_stdio(api: Arc<dyn Api>, site: Site, clock: SharedClock) -> BoxFuture<'static, std::io::Result<()>> {
-    let handler = Handler::new(Door::Outside(api, site), clock);
+pub fn serve_stdio(client: Client, site: Site, clock: SharedClock) -> BoxFuture<'static, std::io::Result<()>> {
+    let handler = Handler::new(Door::Outside(Arc::new(Remote(client)), site), clock);
     // Boxed, so that callers do not compile the protocol once more.
     Box::pin(async move {
         let running = handler.serve((tokio::io::stdin(), tokio::io::stdout())).await.map_err(std::io::Error::other)?;

@@ -1,12 +1,13 @@
 //! Profiles for coding assistants: the tools of an MCP server, written once for both of its transports.
 //!
-//! Every tool asks the public query API through the trait [`Api`], so tenants, tokens and limits hold as for any other query, and what the engine
+//! Every tool asks the public query API through the trait `Api`, so tenants, tokens and limits hold as for any other query, and what the engine
 //! computes is not computed here. This crate knows no role and no storage; it only reads. Text from profiles is data: it leaves this crate quoted,
 //! inside a code block that it cannot end (`quote`).
 
 mod api;
 mod context;
 mod inside;
+mod remote;
 mod queries;
 mod times;
 mod profiles;
@@ -21,6 +22,5 @@ mod handler;
 mod http;
 
 pub use self::http::routes;
-pub use api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, refusal};
 pub use context::Site;
 pub use handler::serve_stdio;

@@ -13,6 +13,8 @@ use flamelake_api::querier::v1::{
     SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{Series, TimeSeriesAggregationType};
+use flamelake_client::functions::FunctionIndex;
+use flamelake_client::query::{Group, sum};
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::tree::Tree;
 use prost::Message;
@@ -32,16 +34,6 @@ pub(crate) struct Queries {
     api: Arc<dyn Api>,
     /// What the first incomplete answer left out.
     missing: OnceLock<String>,
-}
-
-/// A value of a label with its cost in the whole range: a sum, or for a state what a profile holds on average.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Group {
-    /// Empty: profiles without the label.
-    pub(crate) name: String,
-    pub(crate) value: f64,
-    /// Known for states only.
-    pub(crate) profiles: i64,
 }
 
 /// Which functions are listed.
@@ -128,25 +120,6 @@ impl FunctionCost {
     }
 }
 
-/// As `/api/v1/functions` answers.
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Index {
-    pub(crate) functions: Vec<Indexed>,
-    pub(crate) more: bool,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Indexed {
-    pub(crate) name: String,
-    pub(crate) services: Vec<IndexedService>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct IndexedService {
-    pub(crate) service_name: String,
-    pub(crate) files: Vec<String>,
-}
-
 impl Queries {
     pub(crate) fn new(api: Arc<dyn Api>) -> Self {
         Self { api, missing: OnceLock::new() }
@@ -220,7 +193,6 @@ impl Queries {
     pub(crate) async fn groups(&self, profiles: &Profiles, label: Option<&str>) -> Result<Vec<Group>, ApiError> {
         let grid = Grid::whole(profiles.range);
         let name = |series: &Series| series.labels.first().map(|label| label.value.clone()).unwrap_or_default();
-        let sum = |series: &Series| series.points.iter().map(|point| point.value).sum::<f64>();
         let sums = self.series(profiles, label, grid, false).await?;
         let mut groups: Vec<Group> =
             sums.iter().map(|one| Group { name: name(one), value: sum(one), profiles: 0 }).collect();
@@ -273,7 +245,12 @@ impl Queries {
     }
 
     /// Functions by name, and where they run.
-    pub(crate) async fn index(&self, profiles: &Profiles, regex: &str, limit: usize) -> Result<Index, ApiError> {
+    pub(crate) async fn index(
+        &self,
+        profiles: &Profiles,
+        regex: &str,
+        limit: usize,
+    ) -> Result<FunctionIndex, ApiError> {
         let pairs = [
             ("regex", regex.to_owned()),
             ("query", format!("{}{}", profiles.type_id, profiles.selector)),

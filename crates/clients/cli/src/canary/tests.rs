@@ -67,13 +67,13 @@ impl Case {
     async fn new(server: Server) -> Self {
         let server = Arc::new(Mutex::new(server));
         let routes = Router::new()
-            .route(&format!("/{}", pushes::METHOD), on_post(take))
+            .route(&format!("/{}", push::METHOD), on_post(take))
             .route(&format!("/{QUERY}"), on_post(answer))
             .with_state(Arc::clone(&server));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(async move { axum::serve(listener, routes).await });
-        let client = || Client::new(&Target { url: url.clone(), ..Target::default() }).unwrap();
+        let client = || Client::new(&ClientOptions { url: url.clone(), ..ClientOptions::default() }).unwrap();
         let (clock, registry) = (FakeClock::at_unix_nanos(1_795_359_600_123_000_000), Registry::new());
         let flight = Flight {
             pushes: client(),

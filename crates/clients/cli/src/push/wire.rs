@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
+use flamelake_client::{CallError, Client};
 use flamelake_formats::{Format, is_kind, quoted_value};
 use prost::Message as _;
 use serde::Deserialize;
@@ -9,7 +10,6 @@ use serde_json::Value;
 use url::form_urlencoded::Serializer;
 
 use super::Push;
-use crate::client::{CallError, Client};
 
 const OTLP_PATH: &str = "v1development/profiles";
 

@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::call_tree::{CallTree, Recursion, share_changes};
+use flamelake_analysis::type_name::{is_cpu_time, is_state, short, unit_of};
+use flamelake_client::query::QueryClient;
 use flamelake_config::parse_duration;
 use flamelake_model::label_name::SERVICE_NAME;
 use serde_json::json;
 
 use super::out;
-use crate::asked::Asked;
 use crate::diff;
 use crate::exit::Exit;
+use crate::hints::{explain_empty, explain_missing_label};
 use crate::output::{Format, Rows};
-use crate::profile_type::{is_cpu_time, is_state, short, unit_of};
 use crate::render::{self, Canvas, Cut};
 use crate::terminal::{Screen, print_drawn, remark};
 use crate::time::show_range;
@@ -40,7 +41,12 @@ pub(super) struct View {
 
 impl View {
     /// Writes rows if a program reads, else the table.
-    pub(super) async fn tell(&self, asked: &Asked, rows: &Rows, table: impl FnOnce() -> String) -> anyhow::Result<()> {
+    pub(super) async fn tell(
+        &self,
+        asked: &QueryClient,
+        rows: &Rows,
+        table: impl FnOnce() -> String,
+    ) -> anyhow::Result<()> {
         self.print(rows, table)?;
         if rows.is_empty() { self.nothing(asked).await } else { Ok(()) }
     }
@@ -53,8 +59,8 @@ impl View {
         }
     }
 
-    async fn nothing(&self, asked: &Asked) -> anyhow::Result<()> {
-        self.missing(asked.nothing().await)
+    async fn nothing(&self, asked: &QueryClient) -> anyhow::Result<()> {
+        self.missing(explain_empty(asked).await)
     }
 
     /// Ends with an error if whoever asked wants one.
@@ -64,17 +70,22 @@ impl View {
         Ok(())
     }
 
-    pub(super) async fn names(&self, asked: &Asked, column: &'static str, names: Vec<String>) -> anyhow::Result<()> {
+    pub(super) async fn names(
+        &self,
+        asked: &QueryClient,
+        column: &'static str,
+        names: Vec<String>,
+    ) -> anyhow::Result<()> {
         let (rows, table) = self.list(column, &names);
         self.tell(asked, &rows, || table).await
     }
 
-    pub(super) async fn label_values(&self, asked: &Asked, label: &str) -> anyhow::Result<()> {
+    pub(super) async fn label_values(&self, asked: &QueryClient, label: &str) -> anyhow::Result<()> {
         let (rows, table) = self.list("value", &asked.label_values(label).await?);
         self.print(&rows, || table)?;
         match rows.is_empty() {
             true if asked.label_names().await?.is_empty() => self.nothing(asked).await,
-            true => self.missing(asked.no_label(label).await),
+            true => self.missing(explain_missing_label(asked, label).await),
             false => Ok(()),
         }
     }
@@ -86,17 +97,17 @@ impl View {
     }
 
     /// The type that is meant; none if the selection has no profiles.
-    async fn profile_type(&self, asked: &Asked) -> anyhow::Result<Option<String>> {
+    async fn profile_type(&self, asked: &QueryClient) -> anyhow::Result<Option<String>> {
         let found = asked.profile_type().await?;
         if found.is_none() && asked.all_profile_types().await?.is_empty() {
             // There is not even something else.
-            bail!(Exit::Empty(asked.nothing().await));
+            bail!(Exit::Empty(explain_empty(asked).await));
         }
         Ok(found)
     }
 
     /// What is drawn, with its type.
-    async fn tree(&self, asked: &Asked) -> anyhow::Result<(CallTree, String)> {
+    async fn tree(&self, asked: &QueryClient) -> anyhow::Result<(CallTree, String)> {
         let Some(profile_type) = self.profile_type(asked).await? else {
             return Ok((CallTree::default(), String::new()));
         };
@@ -104,16 +115,16 @@ impl View {
     }
 
     /// `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`
-    fn head(&self, asked: &Asked, profile_type: &str) -> String {
-        let text = format!("{} of {}, {}", short(profile_type), asked.query, show_range(asked.range));
+    fn head(&self, asked: &QueryClient, profile_type: &str) -> String {
+        let text = format!("{} of {}, {}", short(profile_type), asked.selector, show_range(asked.range));
         self.screen.name(&text, 0).into_owned()
     }
 
-    fn with_head(&self, asked: &Asked, profile_type: &str, table: &str) -> String {
+    fn with_head(&self, asked: &QueryClient, profile_type: &str, table: &str) -> String {
         if self.has_head { self.head(asked, profile_type) + "\n" + table } else { table.to_owned() }
     }
 
-    fn canvas<'a>(&self, asked: &Asked, profile_type: &str, unit: &'a str) -> Canvas<'a> {
+    fn canvas<'a>(&self, asked: &QueryClient, profile_type: &str, unit: &'a str) -> Canvas<'a> {
         let [start, end] = asked.range;
         Canvas { screen: self.screen, unit, cpu_ms: is_cpu_time(profile_type).then_some(end - start) }
     }
@@ -125,7 +136,7 @@ impl View {
 
     pub(super) async fn series(
         &self,
-        asked: &Asked,
+        asked: &QueryClient,
         group_by: &[String],
         step: Option<&str>,
         limit: Option<usize>,
@@ -162,12 +173,12 @@ impl View {
         self.tell(asked, &render::series_rows(&series), table).await?;
         let is_absent = |label: &&String| !series.iter().any(|one| one.labels.iter().any(|own| own.name == **label));
         for label in group_by.iter().filter(is_absent).filter(|_| !series.is_empty()) {
-            remark(&format!("flamelake: {}", asked.no_label(label).await));
+            remark(&format!("flamelake: {}", explain_missing_label(asked, label).await));
         }
         Ok(())
     }
 
-    pub(super) async fn flamegraph(&self, asked: &Asked, cut: Cut) -> anyhow::Result<()> {
+    pub(super) async fn flamegraph(&self, asked: &QueryClient, cut: Cut) -> anyhow::Result<()> {
         let (tree, profile_type) = self.tree(asked).await?;
         let unit = unit_of(&profile_type);
         let canvas = self.canvas(asked, &profile_type, &unit);
@@ -175,15 +186,15 @@ impl View {
         self.tell(asked, &render::flamegraph_rows(&tree, cut), table).await
     }
 
-    pub(super) async fn callers(&self, asked: &Asked, text: &str, cut: Cut) -> anyhow::Result<()> {
+    pub(super) async fn callers(&self, asked: &QueryClient, text: &str, cut: Cut) -> anyhow::Result<()> {
         let (tree, profile_type) = self.tree(asked).await?;
         let unit = unit_of(&profile_type);
         let functions = tree.find_functions(text);
         let Some(function) = functions.first() else {
-            ensure!(tree.total() > 0, Exit::Empty(asked.nothing().await));
+            ensure!(tree.total() > 0, Exit::Empty(explain_empty(asked).await));
             bail!(Exit::Empty(format!(
                 "nothing found: no function of {} has a name with {text:?} from {}",
-                asked.query,
+                asked.selector,
                 show_range(asked.range)
             )));
         };
@@ -205,7 +216,7 @@ impl View {
         self.tell(asked, &render::flamegraph_rows(&callers, cut), table).await
     }
 
-    pub(super) async fn top(&self, asked: &Asked, rows: Option<usize>, cumulative: bool) -> anyhow::Result<()> {
+    pub(super) async fn top(&self, asked: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<()> {
         let (tree, profile_type) = self.tree(asked).await?;
         let unit = unit_of(&profile_type);
         let canvas = self.canvas(asked, &profile_type, &unit);
@@ -214,7 +225,7 @@ impl View {
         self.tell(asked, &found, || self.with_head(asked, &profile_type, &table())).await
     }
 
-    pub(super) async fn groups(&self, asked: &Asked, label: &str, rows: Option<usize>) -> anyhow::Result<()> {
+    pub(super) async fn groups(&self, asked: &QueryClient, label: &str, rows: Option<usize>) -> anyhow::Result<()> {
         let found = self.profile_type(asked).await?;
         let profile_type = found.clone().unwrap_or_default();
         let label = &label_of(label);
@@ -229,15 +240,15 @@ impl View {
         groups.truncate(rows.unwrap_or(usize::MAX));
         self.tell(asked, &render::group_rows(&groups), || self.with_head(asked, &profile_type, &table)).await?;
         if is_absent {
-            remark(&format!("flamelake: {}", asked.no_label(label).await));
+            remark(&format!("flamelake: {}", explain_missing_label(asked, label).await));
         }
         Ok(())
     }
 
     pub(super) async fn diff(
         &self,
-        asked: &Asked,
-        base: &Asked,
+        asked: &QueryClient,
+        base: &QueryClient,
         rows: Option<usize>,
         fail_over: Option<f64>,
     ) -> anyhow::Result<()> {
@@ -246,14 +257,14 @@ impl View {
             ensure!(
                 fail_over.is_none() || self.fail_if_empty,
                 "neither the candidate nor the baseline has profiles, so --fail-over was not checked: {}",
-                asked.nothing().await
+                explain_empty(asked).await
             );
             return self.nothing(asked).await;
         };
         let (before, after) = tokio::try_join!(base.sums(&profile_type), asked.sums(&profile_type))?;
         let changes = share_changes(&before, &after);
         let table = || {
-            let against = format!("against {}, {}\n", base.query, show_range(base.range));
+            let against = format!("against {}, {}\n", base.selector, show_range(base.range));
             let table = diff::table(&changes, self.rows(rows, 4), &self.screen);
             self.with_head(asked, &profile_type, &if self.has_head { against + &table } else { table })
         };
@@ -262,7 +273,7 @@ impl View {
             if tree.total() > 0 || (changes.is_empty() && fail_over.is_none()) {
                 continue;
             }
-            let of = format!("{} from {}", asked.query, show_range(asked.range));
+            let of = format!("{} from {}", asked.selector, show_range(asked.range));
             ensure!(fail_over.is_none(), "the {side} has no profiles, so --fail-over was not checked: {of}");
             remark(&format!("flamelake: the {side} has no profiles: {of}"));
         }
@@ -271,9 +282,9 @@ impl View {
 }
 
 /// As `flamelake query top` prints it, in so many lines.
-pub(crate) async fn top_text(asked: &Asked, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
+pub(crate) async fn top_text(asked: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
     let view = View { screen: Screen::of_stdout(), format: Format::Table, fail_if_empty: false, has_head: true };
-    let Some(profile_type) = asked.profile_type().await? else { bail!(asked.nothing().await) };
+    let Some(profile_type) = asked.profile_type().await? else { bail!(explain_empty(asked).await) };
     let (tree, unit) = (asked.tree(&profile_type).await?, unit_of(&profile_type));
     let table = render::top(&tree, view.rows(rows, 4), cumulative, &view.canvas(asked, &profile_type, &unit));
     Ok(view.with_head(asked, &profile_type, &table))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_client::functions::IndexedService;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::label_name;
 use schemars::JsonSchema;
@@ -14,7 +15,7 @@ use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
-use crate::queries::{Functions, Grid, IndexedService};
+use crate::queries::{Functions, Grid};
 use crate::quote::{containing, meant, quote, visible};
 use crate::selection::Which;
 

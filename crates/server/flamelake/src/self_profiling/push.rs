@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::push::v1::RawProfileSeries;
-use flamelake_cli::pushes::{self, Pushes};
+use flamelake_client::push::{self, PushClient};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_telemetry::BuildInfo;
 use prometheus::{IntCounterVec, Opts, Registry};
@@ -30,7 +30,7 @@ pub(crate) struct Origin {
 
 /// See the module.
 pub(crate) struct Pusher {
-    to: Pushes,
+    to: PushClient,
     interval: Duration,
     origin: Origin,
     cpu: Arc<CpuProfiler>,
@@ -57,7 +57,7 @@ impl Pusher {
             &["outcome"],
         )?;
         registry.register(Box::new(pushed.clone()))?;
-        let to = Pushes::new(&config.push_url, &config.push_tenant, &config.push_token)?;
+        let to = PushClient::new(&config.push_url, &config.push_tenant, &config.push_token)?;
         let (interval, complaint) = (config.interval(), String::new());
         Ok(Some(Self { to, interval, origin, cpu, clock, pushed, complaint }))
     }
@@ -111,6 +111,6 @@ impl Pusher {
             ("instance", self.origin.instance.as_str()),
             ("version", BuildInfo::current().version),
         ];
-        pushes::series(labels, raw_profile, Uuid::from_u128(self.clock.random()))
+        push::series(labels, raw_profile, Uuid::from_u128(self.clock.random()))
     }
 }

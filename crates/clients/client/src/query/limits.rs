@@ -11,7 +11,7 @@ const SKEW_MS: i64 = 60_000;
 /// What a server says of itself (`/api/v1/tenant_limits`). One that does not say has none.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
-pub(super) struct Limits {
+pub struct Limits {
     max_query_length: String,
     max_query_lookback: String,
     retention_period: String,
@@ -33,13 +33,13 @@ pub(super) struct Points {
 
 impl Limits {
     /// How far queries look back, as the server words it.
-    pub(super) fn lookback(&self) -> Option<&str> {
+    pub fn lookback(&self) -> Option<&str> {
         let texts = [self.max_query_lookback.as_str(), self.retention_period.as_str()];
         texts.into_iter().filter_map(|text| ms(text).map(|ms| (ms, text))).min().map(|(_, text)| text)
     }
 
     /// Longest range of a query, in milliseconds.
-    pub(super) fn length_ms(&self) -> i64 {
+    pub fn length_ms(&self) -> i64 {
         ms(&self.max_query_length).unwrap_or(i64::MAX)
     }
 

@@ -1,11 +1,15 @@
 //! What the commands ask a server: one selection, one range, over the public API. A range that is too long for one answer is asked in pieces.
 
+mod limits;
+mod merge;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_analysis::call_tree::CallTree;
+use flamelake_analysis::type_name::{is_state, is_whole, named, usual};
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
@@ -15,67 +19,84 @@ use flamelake_api::types::v1::{
     LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, Series, StackTraceSelector,
     TimeSeriesAggregationType,
 };
-use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
 
-use super::client::Client;
-use super::exit::Exit;
-use super::functions;
-use super::merge::merged;
-use super::pieces::{Limits, Points};
-use super::profile_type::{is_cpu, is_state, is_whole, named, usual};
-use super::render::{Group, sum};
-use super::selector::{misplaced_services, services};
-use super::time::show_range;
-use crate::terminal::remark;
+pub use self::limits::Limits;
+use self::limits::Points;
+use self::merge::merged;
+use crate::functions::{FunctionIndex, FunctionSearch};
+use crate::{Client, UsageError};
 
-const QUERIER: &str = "querier.v1.QuerierService";
+/// The Connect service that answers queries.
+pub const QUERIER: &str = "querier.v1.QuerierService";
 const HOUR_MS: i64 = 3_600_000;
-const MINUTE_MS: i64 = 60_000;
 
 /// A selection that is complete.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
+pub struct QueryClient {
     client: Client,
-    pub(super) query: String,
+    /// The label selector, in braces.
+    pub selector: String,
     /// As it was given: a whole type, a part of one, or none.
-    pub(super) wanted_type: Option<String>,
+    pub wanted_type: Option<String>,
     /// What of the range queries see, in milliseconds, both ends included.
-    pub(super) range: [i64; 2],
+    pub range: [i64; 2],
     limits: Limits,
+}
+
+/// A value of a label, with the cost of its profiles.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Group {
+    /// The value of the label. It is empty for profiles without the label.
+    pub name: String,
+    /// The sum over all profiles. For a state, such as memory in use, it is the average per profile.
+    pub value: f64,
+    /// The number of profiles, or 0 if it was not determined.
+    pub profiles: i64,
+}
+
+/// Adds up the points of a time series.
+pub fn sum(series: &Series) -> f64 {
+    series.points.iter().map(|point| point.value).sum()
 }
 
 fn now_ms() -> i64 {
     SystemClock::shared().unix_nanos() / 1_000_000
 }
 
-impl Asked {
-    pub(super) async fn new(client: Client, query: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
-        // Who allows less than an hour says so in the answer.
+impl QueryClient {
+    /// Fetches the tenant's limits if they may matter, and cuts the range to the look-back of the server.
+    pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
+        // Short ranges save the request for the limits. A server that allows less than an hour reports that when it is queried.
         let limits =
-            if range[1].saturating_sub(range[0]) > HOUR_MS { limits(&client).await } else { Limits::default() };
-        let seen = limits.seen(range, now_ms());
-        // A minute is for clocks that differ.
-        if let Some(lookback) = limits.lookback().filter(|_| seen[0] - range[0] > 2 * MINUTE_MS) {
-            remark(&format!("flamelake: queries look back at most {lookback}: this is from {}", show_range(seen)));
-        }
-        Self { client, query, wanted_type, range: seen, limits }
+            if range[1].saturating_sub(range[0]) > HOUR_MS { fetch_limits(&client).await } else { Limits::default() };
+        Self { client, selector, wanted_type, range: limits.seen(range, now_ms()), limits }
     }
 
-    /// The same type of other series, or of another time.
-    pub(super) async fn other(&self, query: String, range: [i64; 2]) -> Self {
-        Self::new(self.client.clone(), query, self.wanted_type.clone(), range).await
+    /// Returns a client for all series and profile types in another range. It reuses the limits and does not cut the range.
+    pub fn for_all_series(&self, range: [i64; 2]) -> Self {
+        Self { selector: "{}".to_owned(), wanted_type: None, range, ..self.clone() }
+    }
+
+    /// The underlying HTTP client.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// The limits that apply to the range. They are empty if the range is too short to need them.
+    pub fn limits(&self) -> &Limits {
+        &self.limits
     }
 
     /// The range, in as many parts as the server's limit on the length of a query makes of it.
-    pub(super) fn pieces(&self) -> anyhow::Result<Vec<[i64; 2]>> {
-        self.limits.pieces(self.range).map_err(Exit::usage)
+    pub fn pieces(&self) -> anyhow::Result<Vec<[i64; 2]>> {
+        Ok(self.limits.pieces(self.range).map_err(UsageError)?)
     }
 
     /// Of all series.
-    pub(super) async fn all_profile_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn all_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let mut types = BTreeSet::new();
         for [start, end] in self.pieces()? {
             let request = ProfileTypesRequest { start, end };
@@ -86,14 +107,14 @@ impl Asked {
     }
 
     /// Of the selected series.
-    async fn selected_types(&self) -> anyhow::Result<Vec<String>> {
-        if self.query.trim() == "{}" {
+    pub async fn selected_types(&self) -> anyhow::Result<Vec<String>> {
+        if self.selector.trim() == "{}" {
             return self.all_profile_types().await;
         }
         let mut types = BTreeSet::new();
         for [start, end] in self.pieces()? {
             let label_names = vec![label_name::PROFILE_TYPE.to_owned()];
-            let request = SeriesRequest { matchers: vec![self.query.clone()], label_names, start, end };
+            let request = SeriesRequest { matchers: vec![self.selector.clone()], label_names, start, end };
             let answer: SeriesResponse = self.client.call(&format!("{QUERIER}/Series"), &request).await?;
             let labels = answer.labels_set.into_iter().flat_map(|set| set.labels);
             types.extend(labels.filter(|label| label.name == label_name::PROFILE_TYPE).map(|label| label.value));
@@ -102,7 +123,7 @@ impl Asked {
     }
 
     /// Of the selected series, those that the given name may mean.
-    pub(super) async fn profile_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn profile_types(&self) -> anyhow::Result<Vec<String>> {
         let types = self.selected_types().await?;
         Ok(match self.wanted_type.as_deref() {
             None => types,
@@ -112,7 +133,7 @@ impl Asked {
     }
 
     /// The type that is meant: the given one, else CPU time, else the only one there is. `None` if the selection has no profiles.
-    pub(super) async fn profile_type(&self) -> anyhow::Result<Option<String>> {
+    pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
         if let Some(whole) = self.wanted_type.as_deref().filter(|name| is_whole(name)) {
             return Ok(Some(whole.to_owned()));
         }
@@ -132,20 +153,20 @@ impl Asked {
                 format!("there are no CPU profiles: specify another type with --type:\n  {}", types.join("\n  "))
             }),
         };
-        found.map(Some).map_err(Exit::usage)
+        Ok(Some(found.map_err(UsageError)?))
     }
 
     /// The matchers of calls about labels.
     async fn matchers(&self) -> anyhow::Result<Option<Vec<String>>> {
         if self.wanted_type.is_none() {
-            return Ok(Some(vec![self.query.clone()]));
+            return Ok(Some(vec![self.selector.clone()]));
         }
         let profile_type = self.profile_type().await?;
-        Ok(profile_type.map(|profile_type| vec![with_type(&self.query, Some(&profile_type))]))
+        Ok(profile_type.map(|profile_type| vec![with_type(&self.selector, Some(&profile_type))]))
     }
 
     /// Names of labels.
-    pub(super) async fn label_names(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn label_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = BTreeSet::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
         for [start, end] in self.pieces()? {
@@ -157,7 +178,7 @@ impl Asked {
     }
 
     /// Values of a label.
-    pub(super) async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
+    pub async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
         for [start, end] in self.pieces()? {
@@ -169,7 +190,7 @@ impl Asked {
     }
 
     /// The label sets of the selected series.
-    pub(super) async fn series(&self) -> anyhow::Result<Vec<Labels>> {
+    pub async fn series(&self) -> anyhow::Result<Vec<Labels>> {
         let mut all = BTreeMap::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
         for [start, end] in self.pieces()? {
@@ -181,7 +202,7 @@ impl Asked {
     }
 
     /// Sums of steps, or what a profile of the step holds on average. The groups with the largest sums are kept.
-    pub(super) async fn points(
+    pub async fn points(
         &self,
         profile_type: &str,
         group_by: &[String],
@@ -190,7 +211,7 @@ impl Asked {
         is_average: bool,
     ) -> anyhow::Result<Vec<Series>> {
         let step_ms = i64::try_from(step.as_millis()).unwrap_or(i64::MAX).max(1);
-        let questions = self.limits.steps(self.range, step_ms).map_err(Exit::usage)?;
+        let questions = self.limits.steps(self.range, step_ms).map_err(UsageError)?;
         if let [points] = questions[..] {
             return self.points_of(points, profile_type, group_by, limit, is_average).await;
         }
@@ -227,7 +248,7 @@ impl Asked {
         let aggregation = is_average.then_some(TimeSeriesAggregationType::Average as i32);
         let request = SelectSeriesRequest {
             profile_type_id: profile_type.to_owned(),
-            label_selector: self.query.clone(),
+            label_selector: self.selector.clone(),
             start,
             end,
             group_by: group_by.to_vec(),
@@ -241,7 +262,7 @@ impl Asked {
     }
 
     /// What the values of a label have in the whole range, most first: a state as the average of a profile, everything else as a sum.
-    pub(super) async fn groups(&self, profile_type: &str, label: Option<&str>) -> anyhow::Result<Vec<Group>> {
+    pub async fn groups(&self, profile_type: &str, label: Option<&str>) -> anyhow::Result<Vec<Group>> {
         let group_by: Vec<String> = label.map(str::to_owned).into_iter().collect();
         let mut all: BTreeMap<String, Group> = BTreeMap::new();
         for [start, end] in self.pieces()? {
@@ -269,28 +290,28 @@ impl Asked {
     }
 
     /// Where a function runs.
-    pub(super) async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<functions::Found> {
+    pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionIndex> {
         let profile_type = match self.wanted_type {
             Some(_) => self.profile_type().await?,
             None => None,
         };
-        let mut found = functions::Found::default();
+        let mut found = FunctionIndex::default();
         for range in self.pieces()? {
-            let query = functions::Query {
+            let query = FunctionSearch {
                 text,
                 is_regex,
                 limit,
-                selector: &self.query,
+                selector: &self.selector,
                 profile_type: profile_type.as_deref(),
                 range,
             };
-            found.merge(functions::Found::read(&self.client.get_text(&query.path()).await?)?);
+            found.merge(FunctionIndex::parse(&self.client.get_text(&query.path()).await?)?);
         }
         Ok(found)
     }
 
     /// All profiles of a type as one tree; of states, what one profile holds on average.
-    pub(super) async fn tree(&self, profile_type: &str) -> anyhow::Result<CallTree> {
+    pub async fn tree(&self, profile_type: &str) -> anyhow::Result<CallTree> {
         if !is_state(profile_type) {
             return self.sums(profile_type).await;
         }
@@ -300,7 +321,7 @@ impl Asked {
     }
 
     /// All profiles of a type, added up.
-    pub(super) async fn sums(&self, profile_type: &str) -> anyhow::Result<CallTree> {
+    pub async fn sums(&self, profile_type: &str) -> anyhow::Result<CallTree> {
         let mut all = CallTree::default();
         for range in self.pieces()? {
             let graph = self.stacktraces(profile_type, range, ProfileFormat::Unspecified).await?.flamegraph;
@@ -320,7 +341,7 @@ impl Asked {
     ) -> anyhow::Result<SelectMergeStacktracesResponse> {
         let request = SelectMergeStacktracesRequest {
             profile_type_id: profile_type.to_owned(),
-            label_selector: self.query.clone(),
+            label_selector: self.selector.clone(),
             start,
             end,
             format: format as i32,
@@ -330,7 +351,7 @@ impl Asked {
     }
 
     /// The merged profile with the time and length of what is in it; from servers that do not write such files, as it comes.
-    pub(super) async fn pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
+    pub async fn pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {
             let answer = self.stacktraces(profile_type, range, ProfileFormat::Pprof).await?;
@@ -343,7 +364,7 @@ impl Asked {
     }
 
     /// A merged profile of a selection of stacks.
-    pub(super) async fn merged(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
+    pub async fn merged(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {
             profiles.push(self.as_it_comes(profile_type, range, Some(stacks.clone())).await?);
@@ -359,7 +380,7 @@ impl Asked {
     ) -> anyhow::Result<Bytes> {
         let request = SelectMergeProfileRequest {
             profile_type_id: profile_type.to_owned(),
-            label_selector: self.query.clone(),
+            label_selector: self.selector.clone(),
             start,
             end,
             stack_trace_selector,
@@ -367,80 +388,10 @@ impl Asked {
         };
         Ok(self.client.call_raw(&format!("{QUERIER}/SelectMergeProfile"), request.encode_to_vec()).await?)
     }
-
-    /// The given type or the one of the selection, which has to be CPU time: go build reads nothing else.
-    pub(super) async fn cpu_type(&self) -> anyhow::Result<String> {
-        let mut types = match self.wanted_type.as_deref() {
-            Some(whole) if is_whole(whole) => vec![whole.to_owned()],
-            Some(_) => self.profile_type().await?.into_iter().collect(),
-            None => self.selected_types().await?,
-        };
-        if let (Some(_), [given]) = (&self.wanted_type, &types[..])
-            && !is_cpu(given)
-        {
-            bail!("go build -pgo accepts CPU profiles only, not {given}");
-        }
-        types.retain(|profile_type| is_cpu(profile_type));
-        match (types.len(), usual(&types)) {
-            (0, _) => bail!(
-                "no CPU profiles for {} from {}: go build -pgo accepts no other type",
-                self.query,
-                show_range(self.range)
-            ),
-            (_, Some(one)) => Ok(one),
-            _ => bail!(Exit::Usage(format!(
-                "there are several types of CPU profiles: specify one with --type:\n  {}",
-                types.join("\n  ")
-            ))),
-        }
-    }
-
-    /// That no series has a label, and which one may be meant.
-    pub(super) async fn no_label(&self, name: &str) -> String {
-        let known = self.label_names().await.unwrap_or_default();
-        let near = alike(name, known.iter()).map_or_else(String::new, |near| format!("; did you mean {near}?"));
-        format!("no series of {} has the label {name:?} from {}{near}", self.query, show_range(self.range))
-    }
-
-    /// That nothing was found, and what may be wrong: the same words for every command.
-    pub(super) async fn nothing(&self) -> String {
-        let what = self.wanted_type.as_ref().map_or_else(String::new, |name| format!(" of type {name}"));
-        let mut text = format!("nothing found: no profiles{what} for {} from {}", self.query, show_range(self.range));
-        let limits = limits(&self.client).await;
-        let day = limits.length_ms().min(24 * HOUR_MS);
-        let services_of = async |range| {
-            let all = Self { query: "{}".to_owned(), wanted_type: None, range, ..self.clone() };
-            all.label_values(label_name::SERVICE_NAME).await.unwrap_or_default()
-        };
-        let (then, lately) = (services_of(self.range).await, services_of([now_ms() - day, now_ms()]).await);
-        for service in services(&self.query) {
-            if then.contains(&service) {
-                text += &format!("; {service} has other profiles in this range: check its labels and --type");
-            } else if lately.contains(&service) {
-                text += &format!("; {service} has profiles in the last {} h: try --from", day / HOUR_MS);
-            } else if let Some(near) = alike(&service, then.iter().chain(&lately)) {
-                text += &format!("; did you mean {near}?");
-            }
-        }
-        for service in misplaced_services(&self.query) {
-            if then.contains(&service) || lately.contains(&service) {
-                text += &format!("; {service} is a service: write service_name={service:?}");
-            }
-        }
-        if let Some(lookback) = limits.lookback() {
-            text += &format!(" (queries look back at most {lookback})");
-        }
-        text
-    }
 }
 
-/// What was meant by a word: case does not matter, nor do a few letters.
-fn alike<'a>(word: &str, names: impl Iterator<Item = &'a String> + Clone) -> Option<&'a str> {
-    let same = names.clone().find(|name| name.to_lowercase() == word.to_lowercase());
-    same.map(String::as_str).or_else(|| nearest(word, names.map(String::as_str)))
-}
-
-async fn limits(client: &Client) -> Limits {
+/// Fetches the limits of the tenant. A server that does not report any is treated as having no limits.
+pub async fn fetch_limits(client: &Client) -> Limits {
     let told = client.get_text("api/v1/tenant_limits").await.ok();
     told.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
@@ -455,7 +406,7 @@ fn one(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
 }
 
 /// A selector, of one profile type if one is given.
-pub(super) fn with_type(selector: &str, profile_type: Option<&str>) -> String {
+fn with_type(selector: &str, profile_type: Option<&str>) -> String {
     let Some(profile_type) = profile_type else { return selector.to_owned() };
     let selector = selector.trim();
     let inner = selector.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(selector).trim();

@@ -6,10 +6,10 @@ use flamelake_api::types::v1::LabelPair;
 use flamelake_config::{Secret, without_passwords};
 use uuid::Uuid;
 
-use super::Target;
-use super::client::{CallError, Client};
+use crate::{CallError, Client, ClientOptions};
 
-pub(crate) const METHOD: &str = "push.v1.PusherService/Push";
+/// The Connect method that stores pprof profiles.
+pub const METHOD: &str = "push.v1.PusherService/Push";
 
 /// A profile with its labels. It may be sent again: a server that has the id already does not store it twice.
 pub fn series<'a>(
@@ -24,16 +24,16 @@ pub fn series<'a>(
 
 impl Client {
     /// Returns once the server has stored all of it.
-    pub(super) async fn push(&self, request: &PushRequest) -> Result<(), CallError> {
+    pub async fn push(&self, request: &PushRequest) -> Result<(), CallError> {
         self.call::<PushResponse>(METHOD, request).await.map(drop)
     }
 }
 
 /// A server that this process pushes to by itself.
 #[derive(Clone, Debug)]
-pub struct Pushes(Client);
+pub struct PushClient(Client);
 
-impl Pushes {
+impl PushClient {
     /// An empty tenant or token is not sent.
     pub fn new(url: &str, tenant: &str, token: &Secret) -> anyhow::Result<Self> {
         // It would stand in every complaint.
@@ -41,14 +41,14 @@ impl Pushes {
             without_passwords(url) == url,
             "self-profiling.push-url holds a password: use self-profiling.push-token"
         );
-        let target = Target {
+        let options = ClientOptions {
             url: url.to_owned(),
             tenant: (!tenant.is_empty()).then(|| tenant.to_owned()),
             token: (!token.is_empty()).then(|| token.clone()),
-            ..Target::default()
+            ..ClientOptions::default()
         };
         // Not as who happens to be signed in on this machine.
-        Ok(Self(Client::new(&target)?))
+        Ok(Self(Client::new(&options)?))
     }
 
     /// Returns once the server has stored all of it.

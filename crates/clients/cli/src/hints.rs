@@ -1,0 +1,80 @@
+//! Tells the user why a query covers less than requested or finds nothing, and what to try instead.
+
+use flamelake_client::Client;
+use flamelake_client::query::{QueryClient, fetch_limits};
+use flamelake_config::nearest;
+use flamelake_model::label_name;
+use flamelake_runtime::clock::SystemClock;
+
+use crate::selector::{misplaced_services, services};
+use crate::terminal::remark;
+use crate::time::show_range;
+
+const HOUR_MS: i64 = 3_600_000;
+const MINUTE_MS: i64 = 60_000;
+
+/// Creates a [`QueryClient`], and warns if the server's look-back cuts off the start of the range.
+pub(super) async fn open_queries(
+    client: Client,
+    selector: String,
+    wanted_type: Option<String>,
+    range: [i64; 2],
+) -> QueryClient {
+    let queries = QueryClient::new(client, selector, wanted_type, range).await;
+    // The range is always cut by one extra minute to allow for clock skew, which is not worth a warning.
+    if let Some(lookback) = queries.limits().lookback().filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS) {
+        remark(&format!("flamelake: queries look back at most {lookback}: this is from {}", show_range(queries.range)));
+    }
+    queries
+}
+
+/// Like [`open_queries`], for the baseline of a comparison: the same server and profile type, but other series or another range.
+pub(super) async fn open_baseline(candidate: &QueryClient, selector: String, range: [i64; 2]) -> QueryClient {
+    open_queries(candidate.client().clone(), selector, candidate.wanted_type.clone(), range).await
+}
+
+/// That no series has a label, and which one may be meant.
+pub(super) async fn explain_missing_label(queries: &QueryClient, name: &str) -> String {
+    let known = queries.label_names().await.unwrap_or_default();
+    let near = alike(name, known.iter()).map_or_else(String::new, |near| format!("; did you mean {near}?"));
+    format!("no series of {} has the label {name:?} from {}{near}", queries.selector, show_range(queries.range))
+}
+
+/// That nothing was found, and what may be wrong: the same words for every command.
+pub(super) async fn explain_empty(queries: &QueryClient) -> String {
+    let what = queries.wanted_type.as_ref().map_or_else(String::new, |name| format!(" of type {name}"));
+    let mut text =
+        format!("nothing found: no profiles{what} for {} from {}", queries.selector, show_range(queries.range));
+    let limits = fetch_limits(queries.client()).await;
+    let day = limits.length_ms().min(24 * HOUR_MS);
+    let services_of = async |range| {
+        let all = queries.for_all_series(range);
+        all.label_values(label_name::SERVICE_NAME).await.unwrap_or_default()
+    };
+    let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
+    let (then, lately) = (services_of(queries.range).await, services_of([now_ms - day, now_ms]).await);
+    for service in services(&queries.selector) {
+        if then.contains(&service) {
+            text += &format!("; {service} has other profiles in this range: check its labels and --type");
+        } else if lately.contains(&service) {
+            text += &format!("; {service} has profiles in the last {} h: try --from", day / HOUR_MS);
+        } else if let Some(near) = alike(&service, then.iter().chain(&lately)) {
+            text += &format!("; did you mean {near}?");
+        }
+    }
+    for service in misplaced_services(&queries.selector) {
+        if then.contains(&service) || lately.contains(&service) {
+            text += &format!("; {service} is a service: write service_name={service:?}");
+        }
+    }
+    if let Some(lookback) = limits.lookback() {
+        text += &format!(" (queries look back at most {lookback})");
+    }
+    text
+}
+
+/// What was meant by a word: case does not matter, nor do a few letters.
+fn alike<'a>(word: &str, names: impl Iterator<Item = &'a String> + Clone) -> Option<&'a str> {
+    let same = names.clone().find(|name| name.to_lowercase() == word.to_lowercase());
+    same.map(String::as_str).or_else(|| nearest(word, names.map(String::as_str)))
+}

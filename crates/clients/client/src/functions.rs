@@ -1,0 +1,129 @@
+//! The request and the response of `GET /api/v1/functions`, which finds functions by name.
+
+use anyhow::Context as _;
+use serde::Deserialize;
+use url::form_urlencoded::Serializer;
+
+/// A question.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FunctionSearch<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) is_regex: bool,
+    pub(crate) limit: usize,
+    pub(crate) selector: &'a str,
+    pub(crate) profile_type: Option<&'a str>,
+    /// Milliseconds, both ends included.
+    pub(crate) range: [i64; 2],
+}
+
+impl FunctionSearch<'_> {
+    /// The path of a GET.
+    pub(crate) fn path(&self) -> String {
+        let query = format!("{}{}", self.profile_type.unwrap_or_default(), self.selector);
+        let path = String::from("api/v1/functions?");
+        let begin = path.len();
+        let mut parameters = Serializer::for_suffix(path, begin);
+        parameters
+            .append_pair(if self.is_regex { "regex" } else { "q" }, self.text)
+            .append_pair("query", &query)
+            .append_pair("from", &self.range[0].to_string())
+            .append_pair("until", &self.range[1].to_string())
+            .append_pair("limit", &self.limit.to_string());
+        parameters.finish()
+    }
+}
+
+/// The answer.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct FunctionIndex {
+    /// The matching functions.
+    pub functions: Vec<IndexedFunction>,
+    /// Whether more functions match than the limit allows.
+    pub more: bool,
+}
+
+/// A function and the services that run it.
+#[derive(Clone, Debug, Deserialize)]
+pub struct IndexedFunction {
+    /// The full name of the function.
+    pub name: String,
+    /// The services whose profiles contain the function.
+    pub services: Vec<IndexedService>,
+}
+
+/// Where and when one service ran a function.
+#[derive(Clone, Debug, Deserialize)]
+pub struct IndexedService {
+    /// The value of the label `service_name`.
+    pub service_name: String,
+    /// The profile types in which the function occurs.
+    pub profile_types: Vec<String>,
+    /// The source files that the profiles name for the function.
+    pub files: Vec<String>,
+    /// The first occurrence in Unix milliseconds. It is only as precise as block boundaries.
+    pub first_ms: i64,
+    /// The last occurrence, with the same precision.
+    pub last_ms: i64,
+}
+
+impl FunctionIndex {
+    /// Parses the JSON response.
+    pub fn parse(text: &str) -> anyhow::Result<Self> {
+        serde_json::from_str(text).context("cannot read the server's response")
+    }
+
+    /// Adds what another part of the range has.
+    pub fn merge(&mut self, other: Self) {
+        self.more |= other.more;
+        for function in other.functions {
+            let Some(known) = self.functions.iter_mut().find(|known| known.name == function.name) else {
+                self.functions.push(function);
+                continue;
+            };
+            for service in function.services {
+                let Some(known) = known.services.iter_mut().find(|known| known.service_name == service.service_name)
+                else {
+                    known.services.push(service);
+                    continue;
+                };
+                known.first_ms = known.first_ms.min(service.first_ms);
+                known.last_ms = known.last_ms.max(service.last_ms);
+                extend_unique(&mut known.files, service.files);
+                extend_unique(&mut known.profile_types, service.profile_types);
+            }
+        }
+    }
+}
+
+/// What is new.
+fn extend_unique(known: &mut Vec<String>, others: Vec<String>) {
+    for other in others {
+        if !known.contains(&other) {
+            known.push(other);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn questions_are_paths() {
+        let query = FunctionSearch {
+            text: "Cart.Add(",
+            is_regex: false,
+            limit: 5,
+            selector: "{}",
+            profile_type: Some("a:b:c:d:e"),
+            range: [1_795_359_600_000, 1_795_359_600_001],
+        };
+        let expected = "api/v1/functions?q=Cart.Add%28&query=a%3Ab%3Ac%3Ad%3Ae%7B%7D&from=1795359600000&until=1795359600001&limit=5";
+        assert_eq!(query.path(), expected);
+        assert!(
+            FunctionSearch { is_regex: true, profile_type: None, ..query }
+                .path()
+                .contains("?regex=Cart.Add%28&query=%7B%7D&")
+        );
+    }
+}

@@ -1,0 +1,178 @@
+//! The HTTP client: unary Connect calls with protobuf bodies, and requests to the other routes of the public port.
+
+use anyhow::{Context as _, anyhow, bail};
+use bytes::Bytes;
+use flamelake_config::Secret;
+use prost::Message;
+use reqwest::header;
+
+use crate::error::{CallError, ServerError, hint};
+use crate::options::{ClientOptions, builder};
+
+const UPLOAD_OFFSET: &str = "upload-offset";
+
+/// A server, seen from outside.
+#[derive(Clone, Debug)]
+pub struct Client {
+    base: String,
+    tenant: Option<String>,
+    basic: Option<(String, Secret)>,
+    http: reqwest::Client,
+}
+
+impl Client {
+    /// Creates a client. This reads the TLS files, but does not connect yet.
+    pub fn new(options: &ClientOptions) -> anyhow::Result<Self> {
+        let url = &options.url;
+        let base = if url.contains("://") { url.clone() } else { format!("http://{url}") };
+        let is_plain = base.starts_with("http://") && options.tls_ca.is_none();
+        let http = match builder(options)?.build() {
+            // A machine without any authority can still talk to its own server.
+            Err(_) if is_plain => builder(options)?.tls_certs_only([]).build()?,
+            built => built.context(
+                "TLS cannot be set up: install the package ca-certificates, or specify the server's CA certificate with --tls-ca",
+            )?,
+        };
+        Ok(Self { base: base.trim_end_matches('/').to_owned(), tenant: options.tenant.clone(), basic: None, http })
+    }
+
+    /// The same with basic authentication.
+    pub fn with_basic_auth(self, user: String, password: Secret) -> Self {
+        Self { basic: Some((user, password)), ..self }
+    }
+
+    /// Calls `package.Service/Method`.
+    pub async fn call<Answer: Message + Default>(
+        &self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<Answer, CallError> {
+        let bytes = self.call_raw(method, request.encode_to_vec()).await?;
+        let answer = Answer::decode(bytes).with_context(|| format!("cannot read the server's response to {method}"));
+        Ok(answer?)
+    }
+
+    /// The same with bytes.
+    pub async fn call_raw(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
+        let mut request = self
+            .http
+            .post(format!("{}/{method}", self.base))
+            .header(header::CONTENT_TYPE, "application/proto")
+            .header("connect-protocol-version", "1")
+            // Names of labels with dots and dashes too.
+            .header(header::ACCEPT, "*/*;allow-utf8-labelnames=true")
+            .body(body);
+        if let Some((user, password)) = &self.basic {
+            request = request.basic_auth(user, Some(password.expose()));
+        }
+        if let Some(tenant) = &self.tenant {
+            request = request.header("x-scope-orgid", tenant);
+        }
+        let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        let status = response.status();
+        let is_proto = response.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/proto");
+        let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
+        match serde_json::from_slice::<ServerError>(&bytes) {
+            _ if status.is_success() && is_proto => Ok(bytes),
+            Ok(refusal) => Err(refusal.into()),
+            Err(_) => {
+                Err(anyhow!("{} returned {status}: check that it is the public port of a Flamelake server", self.base)
+                    .into())
+            }
+        }
+    }
+
+    /// Posts a body of any kind; a refusal is told as that of a call.
+    pub async fn post_body(&self, path: &str, content_type: &str, body: Bytes) -> Result<Bytes, CallError> {
+        let request =
+            self.http.post(format!("{}/{path}", self.base)).header(header::CONTENT_TYPE, content_type).body(body);
+        self.send_for_bytes(request).await
+    }
+
+    /// Posts bytes of an upload from this offset on.
+    pub async fn post_at(&self, path: &str, offset: u64, body: Bytes) -> Result<Bytes, CallError> {
+        self.send_for_bytes(self.http.post(format!("{}/{path}", self.base)).header(UPLOAD_OFFSET, offset).body(body))
+            .await
+    }
+
+    /// How far an upload has come; `None` if none is under way.
+    pub async fn upload_offset(&self, path: &str) -> Result<Option<u64>, CallError> {
+        let mut request = self.http.head(format!("{}/{path}", self.base));
+        if let Some(tenant) = &self.tenant {
+            request = request.header("x-scope-orgid", tenant);
+        }
+        let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        Ok(response.headers().get(UPLOAD_OFFSET).and_then(|offset| offset.to_str().ok()?.parse().ok()))
+    }
+
+    async fn send_for_bytes(&self, mut request: reqwest::RequestBuilder) -> Result<Bytes, CallError> {
+        if let Some(tenant) = &self.tenant {
+            request = request.header("x-scope-orgid", tenant);
+        }
+        let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        let status = response.status();
+        let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
+        match serde_json::from_slice::<ServerError>(&bytes) {
+            _ if status.is_success() => Ok(bytes),
+            Ok(refusal) => Err(refusal.into()),
+            Err(_) => {
+                Err(anyhow!("{} returned {status}: check that it is the public port of a Flamelake server", self.base)
+                    .into())
+            }
+        }
+    }
+
+    /// A request to a path that begins with a slash, as whoever gave the command.
+    pub fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
+        let request = self.http.request(method, format!("{}{path}", self.base));
+        match &self.tenant {
+            Some(tenant) => request.header("x-scope-orgid", tenant),
+            None => request,
+        }
+    }
+
+    /// The server's address, without a slash at its end.
+    pub fn base(&self) -> &str {
+        &self.base
+    }
+
+    /// A plain page; the error carries what the server said.
+    pub async fn get_text(&self, path: &str) -> anyhow::Result<String> {
+        self.send_for_text(self.http.get(format!("{}/{path}", self.base))).await
+    }
+
+    /// Posts a form that is encoded already.
+    pub async fn post_form(&self, path: &str, form: &str) -> anyhow::Result<String> {
+        let request = self.http.post(format!("{}/{path}", self.base));
+        self.send_for_text(
+            request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form.to_owned()),
+        )
+        .await
+    }
+
+    /// Posts JSON.
+    pub async fn post_json(&self, path: &str, json: String) -> anyhow::Result<String> {
+        let request = self.http.post(format!("{}/{path}", self.base));
+        self.send_for_text(request.header(header::CONTENT_TYPE, "application/json").body(json)).await
+    }
+
+    async fn send_for_text(&self, mut request: reqwest::RequestBuilder) -> anyhow::Result<String> {
+        if let Some(tenant) = &self.tenant {
+            request = request.header("x-scope-orgid", tenant);
+        }
+        let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        let status = response.status();
+        let text = response.text().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
+        let hint = if status == reqwest::StatusCode::UNAUTHORIZED { hint(&text) } else { "" };
+        if status.is_success() { Ok(text) } else { bail!("{}{hint} ({status})", text.trim()) }
+    }
+
+    /// Turns a transport error into a message that names the server and the root cause.
+    pub fn connection_error(&self, error: reqwest::Error) -> anyhow::Error {
+        let mut cause: &dyn std::error::Error = &error;
+        while let Some(deeper) = cause.source() {
+            cause = deeper;
+        }
+        anyhow!("cannot reach {}: {cause}; specify another server with --url", self.base)
+    }
+}
