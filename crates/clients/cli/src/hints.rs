@@ -6,15 +6,15 @@ use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::selector::{misplaced_services, services};
-use crate::terminal::remark;
+use crate::arguments::selector::{misplaced_services, services};
+use crate::output::terminal::remark;
 use crate::time::show_range;
 
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;
 
 /// Creates a [`QueryClient`], and warns if the server's look-back cuts off the start of the range.
-pub(super) async fn open_queries(
+pub(crate) async fn open_queries(
     client: Client,
     selector: String,
     wanted_type: Option<String>,
@@ -29,19 +29,19 @@ pub(super) async fn open_queries(
 }
 
 /// Like [`open_queries`], for the baseline of a comparison: the same server and profile type, but other series or another range.
-pub(super) async fn open_baseline(candidate: &QueryClient, selector: String, range: [i64; 2]) -> QueryClient {
+pub(crate) async fn open_baseline(candidate: &QueryClient, selector: String, range: [i64; 2]) -> QueryClient {
     open_queries(candidate.client().clone(), selector, candidate.wanted_type.clone(), range).await
 }
 
 /// That no series has a label, and which one may be meant.
-pub(super) async fn explain_missing_label(queries: &QueryClient, name: &str) -> String {
+pub(crate) async fn explain_missing_label(queries: &QueryClient, name: &str) -> String {
     let known = queries.label_names().await.unwrap_or_default();
     let near = alike(name, known.iter()).map_or_else(String::new, |near| format!("; did you mean {near}?"));
     format!("no series of {} has the label {name:?} from {}{near}", queries.selector, show_range(queries.range))
 }
 
 /// That nothing was found, and what may be wrong: the same words for every command.
-pub(super) async fn explain_empty(queries: &QueryClient) -> String {
+pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     let what = queries.wanted_type.as_ref().map_or_else(String::new, |name| format!(" of type {name}"));
     let mut text =
         format!("nothing found: no profiles{what} for {} from {}", queries.selector, show_range(queries.range));

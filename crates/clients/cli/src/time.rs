@@ -7,7 +7,7 @@ use chrono::{DateTime, TimeZone as _};
 use flamelake_analysis::moment::{AheadOfUtc, moment_ms};
 use flamelake_runtime::clock::SystemClock;
 
-use crate::Exit;
+use crate::exit::Exit;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -38,12 +38,12 @@ pub fn show(ms: i64) -> String {
 }
 
 /// `2026-11-22 15:00:00 to 16:00:00 UTC`, or with another zone's offset.
-pub(super) fn show_range(range: [i64; 2]) -> String {
+pub(crate) fn show_range(range: [i64; 2]) -> String {
     Zone::local().show_range(range)
 }
 
 impl Zone {
-    pub(super) const UTC: Self = Self(|_| 0);
+    pub(crate) const UTC: Self = Self(|_| 0);
 
     /// Of the machine, or as `TZ` says.
     pub(crate) fn local() -> Self {
@@ -64,25 +64,25 @@ impl Zone {
         wall - (self.0)(wall - (self.0)(wall))
     }
 
-    pub(super) fn parse(self, text: &str, now_ms: i64) -> Result<i64, String> {
+    pub(crate) fn parse(self, text: &str, now_ms: i64) -> Result<i64, String> {
         moment_ms(text, now_ms, self.0).ok_or_else(|| {
             format!("{text:?} is not a time: write '2h ago', 10:30, yesterday, 2026-11-22T15:00:00Z or Unix seconds")
         })
     }
 
     /// The same time of day, so many milliseconds earlier: of days, even if clocks changed in between.
-    pub(super) fn earlier(self, ms: i64, span_ms: i64) -> i64 {
+    pub(crate) fn earlier(self, ms: i64, span_ms: i64) -> i64 {
         if span_ms % DAY_MS == 0 { self.moment(self.wall(ms) - span_ms) } else { ms.saturating_sub(span_ms) }
     }
 
     /// `2026-11-22 15:00:00` of Unix milliseconds.
-    pub(super) fn show(self, ms: i64) -> String {
+    pub(crate) fn show(self, ms: i64) -> String {
         let shown = DateTime::from_timestamp_millis(self.wall(ms)).unwrap_or_default();
         shown.format("%Y-%m-%d %H:%M:%S").to_string()
     }
 
     /// `UTC` or `+01:00`.
-    pub(super) fn name(self, ms: i64) -> String {
+    pub(crate) fn name(self, ms: i64) -> String {
         let minutes = (self.0)(ms) / 60_000;
         let sign = if minutes < 0 { '-' } else { '+' };
         match minutes.abs() {

@@ -1,0 +1,41 @@
+//! Arguments that several commands share: which series, the baseline of a comparison, numbers of rows and percentages.
+
+pub(crate) mod against;
+pub(crate) mod selector;
+
+use clap::Args;
+use flamelake_model::label_name::SERVICE_NAME;
+
+use self::selector::selector;
+use crate::exit::Exit;
+
+/// Which series, as words after the command.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Which {
+    /// Service, or LABEL=VALUE. Several words must all match: shop pod=shop-1
+    #[arg(value_name = "SERVICE|LABEL=VALUE")]
+    pub(crate) words: Vec<String>,
+}
+
+impl Which {
+    /// Together with `--query`.
+    pub(crate) fn selector(&self, query: &str) -> anyhow::Result<String> {
+        let words = std::iter::once(query).chain(self.words.iter().map(String::as_str));
+        selector(words).map_err(Exit::usage)
+    }
+}
+
+/// A number of rows: none at all would look as if nothing had been found.
+pub(crate) fn rows(text: &str) -> Result<usize, String> {
+    text.parse().ok().filter(|rows| *rows > 0).ok_or_else(|| "write a number from 1".to_owned())
+}
+
+pub(crate) fn percent(text: &str) -> Result<f64, String> {
+    let number = text.strip_suffix('%').unwrap_or(text).parse::<f64>().ok();
+    number.filter(|percent| percent.is_finite() && *percent >= 0.0).ok_or_else(|| "write 2 or 2%".to_owned())
+}
+
+/// As people call it.
+pub(crate) fn label_of(name: &str) -> String {
+    if name == "service" { SERVICE_NAME.to_owned() } else { name.to_owned() }
+}

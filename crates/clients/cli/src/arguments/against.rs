@@ -1,0 +1,85 @@
+//! What is compared with: another time, or other series.
+
+use clap::Args;
+use flamelake_analysis::moment::span_ms;
+use flamelake_runtime::clock::SystemClock;
+
+use crate::arguments::selector::{replaced, selector};
+use crate::exit::Exit;
+use crate::time::Zone;
+use crate::time::range;
+
+const DAY_MS: i64 = 24 * 3600 * 1000;
+
+/// Without any of these it is the time just before, as long.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Against {
+    /// Baseline of the comparison: an earlier range of the same length (yesterday, 2h, 1w, 10:30), or other series (version=1).
+    /// Default: the time just before the range.
+    #[arg(long, short = 'a', value_name = "TIME|LABEL=VALUE", conflicts_with_all = ["base_query", "base_from", "base_until"])]
+    against: Option<String>,
+    /// Series of the baseline. Default: the compared series.
+    #[arg(long, value_name = "SELECTOR")]
+    base_query: Option<String>,
+    /// Start of the baseline's range.
+    #[arg(long, allow_hyphen_values = true, requires = "base_until")]
+    base_from: Option<String>,
+    /// End of the baseline's range.
+    #[arg(long, allow_hyphen_values = true, requires = "base_from")]
+    base_until: Option<String>,
+}
+
+impl Against {
+    /// The selector and the range, in milliseconds, that these series of this range are compared with.
+    pub(crate) fn of(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
+        if let Some(text) = &self.against {
+            let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
+            let found = read(text, query, times, now_ms, Zone::local());
+            return found.map_err(|error| Exit::usage(format!("--against: {error}")));
+        }
+        let [start, end] = times;
+        let times = match (&self.base_from, &self.base_until) {
+            (Some(from), Some(until)) => range("base-", from, until)?,
+            _ if self.base_query.is_some() => times,
+            _ => [start.saturating_sub(end - start), start.saturating_sub(1)],
+        };
+        let query = match &self.base_query {
+            Some(words) => selector([words.as_str()]).map_err(Exit::usage)?,
+            None => query.to_owned(),
+        };
+        Ok((query, times))
+    }
+}
+
+fn read(text: &str, query: &str, times: [i64; 2], now_ms: i64, zone: Zone) -> Result<(String, [i64; 2]), String> {
+    let earlier = if text.trim() == "yesterday" { Some(DAY_MS) } else { span_ms(text) };
+    if let Some(span) = earlier {
+        return Ok((query.to_owned(), times.map(|ms| zone.earlier(ms, span))));
+    }
+    if let Ok(start) = zone.parse(text, now_ms) {
+        return Ok((query.to_owned(), [start, start + (times[1] - times[0])]));
+    }
+    Ok((replaced(query, &selector([text])?)?, times))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_and_series_are_told_apart() {
+        const HOUR: i64 = 3_600_000;
+        let now = 1_795_359_600_000;
+        let times = [now - HOUR, now];
+        let of = |text| read(text, r#"{service_name="shop", version="2"}"#, times, now, Zone::UTC).unwrap();
+        for (text, hours) in [("yesterday", 24), ("2h", 2), ("1 week ago", 168), ("yesterday 13:00", 25), ("12:00", 2)]
+        {
+            let (query, found) = of(text);
+            assert_eq!(found, times.map(|ms| ms - hours * HOUR), "{text}");
+            assert!(query.contains("version=\"2\""));
+        }
+        assert_eq!(of("version=1"), (r#"{service_name="shop",version="1"}"#.to_owned(), times));
+        assert_eq!(of("cart").0, r#"{version="2",service_name="cart"}"#);
+        assert!(read("a~b", "{}", times, now, Zone::UTC).is_err());
+    }
+}

@@ -1,0 +1,152 @@
+//! Which series, as people type it: `shop`, `shop pod=a`, `service_name=shop,pod=~a.*` or a whole selector in braces. Pure.
+
+use flamelake_model::label_name::{self, SERVICE_NAME};
+use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
+
+/// Operators, longer ones first.
+const OPERATORS: [&str; 4] = ["=~", "!~", "!=", "="];
+
+/// The selector that all words together mean. A single one in braces stays as it is: the server reads it.
+pub(crate) fn selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
+    let words: Vec<&str> = words.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
+    match words[..] {
+        [] => Ok("{}".to_owned()),
+        [one] if is_whole(one) => Ok(one.to_owned()),
+        _ => {
+            let parts: Vec<String> = words.iter().map(|word| matchers(word)).collect::<Result<_, _>>()?;
+            Ok(format!("{{{}}}", parts.join(", ")))
+        }
+    }
+}
+
+/// `{…}` or `name{…}`, and not `pod=~a{2}`.
+fn is_whole(word: &str) -> bool {
+    word.ends_with('}') && word.split_once('{').is_some_and(|(name, _)| !name.contains(['=', '~']))
+}
+
+/// Matchers as they stand between braces.
+fn matchers(word: &str) -> Result<String, String> {
+    if is_whole(word) {
+        let whole = Selector::parse(word).map_err(|error| format!("{word}: {}", error.message))?.to_string();
+        return Ok(whole[1..whole.len() - 1].to_owned());
+    }
+    if word.is_empty() {
+        return Err("an empty word does not select series: write a service, or LABEL=VALUE".to_owned());
+    }
+    if !word.contains(['=', '~']) {
+        return Ok(format!("{SERVICE_NAME}={}", quote(word)));
+    }
+    let (mut out, mut rest) = (Vec::new(), word);
+    while !rest.is_empty() {
+        let wrong = || format!("{rest:?} does not select series: write a service, or LABEL=VALUE");
+        let (name, after) = name(rest).ok_or_else(wrong)?;
+        if let Some((service, _)) = name.rsplit_once(',').filter(|_| !name.starts_with('"')) {
+            out.push(format!("{SERVICE_NAME}={}", quote(service.trim())));
+            rest = &rest[service.len() + 1..];
+            continue;
+        }
+        let operator = OPERATORS.into_iter().find(|operator| after.starts_with(operator)).ok_or_else(wrong)?;
+        let (value, after) = value(after[operator.len()..].trim_start()).ok_or_else(wrong)?;
+        let is_plain = name.starts_with('"') || name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let name = if is_plain { name.to_owned() } else { quote(name) };
+        out.push(format!("{name}{operator}{value}"));
+        rest = after;
+    }
+    Ok(out.join(", "))
+}
+
+/// The label that a text begins with, and what follows it.
+fn name(text: &str) -> Option<(&str, &str)> {
+    let (name, after) = text.split_at(text.find(['=', '!'])?);
+    Some((name.trim(), after)).filter(|(name, _)| !name.is_empty())
+}
+
+/// The value that a text begins with, in quotes, and what follows its comma.
+fn value(text: &str) -> Option<(String, &str)> {
+    if !text.starts_with('"') {
+        let (value, rest) = text.split_at(end_of_value(text));
+        return Some((quote(value.trim_end()), rest.strip_prefix(',').unwrap_or(rest)));
+    }
+    let (value, length) = unquote(text).ok()?;
+    let rest = text[length..].trim_start();
+    if rest.is_empty() { Some((quote(&value), "")) } else { Some((quote(&value), rest.strip_prefix(',')?)) }
+}
+
+/// A comma ends a value only before another `LABEL=` or at the end: values have commas too, as in `a{1,3}`.
+fn end_of_value(text: &str) -> usize {
+    let is_matcher = |rest: &str| {
+        let operator = |after: &str| OPERATORS.into_iter().any(|operator| after.starts_with(operator));
+        name(rest).is_some_and(|(name, after)| !name.contains([',', ' ']) && operator(after))
+    };
+    let ends = |at: &usize| text[at + 1..].trim().is_empty() || is_matcher(&text[at + 1..]);
+    text.match_indices(',').map(|(at, _)| at).find(ends).unwrap_or(text.len())
+}
+
+/// `selector` with the matchers of `other`, which replace those of the same labels: `{service_name="a", version="2"}` against `version=1`.
+pub(crate) fn replaced(selector: &str, other: &str) -> Result<String, String> {
+    let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
+    let (own, other) = (parse(selector)?, parse(other)?);
+    let is_replaced = |matcher: &&Matcher| other.matchers().iter().any(|one| one.name() == matcher.name());
+    let kept = own.matchers().iter().filter(|matcher| !is_replaced(matcher));
+    Ok(Selector::from_matchers(kept.chain(other.matchers()).cloned().collect()).to_string())
+}
+
+/// The services that a selector names.
+pub(crate) fn services(selector: &str) -> Vec<String> {
+    let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
+    let named = selector.matchers().iter().filter(|one| one.name() == SERVICE_NAME && one.op() == MatchOp::Equal);
+    named.map(|matcher| matcher.value().to_owned()).collect()
+}
+
+/// What stands where the name of a metric or another label is, and may be a service: `shop{pod="a"}`, `service=shop`.
+pub(crate) fn misplaced_services(selector: &str) -> Vec<String> {
+    let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
+    let is_meant =
+        |one: &&Matcher| [label_name::NAME, "service", "app"].contains(&one.name()) && one.op() == MatchOp::Equal;
+    selector.matchers().iter().filter(is_meant).map(|matcher| matcher.value().to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_select_series() {
+        for (words, expected) in [
+            (&[][..], "{}"),
+            (&["{}", "shop"], r#"{service_name="shop"}"#),
+            (&["shop", "pod=a"], r#"{service_name="shop", pod="a"}"#),
+            (&["service_name=shop"], r#"{service_name="shop"}"#),
+            (&["a=b,c!=d,e=~f.*|g,h!~i"], r#"{a="b", c!="d", e=~"f.*|g", h!~"i"}"#),
+            (&[r#"a="b,\"c", d = "e""#], r#"{a="b,\"c", d="e"}"#),
+            (&["a=b=c"], r#"{a="b=c"}"#),
+            (&[r#"q"uote"#], r#"{service_name="q\"uote"}"#),
+            (&["a="], r#"{a=""}"#),
+            (&["a=~b{2}"], r#"{a=~"b{2}"}"#),
+            (&["a=~b{1,3},c=d, e"], r#"{a=~"b{1,3}", c="d, e"}"#),
+            (&["shop,pod=a,"], r#"{service_name="shop", pod="a"}"#),
+            (&["k8s.pod.name=a", "\"app-tier\"!=b"], r#"{"k8s.pod.name"="a", "app-tier"!="b"}"#),
+            (&[" {a=\"b\", } "], "{a=\"b\", }"),
+            (&["{a=\"b\", }", "shop"], r#"{a="b", service_name="shop"}"#),
+            (&["cpu{a=\"b\"}"], "cpu{a=\"b\"}"),
+        ] {
+            let found = selector(words.iter().copied()).unwrap();
+            assert_eq!(found, expected);
+            assert!(Selector::parse(&found).is_ok(), "{found}");
+        }
+        for bad in ["", "=b", "a~b", "a=\"b", "a=\"b\"c"] {
+            assert!(selector([bad]).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn what_is_compared_with_replaces_labels() {
+        let of = |other| replaced(r#"{service_name="shop", version="2"}"#, other).unwrap();
+        assert_eq!(of(r#"{version="1"}"#), r#"{service_name="shop",version="1"}"#);
+        assert_eq!(of(r#"{service_name="cart"}"#), r#"{version="2",service_name="cart"}"#);
+        assert_eq!(of(r#"{pod="a"}"#), r#"{service_name="shop",version="2",pod="a"}"#);
+        assert!(replaced("{", "{}").is_err());
+        assert_eq!(services(r#"{service_name="a", x="y", service_name=~"b"}"#), ["a"]);
+        assert_eq!(misplaced_services(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
+    }
+}

@@ -1,0 +1,139 @@
+//! The list of commands. Each one is implemented in the module of its name.
+
+mod admin;
+mod callers;
+mod canary;
+mod complete;
+mod completions;
+mod debuginfo;
+mod diff;
+mod flamegraph;
+mod import;
+mod login;
+mod mcp;
+mod push;
+mod query;
+mod ring;
+pub mod sql;
+mod token;
+mod top;
+mod ui;
+mod watch;
+
+use clap::{Parser, Subcommand};
+use futures::future::LocalBoxFuture;
+
+pub use self::ui::ServerCommand;
+use crate::output::terminal::print;
+
+/// The commands that talk to a server.
+#[derive(Debug, Parser)]
+#[command(
+    name = "flamelake",
+    about = "Commands that use a Flamelake server. Without a command, flamelake starts a server."
+)]
+pub struct Commands {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Send profiles in any supported format.
+    Push(push::Push),
+    /// Copy the profiles of another server that supports the Pyroscope API.
+    Import(import::Import),
+    /// Show the functions that cost most: flamelake top shop
+    Top(query::Direct<top::Top>),
+    /// Show a merged flame graph as text: flamelake flamegraph shop
+    Flamegraph(query::Direct<flamegraph::Flamegraph>),
+    /// Show the callers of a function: flamelake callers shop json.Marshal
+    Callers(query::Direct<callers::Callers>),
+    /// Query what is stored: profile types, labels, series, functions and merged profiles.
+    Query(query::Query),
+    /// Show the functions whose share of the total changed, with a statistical test.
+    Diff(Box<diff::Diff>),
+    /// Open the web UI on files, with a temporary server that ends with Ctrl-C.
+    Ui(ui::Ui),
+    /// Answer a coding assistant over standard input and output (Model Context Protocol), from a server or from files.
+    Mcp(mcp::Mcp),
+    /// Show the functions that cost most at the moment, refreshed continuously.
+    Watch(watch::Watch),
+    /// Push a profile and read it back, repeatedly, and count the results in metrics.
+    Canary(canary::Canary),
+    /// Print the completion script of a shell: source <(flamelake completions bash)
+    Completions {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Called by those scripts.
+    #[command(hide = true)]
+    Complete(complete::Complete),
+    /// Upload symbols, which give the addresses of native programs their function names.
+    #[command(subcommand)]
+    Debuginfo(debuginfo::Debuginfo),
+    /// Show the members of the cluster.
+    Ring(ring::Ring),
+    /// Generate a request token. Prints the token, and below it the line for auth.tokens-file.
+    Token(token::Token),
+    /// Sign in with the browser, if the server has single sign-on. Later commands then need no token.
+    Login(login::Login),
+    /// Operate a server.
+    #[command(subcommand)]
+    Admin(admin::Admin),
+}
+
+impl Commands {
+    /// Reads the words after `flamelake`. What is no command ends the process, as does a request for help.
+    pub fn read(arguments: &[String]) -> Self {
+        Self::parse_from(std::iter::once("flamelake").chain(arguments.iter().map(String::as_str)))
+    }
+
+    /// Names of all commands.
+    pub fn names() -> Vec<String> {
+        use clap::CommandFactory as _;
+        Self::command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
+    }
+
+    /// Does what was asked. Boxed: what awaits an `async fn` compiles all of it once more.
+    pub fn run(self, server: ServerCommand) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(self.command.run(server))
+    }
+}
+
+impl Command {
+    async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+        match self {
+            Self::Push(push) => push.run().await,
+            Self::Import(import) => import.run().await,
+            Self::Top(top) => top.run().await,
+            Self::Flamegraph(flamegraph) => flamegraph.run().await,
+            Self::Callers(callers) => callers.run().await,
+            Self::Query(query) => query.run().await,
+            Self::Diff(diff) => diff.run().await,
+            Self::Ui(ui) => ui.run(server).await,
+            Self::Mcp(mcp) => mcp.run(server).await,
+            Self::Watch(watch) => watch.run().await,
+            Self::Canary(canary) => canary.run().await,
+            Self::Completions { shell } => query::print(&complete::script(shell)),
+            Self::Complete(complete) => complete.run().await,
+            Self::Debuginfo(debuginfo) => debuginfo.run().await,
+            Self::Ring(ring) => ring.run().await,
+            Self::Token(token) => token.run(),
+            Self::Login(login) => login.run().await,
+            Self::Admin(admin) => admin.run().await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_sound() {
+        Commands::command().debug_assert();
+    }
+}

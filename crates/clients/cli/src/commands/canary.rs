@@ -1,0 +1,369 @@
+//! `flamelake canary`: pushes a profile and reads it back, again and again, and counts what became of each.
+//!
+//! Every profile has a moment and a value of its own, so the answer of a query shows whether it is there, and whether it is there once. Each is read
+//! a second time an hour later: by then it has left the memory of an ingester for a block, and perhaps for a merged one.
+
+use std::collections::VecDeque;
+use std::future::ready;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use axum::Router;
+use axum::routing::get;
+use bytes::Bytes;
+use clap::Args;
+use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample, ValueType};
+use flamelake_api::push::v1::PushRequest;
+use flamelake_api::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
+use flamelake_client::push;
+use flamelake_client::{CallError, Client, ClientOptions};
+use flamelake_config::parse_duration;
+use flamelake_runtime::clock::{SharedClock, SystemClock};
+use flamelake_runtime::stop_signal;
+use flamelake_telemetry::encode;
+use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts, Registry};
+use prost::Message as _;
+use tokio::net::TcpListener;
+
+use crate::output::terminal::{print, say_error};
+use crate::target::Target;
+
+const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
+const PROFILE_TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
+/// Between two attempts of one round.
+const PAUSE: Duration = Duration::from_millis(250);
+/// Profiles that wait for their second reading: more than this is a strange mix of flags, and the oldest are not read again.
+const WAITING_MAX: usize = 10_000;
+
+#[derive(Debug, Args)]
+pub(crate) struct Canary {
+    /// Server to push to, if it is not the one that answers queries.
+    #[arg(long, env = "FLAMELAKE_PUSH_URL", value_name = "URL")]
+    push_url: Option<String>,
+    /// Time between profiles.
+    #[arg(long, default_value = "1m", value_parser = duration, value_name = "DURATION")]
+    every: Duration,
+    /// How long to retry a failed push, and then a query that does not find the profile. 0 = one attempt each.
+    #[arg(long, default_value = "10s", value_parser = duration_or_zero, value_name = "DURATION")]
+    wait: Duration,
+    /// Age at which each profile is queried a second time. 0 = never.
+    #[arg(long, default_value = "1h", value_parser = duration_or_zero, value_name = "DURATION")]
+    again_after: Duration,
+    /// Value of the label service_name in the profiles.
+    #[arg(long, default_value = "flamelake-canary", value_name = "NAME")]
+    service: String,
+    /// Serve /metrics and /healthz on this address. Without a host (`:4043`): on all interfaces.
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Option<String>,
+    /// End after one profile, with exit code 1 if the query did not find it.
+    #[arg(long)]
+    once: bool,
+    /// Send an empty POST request to this URL at the end, for example to stop the sidecar proxy of a service mesh.
+    #[arg(long, value_name = "URL")]
+    then_post: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Canary {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let registry = Registry::new();
+        let clock = SystemClock::shared();
+        let flight = Flight {
+            pushes: self.push_url.as_ref().map_or_else(
+                || self.target.client(),
+                |url| Target { url: url.clone(), ..self.target.clone() }.client(),
+            )?,
+            queries: self.target.client()?,
+            service: self.service.clone(),
+            wait: self.wait,
+            metrics: Metrics::new(&registry)?,
+            clock,
+        };
+        if let Some(address) = &self.listen {
+            let listener = listen(address).await?;
+            let routes = Router::new().route("/healthz", get(async || "ok\n")).route(
+                "/metrics",
+                get(move || ready(encode(&registry).unwrap_or_else(|error| format!("# {error}\n")))),
+            );
+            tokio::spawn(async move { axum::serve(listener, routes).await });
+        }
+        let outcome = tokio::select! {
+            outcome = self.rounds(&flight) => outcome,
+            signal = stop_signal() => signal.map(|_| ()).context("signals cannot be received"),
+        };
+        if let Some(url) = &self.then_post {
+            // What was found out counts, not this.
+            if let Err(error) = post(url).await {
+                say_error(&error.context(format!("--then-post {url}")));
+            }
+        }
+        outcome
+    }
+
+    async fn rounds(&self, flight: &Flight) -> anyhow::Result<()> {
+        if self.once {
+            let pushed = flight.push().await?;
+            flight.read(&pushed, Age::New).await?;
+            return print("pushed a profile and found it with a query\n");
+        }
+        let mut waiting: VecDeque<Pushed> = VecDeque::new();
+        loop {
+            let began = flight.clock.monotonic();
+            match flight.push().await {
+                Ok(pushed) => {
+                    told(flight.read(&pushed, Age::New).await);
+                    waiting.push_back(pushed);
+                }
+                Err(error) => told(Err(error)),
+            }
+            let now_ms = flight.clock.unix_nanos() / 1_000_000;
+            let age_ms = i64::try_from(self.again_after.as_millis()).unwrap_or(i64::MAX);
+            while let Some(old) = waiting.pop_front_if(|old| now_ms.saturating_sub(old.at_ms) >= age_ms) {
+                if age_ms > 0 {
+                    told(flight.read(&old, Age::Old).await);
+                }
+            }
+            if waiting.len() > WAITING_MAX {
+                waiting.pop_front();
+            }
+            let spent = flight.clock.monotonic().saturating_sub(began);
+            flight.clock.sleep(self.every.saturating_sub(spent)).await;
+        }
+    }
+}
+
+/// Failures are counted, and told; the next round comes all the same.
+fn told(outcome: Result<(), Fault>) {
+    if let Err(fault) = outcome {
+        say_error(&fault.into());
+    }
+}
+
+/// What a profile was when it was acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Pushed {
+    at_ms: i64,
+    value: i64,
+}
+
+/// Which reading it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Age {
+    New,
+    Old,
+}
+
+impl Age {
+    fn word(self) -> &'static str {
+        match self {
+            Self::New => "new",
+            Self::Old => "old",
+        }
+    }
+}
+
+/// Why a profile did not come back.
+#[derive(Debug, thiserror::Error)]
+enum Fault {
+    #[error("the push of a profile failed")]
+    Push(#[source] CallError),
+    #[error("the query for a profile failed")]
+    Query(#[source] CallError),
+    #[error("the server acknowledged the {} profile of {}, but a query does not find it", .age.word(), crate::time::show(*.at_ms))]
+    Missing { age: Age, at_ms: i64 },
+    #[error("the {} profile of {} has the value {found}, not {value}", .age.word(), crate::time::show(*.at_ms))]
+    Wrong { age: Age, at_ms: i64, value: i64, found: i64 },
+}
+
+impl Fault {
+    /// In `flamelake_canary_profiles_total`.
+    fn outcome(&self) -> &'static str {
+        match self {
+            Self::Push(_) => "push_failed",
+            Self::Query(_) => "query_failed",
+            Self::Missing { .. } => "missing",
+            Self::Wrong { .. } => "wrong",
+        }
+    }
+}
+
+/// The servers, and what is counted of them.
+struct Flight {
+    pushes: Client,
+    queries: Client,
+    service: String,
+    wait: Duration,
+    metrics: Metrics,
+    clock: SharedClock,
+}
+
+impl Flight {
+    async fn push(&self) -> Result<Pushed, Fault> {
+        let began = self.clock.monotonic();
+        let at_ms = self.clock.unix_nanos() / 1_000_000;
+        let pushed = Pushed { at_ms, value: 10_000_000 + at_ms.rem_euclid(1_000_000) };
+        let labels = [("__name__", "process_cpu"), ("service_name", self.service.as_str())];
+        let id = uuid::Uuid::from_u128(self.clock.random());
+        let request = PushRequest { series: vec![push::series(labels, profile(pushed).encode_to_vec(), id)] };
+        loop {
+            let error = match self.pushes.push(&request).await {
+                Ok(()) => break,
+                Err(error) => error,
+            };
+            if !may_pass(&error) || !self.has_time(began) {
+                return Err(self.counted(Age::New, Fault::Push(error)));
+            }
+            self.clock.sleep(PAUSE).await;
+        }
+        self.metrics.push_seconds.observe(self.since(began));
+        Ok(pushed)
+    }
+
+    async fn read(&self, pushed: &Pushed, age: Age) -> Result<(), Fault> {
+        let Pushed { at_ms, value } = *pushed;
+        let request = SelectMergeStacktracesRequest {
+            profile_type_id: PROFILE_TYPE.to_owned(),
+            label_selector: format!("{{service_name={:?}}}", self.service),
+            start: at_ms,
+            end: at_ms,
+            ..SelectMergeStacktracesRequest::default()
+        };
+        let began = self.clock.monotonic();
+        loop {
+            let answer = self.queries.call::<SelectMergeStacktracesResponse>(QUERY, &request).await;
+            let (fault, may_pass) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
+                Ok(found) if found == value => break,
+                Ok(0) => (Fault::Missing { age, at_ms }, true),
+                // Nothing that is there twice goes away.
+                Ok(found) => (Fault::Wrong { age, at_ms, value, found }, false),
+                Err(error) => {
+                    let may_pass = may_pass(&error);
+                    (Fault::Query(error), may_pass)
+                }
+            };
+            if !may_pass || !self.has_time(began) {
+                return Err(self.counted(age, fault));
+            }
+            self.clock.sleep(PAUSE).await;
+        }
+        self.metrics.query_seconds.observe(self.since(began));
+        self.metrics.profiles.with_label_values(&[age.word(), "found"]).inc();
+        self.metrics.last_found.set(self.clock.unix_nanos() / 1_000_000_000);
+        Ok(())
+    }
+
+    fn counted(&self, age: Age, fault: Fault) -> Fault {
+        self.metrics.profiles.with_label_values(&[age.word(), fault.outcome()]).inc();
+        fault
+    }
+
+    fn since(&self, began: Duration) -> f64 {
+        self.clock.monotonic().saturating_sub(began).as_secs_f64()
+    }
+
+    fn has_time(&self, began: Duration) -> bool {
+        self.clock.monotonic().saturating_sub(began) + PAUSE < self.wait
+    }
+}
+
+/// A refusal by intent stays one; a server that is away may come back, as may a mesh whose proxy is still starting.
+fn may_pass(error: &CallError) -> bool {
+    error.is_transient() || matches!(error, CallError::Other(_))
+}
+
+fn profile(pushed: Pushed) -> Profile {
+    let kind = ValueType { r#type: 1, unit: 2 };
+    Profile {
+        string_table: ["", "cpu", "nanoseconds", "flamelake.canary"].map(str::to_owned).to_vec(),
+        sample_type: vec![kind],
+        period_type: Some(kind),
+        period: 10_000_000,
+        time_nanos: pushed.at_ms * 1_000_000,
+        duration_nanos: 1_000_000_000,
+        function: vec![Function { id: 1, name: 3, ..Function::default() }],
+        location: vec![Location { id: 1, line: vec![Line { function_id: 1, line: 1 }], ..Location::default() }],
+        sample: vec![Sample { location_id: vec![1], value: vec![pushed.value], ..Sample::default() }],
+        ..Profile::default()
+    }
+}
+
+#[derive(Debug)]
+struct Metrics {
+    profiles: IntCounterVec,
+    push_seconds: Histogram,
+    query_seconds: Histogram,
+    last_found: IntGauge,
+}
+
+impl Metrics {
+    fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let profiles = IntCounterVec::new(
+            Opts::new(
+                "flamelake_canary_profiles_total",
+                "Profiles that the canary looked for, by age (new, old) and outcome: found, missing, wrong, push_failed, query_failed.",
+            ),
+            &["age", "outcome"],
+        )?;
+        // Known from the start, so that the first failure is an increase.
+        for age in [Age::New, Age::Old] {
+            for outcome in ["found", "missing", "wrong", "query_failed"] {
+                profiles.with_label_values(&[age.word(), outcome]);
+            }
+        }
+        profiles.with_label_values(&[Age::New.word(), "push_failed"]);
+        let histogram = |name: &str, help: &str| Histogram::with_opts(HistogramOpts::new(name, help));
+        let metrics = Self {
+            profiles,
+            push_seconds: histogram(
+                "flamelake_canary_push_duration_seconds",
+                "Time until a push was acknowledged, repetitions included.",
+            )?,
+            query_seconds: histogram(
+                "flamelake_canary_query_duration_seconds",
+                "Time until a query found a profile, repetitions included.",
+            )?,
+            last_found: IntGauge::new(
+                "flamelake_canary_last_found_timestamp_seconds",
+                "When a profile was last found.",
+            )?,
+        };
+        registry.register(Box::new(metrics.profiles.clone()))?;
+        registry.register(Box::new(metrics.push_seconds.clone()))?;
+        registry.register(Box::new(metrics.query_seconds.clone()))?;
+        registry.register(Box::new(metrics.last_found.clone()))?;
+        Ok(metrics)
+    }
+}
+
+/// Without a host on both families of addresses, or on the one that there is.
+async fn listen(address: &str) -> anyhow::Result<TcpListener> {
+    let bound = match address.strip_prefix(':') {
+        None => TcpListener::bind(address).await,
+        Some(port) => match TcpListener::bind(format!("[::]:{port}")).await {
+            Ok(listener) => Ok(listener),
+            Err(_) => TcpListener::bind(format!("0.0.0.0:{port}")).await,
+        },
+    };
+    bound.with_context(|| format!("--listen {address}"))
+}
+
+async fn post(url: &str) -> anyhow::Result<()> {
+    let (server, path) = url.rsplit_once('/').context("not a URL")?;
+    let client = Client::new(&ClientOptions { url: server.to_owned(), ..ClientOptions::default() })?;
+    client.post_body(path, "text/plain", Bytes::new()).await?;
+    Ok(())
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    duration_or_zero(text).and_then(|found| {
+        if found.is_zero() { Err("write a duration such as 15s or 1m".to_owned()) } else { Ok(found) }
+    })
+}
+
+fn duration_or_zero(text: &str) -> Result<Duration, String> {
+    parse_duration(text).ok_or_else(|| "write a duration such as 15s or 1m".to_owned())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,192 @@
+//! What a shell offers after Tab: commands and flags as they are declared, and types, labels and services as the server has them.
+
+use std::time::Duration;
+
+use clap::{Arg, Args, Command, CommandFactory as _};
+use flamelake_analysis::type_name::short;
+use flamelake_model::label_name::SERVICE_NAME;
+use flamelake_runtime::clock::SystemClock;
+
+use super::Commands;
+use crate::hints::open_queries;
+use crate::output::terminal::print;
+use crate::target::ServerFlags;
+
+/// Who pressed Tab does not wait longer.
+const PATIENCE: Duration = Duration::from_secs(1);
+const DAY_MS: i64 = 24 * 3600 * 1000;
+
+/// Asked by the scripts.
+#[derive(Debug, Args)]
+pub(crate) struct Complete {
+    /// The words of the command line up to the cursor.
+    #[arg(last = true)]
+    words: Vec<String>,
+}
+
+/// What can stand where the cursor is.
+#[derive(Debug, PartialEq, Eq)]
+enum Wanted {
+    /// One of these.
+    Words(Vec<String>),
+    /// A profile type.
+    Type,
+    /// A service, or a label with a value.
+    Series,
+    /// The name of a label.
+    Label,
+    /// A file, or anything: the shell knows better.
+    Other,
+}
+
+impl Complete {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let (current, before) = match self.words.split_last() {
+            Some((current, before)) => (current.as_str(), before),
+            None => ("", &[][..]),
+        };
+        let (wanted, flags) = wanted(before, current);
+        let found = match wanted {
+            Wanted::Words(words) => words,
+            Wanted::Other => Vec::new(),
+            dynamic => tokio::time::timeout(PATIENCE, ask(&dynamic, current, flags)).await.unwrap_or(Ok(Vec::new()))?,
+        };
+        let fits = |one: &&String| one.starts_with(current) && is_plain(one);
+        print(&found.iter().filter(fits).map(|one| format!("{one}\n")).collect::<String>())
+    }
+}
+
+/// Names come from profiles: what a shell would not take for a word is not offered.
+fn is_plain(word: &str) -> bool {
+    let is_safe = |char: char| char.is_alphanumeric() || "._:/@%+,=-".contains(char);
+    word.chars().all(is_safe)
+}
+
+async fn ask(wanted: &Wanted, current: &str, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
+    let client = ServerFlags::client(flags)?;
+    let now = SystemClock::shared().unix_nanos() / 1_000_000;
+    let asked = open_queries(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
+    // A service that begins as a flag does would be one.
+    let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
+    Ok(match wanted {
+        Wanted::Type => asked.all_profile_types().await?.iter().map(|one| short(one)).collect(),
+        Wanted::Label => asked.label_names().await?,
+        _ => match current.split_once('=') {
+            Some((label, _)) => {
+                asked.label_values(label).await?.into_iter().map(|value| format!("{label}={value}")).collect()
+            }
+            None => {
+                let labels = asked.label_names().await?.into_iter().filter(|name| !name.starts_with("__"));
+                let services = no_flag(asked.label_values(SERVICE_NAME).await?);
+                services.chain(labels.map(|name| name + "=")).collect()
+            }
+        },
+    })
+}
+
+/// What the word after these can be, and the flags among them that name the server.
+fn wanted(before: &[String], current: &str) -> (Wanted, Vec<String>) {
+    let mut root = Commands::command();
+    root.build();
+    let server: Vec<String> = ServerFlags::command().get_arguments().map(|arg| arg.get_id().to_string()).collect();
+    let (mut command, mut positionals, mut flags) = (&root, 0, Vec::new());
+    let mut rest = before.iter();
+    while let Some(word) = rest.next() {
+        if let Some(option) = option(command, word) {
+            let of_server = server.contains(&option.get_id().to_string());
+            flags.extend(of_server.then(|| word.clone()));
+            if option.get_action().takes_values() && !word.contains('=') {
+                let Some(value) = rest.next() else { return (of(option), flags) };
+                flags.extend(of_server.then(|| value.clone()));
+            }
+        } else if let Some(inner) = command.find_subcommand(word).filter(|_| positionals == 0) {
+            command = inner;
+        } else if !word.starts_with('-') {
+            positionals += 1;
+        }
+    }
+    let shown = |command: &&Command| !command.is_hide_set();
+    let found = if current.starts_with('-') {
+        let long = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long);
+        Wanted::Words(long.map(|name| format!("--{name}")).collect())
+    } else if command.has_subcommands() {
+        Wanted::Words(command.get_subcommands().filter(shown).map(|command| command.get_name().to_owned()).collect())
+    } else {
+        // The last one may be repeated.
+        let all: Vec<&Arg> = command.get_positionals().collect();
+        all.get(positionals).or(all.last()).map_or(Wanted::Other, |arg| of(arg))
+    };
+    (found, flags)
+}
+
+fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
+    let word = word.split('=').next().unwrap_or_default();
+    let is_meant = |arg: &&Arg| match word.strip_prefix("--") {
+        Some(long) => arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|all| all.contains(&long)),
+        None => word.strip_prefix('-').is_some_and(|short| short.chars().next() == arg.get_short() && short.len() == 1),
+    };
+    command.get_arguments().filter(|arg| !arg.is_positional()).find(is_meant)
+}
+
+/// What an argument takes.
+fn of(arg: &Arg) -> Wanted {
+    let values = arg.get_possible_values();
+    if !values.is_empty() {
+        return Wanted::Words(values.iter().map(|value| value.get_name().to_owned()).collect());
+    }
+    match arg.get_id().as_str() {
+        "profile_type" => Wanted::Type,
+        "query" | "base_query" | "against" | "words" | "selector" => Wanted::Series,
+        "group_by" | "by" | "name" => Wanted::Label,
+        _ => Wanted::Other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Wanted {
+        fn words(&self) -> Vec<&str> {
+            if let Self::Words(words) = self { words.iter().map(String::as_str).collect() } else { Vec::new() }
+        }
+    }
+
+    fn at(line: &str) -> (Wanted, Vec<String>) {
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let (current, before) = words.split_last().unwrap();
+        wanted(before, current)
+    }
+
+    #[test]
+    fn the_place_says_what_can_stand_there() {
+        for (line, expected) in [
+            ("flamegraph ", Wanted::Series),
+            ("flamegraph shop po", Wanted::Series),
+            ("query top ", Wanted::Series),
+            ("top -t ", Wanted::Type),
+            ("top shop --type ", Wanted::Type),
+            ("query -t cpu top ", Wanted::Series),
+            ("query labels ", Wanted::Label),
+            ("query series -g ", Wanted::Label),
+            ("diff shop --against ", Wanted::Series),
+            ("push ", Wanted::Other),
+            ("push --label ", Wanted::Other),
+        ] {
+            assert_eq!(at(line).0, expected, "{line}");
+        }
+        assert!(at("").0.words().contains(&"flamegraph") && !at("").0.words().contains(&"complete"));
+        assert!(at("query fl").0.words().contains(&"flamegraph"));
+        assert!(at("top shop --").0.words().contains(&"--from"));
+        assert!(at("completions ").0.words().contains(&"fish"));
+        assert_eq!(at("top --url http://a --tenant=b -n 3 ").1, ["--url", "http://a", "--tenant=b"]);
+    }
+
+    #[test]
+    fn names_that_a_shell_would_run_are_not_offered() {
+        assert!(is_plain("pod=shop-1") && is_plain("süß"));
+        for name in ["$(reboot)", "a b", "a;b", "`x`", "a\nb", "a'b", "\x1b[2J"] {
+            assert!(!is_plain(name), "{name:?}");
+        }
+    }
+}

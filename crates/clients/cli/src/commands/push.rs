@@ -1,0 +1,426 @@
+//! `flamelake push FILE… --label service_name=x`. A pprof profile goes by `push.v1`, the others by `/ingest` or as OTLP: each format as
+//! the server takes it.
+
+mod wire;
+mod folder;
+
+use std::io::{Read, stdin};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, anyhow, bail};
+use bytes::Bytes;
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use flamelake_api::google::v1::Profile;
+use flamelake_api::push::v1::PushRequest;
+use flamelake_client::push;
+use flamelake_client::{CallError, Client, retry_transient};
+use flamelake_formats::{Format, Unrecognised, is_packed, pprof_name, unpacked};
+use flamelake_model::label_name;
+use flamelake_runtime::clock::SystemClock;
+use flate2::read::GzDecoder;
+use futures::{StreamExt as _, stream};
+use indicatif::{ProgressBar, ProgressStyle};
+use prost::Message as _;
+use uuid::Uuid;
+
+use crate::output::terminal::{print, remark, visible};
+use crate::target::Target;
+
+/// Files under way at once.
+const AT_ONCE: usize = 4;
+/// Standard input in place of a file.
+const STDIN: &str = "-";
+/// Bounds what a file that is packed too well may unfold to.
+const PROFILE_BYTES_MAX: u64 = 1 << 30;
+
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake push cpu.pb.gz --label service_name=shop
+  flamelake push profiles --dry-run       show the formats and labels of a folder's files
+  curl -s http://shop:6060/debug/pprof/profile?seconds=10 | flamelake push - --label service_name=shop")]
+pub(crate) struct Push {
+    /// Profiles to send: pprof, JFR, folded stacks, speedscope, `perf script`, .cpuprofile, stackprof or OTLP, plain or compressed
+    /// with gzip, Zstandard or LZ4. `-` is standard input. For a folder, every profile in it is sent, and the names of its folders
+    /// and files give the service and other labels (shop/cpu.pb.gz, pod=a.pb).
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Format of the files. Default: recognised from their contents.
+    #[arg(long, ignore_case = true, value_parser = format_parser())]
+    format: Option<Format>,
+    /// What the files measure, for formats that do not state it: cpu (the default), wall, alloc_space, inuse_space,
+    /// mutex_duration, … (docs/ingest.md). Block and mutex profiles of Go look the same: specify `block` or `mutex`, otherwise the
+    /// file name decides.
+    #[arg(long, alias = "type")]
+    kind: Option<String>,
+    /// Samples per second, for formats that count samples of time.
+    #[arg(long, default_value_t = 100, value_name = "HERTZ")]
+    sample_rate: u32,
+    /// Label of the series. Specify at least service_name. Can be repeated.
+    #[arg(long = "label", short = 'l', value_name = "NAME=VALUE", value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// Store the profiles as taken now, whatever time they state. Servers reject old profiles by default.
+    #[arg(long)]
+    now: bool,
+    /// Only print what would be sent, with formats and labels.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// A file with what is said of it, by the command line or by its name.
+#[derive(Debug)]
+struct Source {
+    path: PathBuf,
+    push: Push,
+    /// Found in a folder: other files than profiles are left out.
+    is_found: bool,
+}
+
+fn format_parser() -> impl TypedValueParser<Value = Format> {
+    let words = PossibleValuesParser::new(Format::ALL.map(Format::word));
+    words.try_map(|word| Format::of_word(&word.to_ascii_lowercase()).ok_or("unknown format"))
+}
+
+/// What a file is, and what the server left out of it.
+type Pushed = (Format, Vec<String>);
+
+fn label(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=VALUE"))?;
+    if name.is_empty() { Err("the name is empty".to_owned()) } else { Ok((name.to_owned(), value.to_owned())) }
+}
+
+impl Source {
+    /// `None`: no profile.
+    async fn send(&self, client: &Client) -> anyhow::Result<Option<Pushed>> {
+        if self.is_found && self.push.format.is_none() && self.format()?.is_none() {
+            return Ok(None);
+        }
+        self.push.one(client, &self.path).await.map(Some)
+    }
+
+    /// As it is recognised.
+    fn format(&self) -> anyhow::Result<Option<Format>> {
+        let (_, plain) = read(&self.path)?;
+        match self.push.format.map_or_else(|| recognised(&plain), Ok) {
+            Ok(format) => Ok(Some(format)),
+            Err(_) if self.is_found => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// ` as service_name=shop,pod=a`, if its name says so.
+    fn labels(&self) -> String {
+        if !self.is_found {
+            return String::new();
+        }
+        let labels: Vec<String> = self.push.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        format!(" as {}", labels.join(","))
+    }
+}
+
+/// `--dry-run`
+fn told(sources: &[Source]) -> anyhow::Result<()> {
+    let mut profiles = 0;
+    for source in sources {
+        let (path, labels) = (name(&source.path), source.labels());
+        match source.format().with_context(|| format!("push {path}"))? {
+            Some(format) => {
+                profiles += 1;
+                print(&format!("would push {path} ({}){labels}\n", format.word()))?;
+            }
+            None => remark(&format!("would skip {path}: not a profile in a known format")),
+        }
+    }
+    if sources.len() == 1 { Ok(()) } else { print(&format!("would push {profiles} profiles\n")) }
+}
+
+fn report(sources: &[Source], outcomes: Vec<anyhow::Result<Option<Pushed>>>) -> anyhow::Result<()> {
+    let (mut all, mut failed) = (0, Vec::new());
+    for (source, outcome) in sources.iter().zip(outcomes) {
+        let path = name(&source.path);
+        match outcome {
+            Ok(Some((format, skipped))) => {
+                all += 1;
+                print(&format!("pushed {path} ({}){}\n", format.word(), source.labels()))?;
+                skipped.iter().try_for_each(|sentence| print(&format!("  {sentence}\n")))?;
+            }
+            Ok(None) => remark(&format!("skipped {path}: not a profile in a known format")),
+            Err(error) if sources.len() == 1 => return Err(error),
+            Err(error) => {
+                all += 1;
+                failed.push(error);
+            }
+        }
+    }
+    match failed.first() {
+        None if all == 0 => bail!("found no profiles in a known format"),
+        None if sources.len() == 1 => Ok(()),
+        None => print(&format!("pushed {all} profiles\n")),
+        Some(first) => bail!("{} of {all} profiles were not stored; the first error: {first:#}", failed.len()),
+    }
+}
+
+impl Push {
+    /// One file as a profile of `service`, taken now.
+    pub(crate) fn of_now(file: &Path, service: &str, target: Target) -> Self {
+        let labels = vec![("service_name".to_owned(), service.to_owned())];
+        let files = vec![file.to_owned()];
+        Self { files, format: None, kind: None, sample_rate: 100, labels, now: true, dry_run: false, target }
+    }
+
+    /// Files as they were given, and those of folders.
+    fn sources(&self) -> anyhow::Result<Vec<Source>> {
+        let mut sources = Vec::new();
+        for path in &self.files {
+            if !path.is_dir() {
+                sources.push(Source { path: path.clone(), push: self.clone(), is_found: false });
+                continue;
+            }
+            for found in folder::files(path)? {
+                let mut push = self.clone();
+                push.labels = found.labels;
+                push.labels.retain(|(name, _)| self.label(name).is_none());
+                push.labels.extend(self.labels.iter().cloned());
+                push.kind = self.kind.clone().or(found.kind);
+                sources.push(Source { path: found.path, push, is_found: true });
+            }
+        }
+        Ok(sources)
+    }
+
+    /// Sends the files and prints nothing.
+    pub(crate) async fn send(&self) -> anyhow::Result<()> {
+        let client = self.target.client()?;
+        for file in &self.files {
+            self.one(&client, file).await.with_context(|| format!("push {}", name(file)))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let sources = self.sources()?;
+        if self.dry_run {
+            return told(&sources);
+        }
+        let client = self.target.client()?;
+        let bar = progress(sources.len());
+        let (client_ref, bar_ref) = (&client, &bar);
+        let outcomes: Vec<_> = stream::iter(&sources)
+            .map(|source| async move {
+                let outcome = source.send(client_ref).await.with_context(|| format!("push {}", name(&source.path)));
+                if let Err(error) = &outcome {
+                    bar_ref.println(visible(&format!("{error:#}")));
+                }
+                bar_ref.inc(1);
+                outcome
+            })
+            .buffered(AT_ONCE)
+            .collect()
+            .await;
+        bar.finish_and_clear();
+        report(&sources, outcomes)
+    }
+
+    fn label(&self, name: &str) -> Option<&str> {
+        self.labels.iter().rev().find(|(label, _)| label == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Sends a file and tells what it was.
+    async fn one(&self, client: &Client, file: &Path) -> anyhow::Result<Pushed> {
+        let (bytes, plain) = read(file)?;
+        let format = self.format.map_or_else(|| recognised(&plain), Ok)?;
+        let request = match format {
+            Format::Pprof => Request::Push(self.request(file, &bytes, &plain)?),
+            format => Request::Post(wire::post(self, format, plain)?),
+        };
+        match retry_transient(async || request.send(client).await).await {
+            Ok(skipped) => Ok((format, skipped)),
+            Err(error) => Err(self.explain(error).context(format!("as {}", format.word()))),
+        }
+    }
+
+    fn explain(&self, error: CallError) -> anyhow::Error {
+        let old = matches!(&error, CallError::Refused { message, .. } if message.contains("too old") || message.contains("window"));
+        let error = anyhow::Error::from(error);
+        if old && !self.now {
+            error.context("the profile is too old for this server: use --now to store it as taken now")
+        } else {
+            error
+        }
+    }
+
+    fn request(&self, path: &Path, file: &Bytes, plain: &Bytes) -> anyhow::Result<PushRequest> {
+        let mut profile = Profile::decode(&plain[..]).context("this is not a pprof profile")?;
+        let file_name = path.file_name().unwrap_or_default().to_string_lossy();
+        let name = profile_name(plain, self.kind.as_deref().unwrap_or(&file_name))?;
+        let mut labels: Vec<(&str, &str)> = self.labels.iter().map(|(name, value)| (&**name, &**value)).collect();
+        if self.label(label_name::NAME).is_none() {
+            labels.push((label_name::NAME, &name));
+        }
+        let raw_profile = if self.now {
+            profile.time_nanos = SystemClock::shared().unix_nanos();
+            profile.encode_to_vec().into()
+        } else if is_usual(file) {
+            file.clone()
+        } else {
+            plain.clone()
+        };
+        Ok(PushRequest { series: vec![push::series(labels, raw_profile, Uuid::new_v4())] })
+    }
+}
+
+/// What is sent, as often as it takes.
+enum Request {
+    Push(PushRequest),
+    Post(wire::Post),
+}
+
+impl Request {
+    /// What the server left out, in sentences.
+    async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
+        match self {
+            Self::Push(request) => client.push(request).await.map(|()| Vec::new()),
+            Self::Post(post) => post.send(client).await,
+        }
+    }
+}
+
+fn recognised(file: &[u8]) -> anyhow::Result<Format> {
+    Format::of(file).map_err(|why| match why {
+        Unrecognised::Unknown | Unrecognised::Mixed { .. } => anyhow!("{why}: specify it with --format"),
+        why => why.into(),
+    })
+}
+
+/// A file for people.
+fn name(file: &Path) -> String {
+    if file == Path::new(STDIN) { "standard input".to_owned() } else { file.display().to_string() }
+}
+
+/// A file as it is, and unpacked.
+fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
+    let bytes = if file == Path::new(STDIN) { all_of(stdin().lock())? } else { all_of(std::fs::File::open(file)?)? };
+    let bytes = Bytes::from(bytes);
+    let plain = unpacked(&bytes, PROFILE_BYTES_MAX as usize)?;
+    Ok((bytes, plain))
+}
+
+fn all_of(input: impl Read) -> anyhow::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(PROFILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > PROFILE_BYTES_MAX {
+        bail!("the profile is larger than {PROFILE_BYTES_MAX} bytes");
+    }
+    Ok(bytes)
+}
+
+/// Is a pprof file plain, or packed as every reader of pprof knows it: by gzip, once?
+fn is_usual(file: &[u8]) -> bool {
+    let mut inner = [0; 4];
+    !is_packed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_packed(&inner))
+}
+
+/// The name that every way in gives it. Go writes mutex and block profiles alike: `said`, what its sender calls it, tells them apart.
+fn profile_name(plain: &[u8], said: &str) -> anyhow::Result<String> {
+    let (name, said) = (pprof_name(plain)?, said.to_ascii_lowercase());
+    Ok(match name.as_str() {
+        "mutex" if said.contains("block") && !said.contains("mutex") => "block".to_owned(),
+        "" => "profile".to_owned(),
+        _ => name,
+    })
+}
+
+fn progress(files: usize) -> ProgressBar {
+    if files < 2 {
+        return ProgressBar::hidden();
+    }
+    let style = ProgressStyle::with_template("{bar:40} {pos}/{len} {per_sec} {eta} left")
+        .unwrap_or_else(|_| ProgressStyle::default_bar());
+    ProgressBar::new(files as u64).with_style(style)
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_api::google::v1::ValueType;
+
+    use super::*;
+
+    fn of_types(types: &[&str]) -> Profile {
+        let string_table = std::iter::once("").chain(types.iter().copied()).map(str::to_owned).collect();
+        let sample_type = (1..=types.len() as i64).map(|r#type| ValueType { r#type, unit: 0 }).collect();
+        Profile { string_table, sample_type, ..Profile::default() }
+    }
+
+    #[test]
+    fn a_profile_is_named_after_its_types() {
+        for (types, name) in [
+            (&["samples", "cpu"][..], "process_cpu"),
+            (&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], "memory"),
+            (&["goroutine"], "goroutines"),
+            (&["contentions", "delay"], "mutex"),
+            (&["sample", "wall"], "wall"),
+            (&["bananas"], "bananas"),
+            (&[], "profile"),
+        ] {
+            assert_eq!(profile_name(&of_types(types).encode_to_vec(), "x.pb.gz").unwrap(), name, "{types:?}");
+        }
+    }
+
+    #[test]
+    fn go_block_profiles_are_told_by_their_name() {
+        let contentions = of_types(&["contentions", "delay"]).encode_to_vec();
+        for (said, name) in [
+            ("block.pb", "block"),
+            ("Block", "block"),
+            ("block_duration", "block"),
+            ("mutex", "mutex"),
+            ("mutex-block.pb", "mutex"),
+            ("-", "mutex"),
+        ] {
+            assert_eq!(profile_name(&contentions, said).unwrap(), name, "{said}");
+        }
+        assert_eq!(profile_name(&of_types(&["cpu"]).encode_to_vec(), "block.pb").unwrap(), "process_cpu");
+    }
+
+    #[test]
+    fn now_moves_the_profile_and_labels_are_kept() {
+        let push = |now| Push {
+            files: Vec::new(),
+            format: None,
+            kind: None,
+            sample_rate: 100,
+            labels: vec![("service_name".to_owned(), "a".to_owned())],
+            now,
+            dry_run: false,
+            target: Target::default(),
+        };
+        let file = Bytes::from(Profile { time_nanos: 7, ..of_types(&["cpu"]) }.encode_to_vec());
+        let sent = |now| push(now).request(Path::new("x"), &file, &file).unwrap().series.remove(0);
+        assert_eq!(sent(false).samples[0].raw_profile, file);
+        let labels = [("service_name", "a"), ("__name__", "process_cpu")];
+        assert_eq!(sent(false).labels, push::series(labels, Vec::new(), Uuid::nil()).labels);
+        let moved = Profile::decode(sent(true).samples[0].raw_profile.clone()).unwrap();
+        assert!(moved.time_nanos > 1_700_000_000_000_000_000);
+        assert_eq!(
+            push(false)
+                .request(Path::new("x"), &Bytes::new(), &Bytes::from_static(b"\x07text"))
+                .unwrap_err()
+                .to_string(),
+            "this is not a pprof profile"
+        );
+    }
+
+    #[test]
+    fn a_server_gets_what_it_can_unpack() {
+        let plain = Bytes::from(of_types(&["cpu"]).encode_to_vec());
+        let gzip = |file: &[u8]| Bytes::from(flamelake_testkit::profile::gzip(file, 1));
+        let once = gzip(&plain);
+        for (file, expected) in [(&plain, &plain), (&once, &once), (&gzip(&once), &plain)] {
+            assert_eq!(unpacked(file, 1000).unwrap(), plain);
+            let push = Push::of_now(Path::new("x"), "a", Target::default());
+            let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain).unwrap();
+            assert_eq!(request.series[0].samples[0].raw_profile, expected);
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! How a file that is no pprof goes over the wire: `POST /ingest` with what its format does not say in the query, or OTLP.
+
+use anyhow::{Context as _, bail};
+use bytes::Bytes;
+use flamelake_client::{CallError, Client};
+use flamelake_formats::{Format, is_kind, quoted_value};
+use prost::Message as _;
+use serde::Deserialize;
+use serde_json::Value;
+use url::form_urlencoded::Serializer;
+
+use super::Push;
+
+const OTLP_PATH: &str = "v1development/profiles";
+
+/// A body and where it goes.
+#[derive(Clone, Debug)]
+pub(super) struct Post {
+    path: String,
+    content_type: &'static str,
+    body: Bytes,
+    answer: Answer,
+}
+
+/// How the server answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Answer {
+    /// With nothing, if all is stored.
+    Ingested,
+    Protobuf,
+    Json,
+}
+
+/// What `/ingest` answers if it did not store everything.
+#[derive(Debug, Deserialize)]
+struct Ingested {
+    stored: u64,
+    skipped: Vec<String>,
+}
+
+/// `ExportProfilesServiceResponse`.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Exported {
+    #[prost(message, optional, tag = "1")]
+    partial_success: Option<PartialSuccess>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct PartialSuccess {
+    #[prost(int64, tag = "1")]
+    rejected_profiles: i64,
+    #[prost(string, tag = "2")]
+    error_message: String,
+}
+
+/// Prepares a body that has been unpacked.
+pub(super) fn post(push: &Push, format: Format, body: Bytes) -> anyhow::Result<Post> {
+    let (path, content_type, answer) = match format {
+        // It carries its own labels and times; who gives others sends it as any file.
+        Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", Answer::Protobuf),
+        Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", Answer::Json),
+        _ => (ingest(push, format)?, "application/octet-stream", Answer::Ingested),
+    };
+    Ok(Post { path, content_type, body, answer })
+}
+
+fn is_plain(push: &Push) -> bool {
+    push.labels.is_empty() && !push.now
+}
+
+/// The query of `/ingest`: the name is `service.kind{label=value,…}`.
+fn ingest(push: &Push, format: Format) -> anyhow::Result<String> {
+    let service = push.label("service_name").unwrap_or("unknown_service");
+    let kind = kind(push, format)?;
+    let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
+    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_kind(end));
+    // Of speedscope, an end like `.cpu` would say what the file measures.
+    let is_misleading = format == Format::Speedscope && kind.is_none() && ends_in_kind();
+    // Any text may be a label, not any text an application.
+    let is_name = service.chars().all(is_app) && !is_misleading;
+    let mut name = if is_name { service.to_owned() } else { "push".to_owned() };
+    if let Some(kind) = kind {
+        name = format!("{name}.{kind}");
+    }
+    let mut labels = Vec::new();
+    for (label, value) in &push.labels {
+        if label == "__name__" {
+            bail!(
+                "the label __name__ is only for pprof files: use --kind to specify what a {} file measures",
+                format.word()
+            );
+        }
+        labels.push(format!("{label}={}", quoted_value(value)));
+    }
+    let name = format!("{name}{{{}}}", labels.join(","));
+    let rate = push.sample_rate.to_string();
+    let mut query = Serializer::new(String::new());
+    query.append_pair("name", &name).append_pair("format", format.word()).append_pair("sampleRate", &rate);
+    query.append_pair("spyName", "flamelake-push");
+    if push.now {
+        query.append_pair("now", "true");
+    }
+    Ok(format!("ingest?{}", query.finish()))
+}
+
+/// What the name has to say is measured. Stacks alone do not tell, and are CPU time unless `--kind` is given. A speedscope file states its unit:
+/// there the server takes what is usual for that unit.
+fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
+    let given = push.kind.as_deref();
+    let kind = match format {
+        Format::Folded | Format::Lines | Format::Tree | Format::Trie => given.or(Some("cpu")),
+        Format::Speedscope => given,
+        _ => None,
+    };
+    if let Some(unknown) = kind.filter(|kind| !is_kind(kind)) {
+        bail!(
+            "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
+             another kind of docs/ingest.md",
+            format.word()
+        );
+    }
+    Ok(kind)
+}
+
+impl Post {
+    /// What the server left out, in sentences.
+    pub(super) async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
+        let answer = client.post_body(&self.path, self.content_type, self.body.clone()).await?;
+        let refused = |message| Err(CallError::Refused { code: "invalid_argument".to_owned(), message });
+        if self.answer == Answer::Ingested {
+            return match ingested(&answer).context("cannot read the server's response")? {
+                Ingested { stored: 0, skipped } => {
+                    refused(format!("the server stored nothing: {}", skipped.join("; ")))
+                }
+                Ingested { skipped, .. } => Ok(skipped),
+            };
+        }
+        match self.answer.rejected(answer).context("cannot read the server's response")? {
+            (0, _) => Ok(Vec::new()),
+            (profiles, why) => refused(format!("the server rejected {profiles} of its profiles: {why}")),
+        }
+    }
+}
+
+/// Servers that store everything answer nothing.
+fn ingested(answer: &[u8]) -> anyhow::Result<Ingested> {
+    if answer.is_empty() {
+        return Ok(Ingested { stored: 1, skipped: Vec::new() });
+    }
+    Ok(serde_json::from_slice(answer)?)
+}
+
+impl Answer {
+    /// How many profiles were not stored, and why.
+    fn rejected(self, answer: Bytes) -> anyhow::Result<(i64, String)> {
+        match self {
+            Self::Ingested => Ok((0, String::new())),
+            Self::Protobuf => {
+                let partial = Exported::decode(answer)?.partial_success.unwrap_or_default();
+                Ok((partial.rejected_profiles, partial.error_message))
+            }
+            Self::Json => {
+                let answer: Value = serde_json::from_slice(&answer)?;
+                let (profiles, why) =
+                    (&answer["partialSuccess"]["rejectedProfiles"], &answer["partialSuccess"]["errorMessage"]);
+                // 64-bit numbers are text in protobuf's JSON.
+                let profiles = profiles.as_i64().or_else(|| profiles.as_str()?.parse().ok()).unwrap_or_default();
+                Ok((profiles, why.as_str().unwrap_or_default().to_owned()))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::target::Target;
+
+    fn path(labels: &[(&str, &str)], format: Format) -> Result<String, String> {
+        let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let push = Push {
+            files: Vec::new(),
+            format: None,
+            kind: Some("wall".to_owned()),
+            sample_rate: 99,
+            labels,
+            now: false,
+            dry_run: false,
+            target: Target::default(),
+        };
+        post(&push, format, Bytes::new()).map(|post| post.path).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn what_a_format_does_not_say_stands_in_the_query() {
+        for (labels, format, wanted) in [
+            (&[("service_name", "a")][..], Format::Folded, "a.wall{service_name=a}&format=folded"),
+            (&[("service_name", "a"), ("k", "v w")], Format::Jfr, "a{service_name=a,k=v+w}&format=jfr"),
+            (&[("service_name", "ö")], Format::Trie, "push.wall{service_name=ö}&format=trie"),
+            (&[], Format::Speedscope, "unknown_service.wall{}&format=speedscope"),
+            (&[("service_name", "a")], Format::Otlp, "a{service_name=a}&format=otlp"),
+            (
+                &[("k", "b,c}"), ("l", " "), ("m", r#""\""#)],
+                Format::Jfr,
+                r#"unknown_service{k="b,c}",l=" ",m="\"\\\""}&format=jfr"#,
+            ),
+        ] {
+            let path = path(labels, format).unwrap();
+            let name: String = form(&path);
+            assert_eq!(name, format!("name={}&sampleRate=99&spyName=flamelake-push", wanted.replace('+', " ")));
+        }
+    }
+
+    fn form(path: &str) -> String {
+        let query = path.strip_prefix("ingest?").unwrap();
+        let pairs = url::form_urlencoded::parse(query.as_bytes()).map(|(key, value)| format!("{key}={value}"));
+        pairs.collect::<Vec<_>>().join("&")
+    }
+
+    #[test]
+    fn a_speedscope_file_says_itself_what_it_measures() {
+        for (service, format, wanted) in [
+            ("a", Format::Speedscope, "a{"),
+            ("a.cpu", Format::Speedscope, "push{"),
+            ("a.b", Format::Speedscope, "a.b{"),
+            ("a", Format::Folded, "a.cpu{"),
+            ("a.wall", Format::Folded, "a.wall.cpu{"),
+        ] {
+            let push = Push::of_now(Path::new("x"), service, Target::default());
+            let post = post(&push, format, Bytes::new()).unwrap();
+            let name = form(&post.path);
+            assert!(name.starts_with(&format!("name={wanted}")), "{service}: {name}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_said_is_refused() {
+        let told = path(&[("__name__", "x")], Format::Jfr).unwrap_err();
+        assert_eq!(told, "the label __name__ is only for pprof files: use --kind to specify what a jfr file measures");
+    }
+
+    #[test]
+    fn an_unknown_kind_is_no_cpu_time() {
+        let push = Push { kind: Some("heap".to_owned()), ..Push::of_now(Path::new("x"), "a", Target::default()) };
+        let error = post(&push, Format::Folded, Bytes::new()).unwrap_err().to_string();
+        assert!(error.starts_with("--kind \"heap\" is unknown: folded files measure cpu, wall"), "{error}");
+        assert!(post(&push, Format::Jfr, Bytes::new()).is_ok());
+    }
+
+    #[test]
+    fn what_is_left_out_is_told() {
+        let told = |answer: &str| ingested(answer.as_bytes()).map(|told| (told.stored, told.skipped)).ok();
+        assert_eq!(told(""), Some((1, Vec::new())));
+        assert_eq!(told(r#"{"stored":2,"skipped":["line 3"]}"#), Some((2, vec!["line 3".to_owned()])));
+        assert_eq!(told("<html>"), None);
+    }
+
+    #[test]
+    fn partial_success_is_told() {
+        let partial = PartialSuccess { rejected_profiles: 2, error_message: "old".to_owned() };
+        let protobuf = Exported { partial_success: Some(partial) }.encode_to_vec();
+        let json = br#"{"partialSuccess":{"rejectedProfiles":"2","errorMessage":"old"}}"#.to_vec();
+        for (answer, body) in [(Answer::Protobuf, protobuf), (Answer::Json, json)] {
+            assert_eq!(answer.rejected(body.into()).unwrap(), (2, "old".to_owned()));
+        }
+        for (answer, body) in [(Answer::Protobuf, ""), (Answer::Json, "{}"), (Answer::Ingested, "")] {
+            assert_eq!(answer.rejected(body.into()).unwrap().0, 0);
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! `flamelake query …`, and `top`, `flamegraph` and `callers` without it: types, labels, series, flame graphs, tops and pprof files.
+
+mod diff;
+mod files;
+mod names;
+mod series;
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use self::files::{go_pgo, pprof};
+use super::callers::Callers;
+use super::flamegraph::Flamegraph;
+use super::top::Top;
+use crate::arguments::against::Against;
+use crate::arguments::{Which, percent, rows};
+use crate::hints::{open_baseline, open_queries};
+use crate::output::functions;
+use crate::output::rows::Format;
+use crate::output::terminal::Screen;
+use crate::target::Target;
+use crate::time;
+use crate::view::View;
+
+#[derive(Debug, Args)]
+pub(crate) struct Query {
+    #[command(subcommand)]
+    question: Question,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// A question as a command of its own: `flamelake top`. Its exit code is 3 if nothing was found.
+#[derive(Debug, Args)]
+pub(crate) struct Direct<Q: Args> {
+    #[command(flatten)]
+    question: Q,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Question {
+    /// List the profile types that have data.
+    Types {
+        #[command(flatten)]
+        which: Which,
+    },
+    /// List the names of labels, or the values of one label.
+    Labels {
+        /// Label whose values are listed.
+        name: Option<String>,
+        #[command(flatten)]
+        which: Which,
+    },
+    /// Show totals over time.
+    Series {
+        #[command(flatten)]
+        which: Which,
+        /// Label to group by. Can be repeated, or hold several: pod,version
+        #[arg(long, short = 'g', value_name = "LABEL", value_delimiter = ',')]
+        group_by: Vec<String>,
+        /// Time between points, for example 1m. Default: a sixtieth of the range.
+        #[arg(long)]
+        step: Option<String>,
+        /// Maximum number of groups. Default: 20 in a table, all in JSON and CSV.
+        #[arg(long, short = 'n', alias = "limit", value_parser = rows)]
+        rows: Option<usize>,
+    },
+    /// Show a merged flame graph as text.
+    Flamegraph(Flamegraph),
+    /// Show the functions that cost most.
+    Top(Top),
+    /// Show the callers of a function, with its cost from each of them.
+    Callers(Callers),
+    /// List the services that run a function whose name contains TEXT.
+    Functions {
+        /// Part of the function's name. Case does not matter.
+        text: String,
+        #[command(flatten)]
+        which: Which,
+        /// Treat TEXT as a regular expression that must match the whole name.
+        #[arg(long)]
+        regex: bool,
+        /// Maximum number of functions.
+        #[arg(long, short = 'n', alias = "limit", default_value_t = 100, value_parser = rows)]
+        rows: usize,
+    },
+    /// Show the functions whose share of the total changed. By default, the range is compared with the one just before it.
+    Diff {
+        #[command(flatten)]
+        which: Which,
+        #[command(flatten)]
+        against: Against,
+        /// Maximum number of rows. Default: what fits on the terminal, 30 in a pipe, all in JSON and CSV.
+        #[arg(long, short = 'n', value_parser = rows)]
+        rows: Option<usize>,
+        /// End with exit code 4 if a function's own share grew by more than this number of percentage points: 2 or 2%.
+        #[arg(long, value_name = "PERCENT", value_parser = percent)]
+        fail_over: Option<f64>,
+    },
+    /// Write a merged CPU profile for go build -pgo, which uses default.pgo in the folder of the main package.
+    GoPgo {
+        #[command(flatten)]
+        which: Which,
+        /// File to write; - is standard output.
+        #[arg(long, short = 'o', default_value = "default.pgo")]
+        file: PathBuf,
+        /// Number of frames to keep of each stack, counted from the leaf.
+        #[arg(long, default_value_t = 5)]
+        keep_locations: u32,
+    },
+    /// Write a merged profile as a pprof file. It is compressed if its name ends with .gz.
+    Pprof {
+        #[command(flatten)]
+        which: Which,
+        /// File to write; - is standard output: go tool pprof <(flamelake query pprof shop -o -)
+        #[arg(long, short = 'o', default_value = "profile.pb.gz")]
+        file: PathBuf,
+    },
+}
+
+impl From<Top> for Question {
+    fn from(top: Top) -> Self {
+        Self::Top(top)
+    }
+}
+
+impl From<Flamegraph> for Question {
+    fn from(flamegraph: Flamegraph) -> Self {
+        Self::Flamegraph(flamegraph)
+    }
+}
+
+impl From<Callers> for Question {
+    fn from(callers: Callers) -> Self {
+        Self::Callers(callers)
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Selection {
+    /// Series to select: shop, pod=a or {service_name="x", namespace=~"a.*"}.
+    #[arg(long, short = 'q', global = true, default_value = "{}", value_name = "SELECTOR")]
+    query: String,
+    /// Profile type: cpu, memory, goroutines, or a part of the name that matches only one type of `flamelake query types`.
+    /// Default: CPU time.
+    #[arg(long = "type", short = 't', global = true, value_name = "TYPE")]
+    profile_type: Option<String>,
+    /// Start of the range: 2h, yesterday, 10:30, now-1h, 2026-11-22T15:00:00Z or Unix seconds.
+    #[arg(long, alias = "since", global = true, default_value = "now-1h", allow_hyphen_values = true)]
+    from: String,
+    /// End of the range, in the same formats.
+    #[arg(long, global = true, default_value = "now", allow_hyphen_values = true)]
+    until: String,
+    /// Output format. Has no effect on pprof files.
+    #[arg(long, global = true, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
+    output: Format,
+    /// End with exit code 3 if nothing was found.
+    #[arg(long, global = true)]
+    fail_if_empty: bool,
+}
+
+impl<Q: Args + Into<Question>> Direct<Q> {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let Self { question, mut selection, target } = self;
+        selection.fail_if_empty = true;
+        answer(question.into(), selection, &target, true).await
+    }
+}
+
+impl Query {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        answer(self.question, self.selection, &self.target, false).await
+    }
+}
+
+async fn answer(question: Question, selection: Selection, target: &Target, has_head: bool) -> anyhow::Result<()> {
+    let screen = Screen::of_stdout();
+    let Selection { query, profile_type, from, until, output: format, fail_if_empty } = selection;
+    let view = View { screen, format, fail_if_empty, has_head: has_head || screen.is_terminal };
+    let times = time::range("", &from, &until)?;
+    let ask = async |which: &Which| {
+        let query = which.selector(&query)?;
+        anyhow::Ok(open_queries(target.client()?, query, profile_type.clone(), times).await)
+    };
+    match question {
+        Question::Types { which } => {
+            let asked = ask(&which).await?;
+            names::list(&view, &asked, "profile_type", asked.profile_types().await?).await
+        }
+        Question::Labels { name: None, which } => {
+            let asked = ask(&which).await?;
+            names::list(&view, &asked, "label", asked.label_names().await?).await
+        }
+        Question::Labels { name: Some(name), which } => names::label_values(&view, &ask(&which).await?, &name).await,
+        Question::Series { which, group_by, step, rows } => {
+            series::show(&view, &ask(&which).await?, &group_by, step.as_deref(), rows).await
+        }
+        Question::Flamegraph(flamegraph) => flamegraph.show(&view, &ask(&flamegraph.which).await?).await,
+        Question::Top(top) => top.show(&view, &ask(&top.which).await?).await,
+        Question::Callers(callers) => callers.show(&view, &ask(&callers.which()).await?).await,
+        Question::Functions { text, which, regex, rows } => {
+            let asked = ask(&which).await?;
+            let found = asked.functions(&text, regex, rows).await?;
+            view.tell(&asked, &functions::rows(&found), || functions::table(&found, &screen, time::Zone::local())).await
+        }
+        Question::Diff { which, against, rows, fail_over } => {
+            let asked = ask(&which).await?;
+            let (query, times) = against.of(&asked.selector, asked.range)?;
+            diff::show(&view, &asked, &open_baseline(&asked, query, times).await, rows, fail_over).await
+        }
+        Question::GoPgo { which, file, keep_locations } => go_pgo(&ask(&which).await?, &file, keep_locations).await,
+        Question::Pprof { which, file } => pprof(&ask(&which).await?, &file).await,
+    }
+}

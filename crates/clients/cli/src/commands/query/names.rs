@@ -1,0 +1,34 @@
+//! `flamelake query types` and `flamelake query labels`: lists of names.
+
+use flamelake_client::query::QueryClient;
+use serde_json::json;
+
+use crate::hints::explain_missing_label;
+use crate::output::rows::Rows;
+use crate::view::View;
+
+pub(super) async fn list(
+    view: &View,
+    asked: &QueryClient,
+    column: &'static str,
+    names: Vec<String>,
+) -> anyhow::Result<()> {
+    let (rows, table) = rows_and_table(view, column, &names);
+    view.tell(asked, &rows, || table).await
+}
+
+pub(super) async fn label_values(view: &View, asked: &QueryClient, label: &str) -> anyhow::Result<()> {
+    let (rows, table) = rows_and_table(view, "value", &asked.label_values(label).await?);
+    view.print(&rows, || table)?;
+    match rows.is_empty() {
+        true if asked.label_names().await?.is_empty() => view.nothing(asked).await,
+        true => view.missing(explain_missing_label(asked, label).await),
+        false => Ok(()),
+    }
+}
+
+fn rows_and_table(view: &View, column: &'static str, names: &[String]) -> (Rows, String) {
+    let mut rows = Rows::new(&[column]);
+    names.iter().for_each(|name| rows.push(vec![json!(name)]));
+    (rows, names.iter().map(|name| format!("{}\n", view.screen.whole(name))).collect())
+}

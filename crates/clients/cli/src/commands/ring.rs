@@ -1,0 +1,44 @@
+//! `flamelake ring`: the members of the cluster as a table, and *forget*.
+
+use anyhow::Context as _;
+use clap::Args;
+
+use crate::output::ring::{Report, rows, table};
+use crate::output::rows::Format;
+use crate::output::terminal::print;
+use crate::target::Target;
+
+#[derive(Debug, Args)]
+pub(crate) struct Ring {
+    /// Remove a dead member. If it has a log, another member recovers the log first.
+    #[arg(long, value_name = "ID")]
+    forget: Option<String>,
+    /// With --forget: remove the member although its log was on its own disk and is lost. Profiles that it had acknowledged but not yet
+    /// written to blocks are then lost.
+    #[arg(long, requires = "forget")]
+    accept_loss: bool,
+    /// Output format.
+    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
+    output: Format,
+    /// The server's whole report, members among it.
+    #[arg(long, hide = true, conflicts_with = "output")]
+    json: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Ring {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let client = self.target.client()?;
+        if let Some(id) = &self.forget {
+            let accept_loss = self.accept_loss;
+            return print(&client.post_form("ring/forget", &format!("id={id}&accept_loss={accept_loss}")).await?);
+        }
+        let text = client.get_text("ring?format=json").await?;
+        if self.json {
+            return print(&(text + "\n"));
+        }
+        let report: Report = serde_json::from_str(&text).context("cannot read the server's response")?;
+        print(&rows(&report).text(self.output).unwrap_or_else(|| table(&report)))
+    }
+}

@@ -1,0 +1,210 @@
+//! DuckDB as it is installed: its shell, or the module of a Python. What is too old for the encodings of our blocks is not taken.
+
+use std::fs::File;
+use std::io::{BufReader, ErrorKind, IsTerminal as _, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus, Stdio};
+
+use anyhow::{Context as _, bail, ensure};
+use tempfile::NamedTempFile;
+use tokio::process::Child;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::cells;
+use crate::exit::Exit;
+use crate::output::rows::Format;
+use crate::state_folder::own_folder;
+
+/// Reads integers of BYTE_STREAM_SPLIT, which blocks have.
+const MAJOR_VERSION_MIN: u32 = 2;
+const SIGPIPE: i32 = 13;
+/// Runs the script and a statement with the module, or a prompt.
+const PYTHON: &str = include_str!("duckdb.py");
+
+/// How to run it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DuckDb {
+    /// `duckdb`
+    Shell(PathBuf),
+    /// `python3` with the module.
+    Python(PathBuf),
+}
+
+impl DuckDb {
+    /// The first one on `PATH` that is new enough; the error says how to get one.
+    pub fn find() -> anyhow::Result<Self> {
+        let mut old = Vec::new();
+        let shell = version(Command::new("duckdb").arg("--version"));
+        let python = || version(Command::new("python3").args(["-c", "import duckdb; print(duckdb.__version__)"]));
+        for (found, duckdb) in [(shell, Self::Shell("duckdb".into())), (python(), Self::Python("python3".into()))] {
+            match found {
+                Some(version) if major(&version).is_some_and(|major| major >= MAJOR_VERSION_MIN) => return Ok(duckdb),
+                Some(version) => old.push(format!("{} is {version}", duckdb.name())),
+                None => {}
+            }
+        }
+        let found = if old.is_empty() { "neither was found".to_owned() } else { old.join(", ") };
+        bail!(
+            "flamelake sql requires DuckDB {MAJOR_VERSION_MIN}.0 or later, as the program duckdb or as a module of python3 ({found}): \
+             pip install 'duckdb>={MAJOR_VERSION_MIN}', or see https://duckdb.org. flamelake sql --print prints the views for another DuckDB"
+        )
+    }
+
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Shell(_) => "duckdb",
+            Self::Python(_) => "duckdb of python3",
+        }
+    }
+
+    /// Prints the answer to a statement.
+    pub async fn run(&self, script: &str, statement: &str, output: Format) -> anyhow::Result<()> {
+        let file = written(script)?;
+        let mut command = match self {
+            Self::Shell(program) => {
+                let format = match output {
+                    Format::Table => "-box",
+                    Format::Json => "-json",
+                    Format::Csv => "-csv",
+                };
+                let mut command = Command::new(program);
+                command.arg("-init").arg(file.path()).args([format, "-bail", "-c", statement]);
+                command
+            }
+            Self::Python(program) => {
+                let format = match output {
+                    Format::Table => "table",
+                    Format::Json => "json",
+                    Format::Csv => "csv",
+                };
+                let mut command = Command::new(program);
+                command.args(["-c", PYTHON]).arg(file.path()).args([format, statement]);
+                command
+            }
+        };
+        command.stdin(Stdio::null());
+        let ended = match output {
+            Format::Csv => copied(command).await,
+            // DuckDB shows control characters itself.
+            Format::Table | Format::Json => ended(command, CtrlC::Ends).await,
+        };
+        let ended = ended.with_context(|| format!("run {}", self.name()))?;
+        // A reader that has seen enough (`| head`) is no failure.
+        let is_good = ended.success() || ended.signal() == Some(SIGPIPE);
+        ensure!(is_good, "{} could not run the statement ({ended})", self.name());
+        Ok(())
+    }
+
+    /// For a person.
+    pub async fn shell(&self, script: &str) -> anyhow::Result<()> {
+        let file = written(script)?;
+        let mut command = match self {
+            Self::Shell(program) => {
+                let mut command = Command::new(program);
+                command.arg("-init").arg(file.path());
+                command
+            }
+            Self::Python(program) => {
+                let mut command = Command::new(program);
+                command.args(["-c", PYTHON]).arg(file.path());
+                command
+            }
+        };
+        command.env("FLAMELAKE_SQL_HISTORY", history().unwrap_or_default());
+        // How a person left the shell is no failure.
+        ended(command, CtrlC::IsForTheProgram).await.with_context(|| format!("run {}", self.name()))?;
+        Ok(())
+    }
+}
+
+/// What the key does while a program runs: the terminal sends it to both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CtrlC {
+    Ends,
+    /// Its prompt drops a line or a statement.
+    IsForTheProgram,
+}
+
+/// Runs a program to its end, which comes with ours at the latest.
+async fn ended(command: Command, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> {
+    let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
+    wait(&mut running, ctrl_c).await
+}
+
+async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> {
+    let [mut interrupt, mut terminate, mut hangup] =
+        [signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?];
+    let number = loop {
+        tokio::select! {
+            ended = running.wait() => return Ok(ended?),
+            _ = interrupt.recv() => if ctrl_c == CtrlC::Ends { break SignalKind::interrupt() },
+            _ = terminate.recv() => break SignalKind::terminate(),
+            _ = hangup.recv() => break SignalKind::hangup(),
+        }
+    };
+    running.kill().await?;
+    bail!(Exit::Signal(number.as_raw_value().try_into().unwrap_or_default()))
+}
+
+/// Runs it with its cells made safe.
+async fn copied(mut command: Command) -> anyhow::Result<ExitStatus> {
+    command.stdout(Stdio::piped());
+    let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
+    let csv = File::from(running.stdout.take().context("its output is piped")?.into_owned_fd()?);
+    let copying = flamelake_runtime::spawn_blocking(move || {
+        let out = std::io::stdout();
+        let is_seen = out.is_terminal();
+        cells::copy(BufReader::new(csv), out.lock(), is_seen)
+    });
+    let ended = wait(&mut running, CtrlC::Ends).await?;
+    match copying.await? {
+        // The reader has seen enough (`| head`); the program learns it by itself.
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(ExitStatus::default()),
+        copied => Ok(copied.map(|()| ended)?),
+    }
+}
+
+/// Where the prompt keeps what was typed; DuckDB's own shell has its own place.
+fn history() -> Option<PathBuf> {
+    let folder = own_folder()?;
+    std::fs::create_dir_all(&folder).ok()?;
+    Some(folder.join("sql_history"))
+}
+
+/// In a file that only this user may read: it may hold credentials. Gone with the value.
+fn written(script: &str) -> anyhow::Result<NamedTempFile> {
+    let mut file =
+        tempfile::Builder::new().prefix("flamelake-").suffix(".sql").tempfile().context("a temporary file")?;
+    file.write_all(script.as_bytes()).context("write the views")?;
+    Ok(file)
+}
+
+/// What it says of itself; `None` if it cannot be run.
+fn version(command: &mut Command) -> Option<String> {
+    let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| text.split_whitespace().next().unwrap_or_default().to_owned())
+}
+
+/// `2` of `v2.0.1`.
+fn major(version: &str) -> Option<u32> {
+    version.trim_start_matches('v').split('.').next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_by_their_first_number() {
+        assert_eq!((major("v2.0.1"), major("1.5.6"), major("10.0"), major("dev")), (Some(2), Some(1), Some(10), None));
+    }
+
+    #[test]
+    fn what_cannot_be_run_has_no_version() {
+        assert_eq!(version(&mut Command::new("flamelake-no-such-program")), None);
+        assert_eq!(version(Command::new("sh").args(["-c", "exit 1"])), None);
+        assert_eq!(version(Command::new("sh").args(["-c", "echo v2.0.1 abc"])).as_deref(), Some("v2.0.1"));
+    }
+}

@@ -1,0 +1,31 @@
+//! `flamelake token`: draws a request token. Asks no server: whoever may write `auth.tokens-file` may give access.
+
+use anyhow::Error;
+use clap::Args;
+use flamelake_auth::{Rights, TenantScope, TokenGrant, draw};
+
+use crate::output::terminal::print;
+
+#[derive(Debug, Args)]
+pub(crate) struct Token {
+    /// Tenant that the token gives access to; `*` for all. Can be repeated.
+    #[arg(long = "for", required = true, value_name = "TENANT")]
+    tenants: Vec<String>,
+    /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
+    #[arg(long = "right", required = true, value_name = "RIGHT")]
+    rights: Vec<String>,
+    /// Who uses the token. Written at the end of the line as a note for people.
+    #[arg(long, default_value = "")]
+    name: String,
+}
+
+impl Token {
+    pub(crate) fn run(self) -> anyhow::Result<()> {
+        let grant = TokenGrant {
+            tenants: TenantScope::parse(&self.tenants.join(",")).map_err(Error::msg)?,
+            rights: Rights::parse(&self.rights.join(",")).map_err(Error::msg)?,
+        };
+        let drawn = draw(&grant, &self.name).map_err(Error::msg)?;
+        print(&format!("{}\n{}\n", drawn.token.expose(), drawn.line))
+    }
+}

@@ -1,0 +1,82 @@
+//! `flamelake watch`: the costliest functions of the last moments, drawn anew again and again, like `top`.
+
+use std::time::Duration;
+
+use clap::Args;
+use flamelake_client::UsageError;
+use flamelake_config::parse_duration;
+use flamelake_runtime::clock::SystemClock;
+
+use super::top::top_text;
+use crate::arguments::Which;
+use crate::hints::open_queries;
+use crate::output::terminal::{Screen, print_drawn, visible};
+use crate::target::Target;
+
+/// Cursor to the corner, and everything below it forgotten.
+const CLEAR: &str = "\x1b[H\x1b[J";
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake watch shop
+  flamelake watch shop -t memory --window 5m")]
+pub(crate) struct Watch {
+    #[command(flatten)]
+    which: Which,
+    /// Series to select: shop, pod=a or {service_name="x"}.
+    #[arg(long, short = 'q', default_value = "{}", value_name = "SELECTOR")]
+    query: String,
+    /// Profile type: cpu, memory, goroutines, or a part of the name that matches only one type. Default: CPU time.
+    #[arg(long = "type", short = 't', value_name = "TYPE")]
+    profile_type: Option<String>,
+    /// Length of the range shown, which ends now.
+    #[arg(long, default_value = "1m", value_parser = duration)]
+    window: Duration,
+    /// Time between updates.
+    #[arg(long, default_value = "5s", value_parser = duration)]
+    every: Duration,
+    /// Maximum number of rows. Default: what fits on the terminal, 30 in a pipe.
+    #[arg(long, short = 'n')]
+    rows: Option<usize>,
+    /// Sort by the cost including called functions, not by own cost.
+    #[arg(long)]
+    cumulative: bool,
+    /// End after this number of updates. Default: run until Ctrl-C.
+    #[arg(long, value_name = "N")]
+    times: Option<u64>,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Watch {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let clock = SystemClock::shared();
+        let (client, query) = (self.target.client()?, self.which.selector(&self.query)?);
+        let mut drawn = 0;
+        loop {
+            let now = clock.unix_nanos() / 1_000_000;
+            let start = now.saturating_sub(i64::try_from(self.window.as_millis()).unwrap_or(i64::MAX));
+            let asked = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
+            // A server that is away for a moment is no reason to end.
+            let text = top_text(&asked, self.rows, self.cumulative).await;
+            let screen = Screen::of_stdout();
+            let text = match text {
+                Err(error) if error.is::<UsageError>() => return Err(error),
+                Err(error) => visible(&format!("{error:#}\n")).into_owned(),
+                Ok(text) => text,
+            };
+            print_drawn(&if screen.has_cursor { format!("{CLEAR}{text}") } else { text })?;
+            drawn += 1;
+            if self.times.is_some_and(|times| drawn >= times) {
+                return Ok(());
+            }
+            clock.sleep(self.every).await;
+        }
+    }
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    parse_duration(text)
+        .filter(|duration| !duration.is_zero())
+        .ok_or_else(|| "write a duration such as 15s or 1m".to_owned())
+}

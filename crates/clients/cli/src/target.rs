@@ -1,0 +1,78 @@
+//! The flags that every command shares: which server to use, and with which tenant, token and certificates.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use clap::{Args, Parser};
+use flamelake_client::{Client, ClientOptions};
+use flamelake_config::{Secret, read_text};
+
+use crate::session;
+
+/// Which server, and as whom.
+#[derive(Clone, Debug, Default, Args)]
+#[command(next_help_heading = "Server")]
+pub(crate) struct Target {
+    /// Address of the server's public port.
+    #[arg(long, global = true, env = "FLAMELAKE_URL", default_value = "http://127.0.0.1:4040")]
+    pub(crate) url: String,
+    /// Tenant. Required if multi-tenancy is on.
+    #[arg(long, global = true, env = "FLAMELAKE_TENANT")]
+    pub(crate) tenant: Option<String>,
+    /// Request token. Required if the server has auth.tokens-file. Prefer the variable: other users can see command lines.
+    #[arg(long, global = true, env = "FLAMELAKE_TOKEN", hide_env_values = true, value_parser = secret)]
+    pub(crate) token: Option<Secret>,
+    /// File that contains the request token, for example a mounted secret.
+    #[arg(long, global = true, env = "FLAMELAKE_TOKEN_FILE", value_name = "FILE")]
+    pub(crate) token_file: Option<PathBuf>,
+    /// PEM file with the CA certificates that signed the server's certificate. Default: the CA certificates of this machine.
+    #[arg(long, global = true, env = "FLAMELAKE_TLS_CA", value_name = "FILE")]
+    pub(crate) tls_ca: Option<PathBuf>,
+    /// PEM file with a client certificate, if the server requires one. The private key is in the same file or in --tls-key.
+    #[arg(long, global = true, env = "FLAMELAKE_TLS_CERT", value_name = "FILE")]
+    pub(crate) tls_cert: Option<PathBuf>,
+    /// PEM file with the private key of --tls-cert.
+    #[arg(long, global = true, env = "FLAMELAKE_TLS_KEY", value_name = "FILE")]
+    pub(crate) tls_key: Option<PathBuf>,
+}
+
+pub(crate) fn secret(text: &str) -> Result<Secret, std::convert::Infallible> {
+    Ok(Secret::new(text))
+}
+
+/// What was given, or else what the file holds, without the line break at its end.
+pub(crate) fn given_or_read(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
+    let (None, Some(file)) = (&given, file) else { return Ok(given) };
+    let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
+    let text = text.trim_end_matches(['\r', '\n']);
+    ensure!(!text.is_empty(), "{flag} {}: the file is empty", file.display());
+    Ok(Some(Secret::new(text)))
+}
+
+impl Target {
+    pub(crate) fn client(&self) -> anyhow::Result<Client> {
+        let token = given_or_read(self.token.clone(), self.token_file.as_deref(), "--token-file")?;
+        let token = token.or_else(|| session::load(&self.url));
+        let Self { url, tenant, tls_ca, tls_cert, tls_key, .. } = self.clone();
+        Client::new(&ClientOptions { url, tenant, token, tls_ca, tls_cert, tls_key })
+    }
+}
+
+/// The flags that say which server it is, alone; the variables count too.
+#[derive(Debug, Parser)]
+pub(crate) struct ServerFlags {
+    #[command(flatten)]
+    target: Target,
+}
+
+impl ServerFlags {
+    pub(crate) fn client(flags: Vec<String>) -> anyhow::Result<Client> {
+        Self::try_parse_from(std::iter::once("flamelake".to_owned()).chain(flags))?.target.client()
+    }
+}
+
+/// Has a server write what a tenant pushed lately into blocks.
+pub async fn flush(url: &str, tenant: &str) -> anyhow::Result<()> {
+    let client = ServerFlags::client(vec![format!("--url={url}"), format!("--tenant={tenant}")])?;
+    client.post_form(&format!("ingester/flush?tenant={tenant}"), "").await.map(|_| ())
+}

@@ -1,0 +1,94 @@
+//! Answers of queries as a person or a program reads them, and what is said if there is nothing.
+
+use anyhow::{bail, ensure};
+use flamelake_analysis::call_tree::CallTree;
+use flamelake_analysis::type_name::{is_cpu_time, short};
+use flamelake_client::query::QueryClient;
+
+use crate::exit::Exit;
+use crate::hints::explain_empty;
+use crate::output::canvas::Canvas;
+use crate::output::rows::{Format, Rows};
+use crate::output::terminal::{Screen, print, print_drawn, remark};
+use crate::time::show_range;
+
+/// Rows and groups of tables in a pipe; a terminal gets what fits.
+const ROWS: usize = 30;
+/// How an answer is told.
+pub(crate) struct View {
+    pub(crate) screen: Screen,
+    pub(crate) format: Format,
+    pub(crate) fail_if_empty: bool,
+    /// A line that says of what and when the table is. Scripts that read the text of `flamelake query` find it as it was.
+    pub(crate) has_head: bool,
+}
+
+impl View {
+    /// Writes rows if a program reads, else the table.
+    pub(crate) async fn tell(
+        &self,
+        asked: &QueryClient,
+        rows: &Rows,
+        table: impl FnOnce() -> String,
+    ) -> anyhow::Result<()> {
+        self.print(rows, table)?;
+        if rows.is_empty() { self.nothing(asked).await } else { Ok(()) }
+    }
+
+    pub(crate) fn print(&self, rows: &Rows, table: impl FnOnce() -> String) -> anyhow::Result<()> {
+        match rows.text(self.format) {
+            Some(text) => print(&text),
+            None if rows.is_empty() => Ok(()),
+            None => print_drawn(&table()),
+        }
+    }
+
+    pub(crate) async fn nothing(&self, asked: &QueryClient) -> anyhow::Result<()> {
+        self.missing(explain_empty(asked).await)
+    }
+
+    /// Ends with an error if whoever asked wants one.
+    pub(crate) fn missing(&self, text: String) -> anyhow::Result<()> {
+        ensure!(!self.fail_if_empty, Exit::Empty(text));
+        remark(&format!("flamelake: {text}"));
+        Ok(())
+    }
+
+    /// The type that is meant; none if the selection has no profiles.
+    pub(crate) async fn profile_type(&self, asked: &QueryClient) -> anyhow::Result<Option<String>> {
+        let found = asked.profile_type().await?;
+        if found.is_none() && asked.all_profile_types().await?.is_empty() {
+            // There is not even something else.
+            bail!(Exit::Empty(explain_empty(asked).await));
+        }
+        Ok(found)
+    }
+
+    /// What is drawn, with its type.
+    pub(crate) async fn tree(&self, asked: &QueryClient) -> anyhow::Result<(CallTree, String)> {
+        let Some(profile_type) = self.profile_type(asked).await? else {
+            return Ok((CallTree::default(), String::new()));
+        };
+        Ok((asked.tree(&profile_type).await?, profile_type))
+    }
+
+    /// `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`
+    pub(crate) fn head(&self, asked: &QueryClient, profile_type: &str) -> String {
+        let text = format!("{} of {}, {}", short(profile_type), asked.selector, show_range(asked.range));
+        self.screen.name(&text, 0).into_owned()
+    }
+
+    pub(crate) fn with_head(&self, asked: &QueryClient, profile_type: &str, table: &str) -> String {
+        if self.has_head { self.head(asked, profile_type) + "\n" + table } else { table.to_owned() }
+    }
+
+    pub(crate) fn canvas<'a>(&self, asked: &QueryClient, profile_type: &str, unit: &'a str) -> Canvas<'a> {
+        let [start, end] = asked.range;
+        Canvas { screen: self.screen, unit, cpu_ms: is_cpu_time(profile_type).then_some(end - start) }
+    }
+
+    /// As many as were asked for, else as many as fit.
+    pub(crate) fn rows(&self, given: Option<usize>, other_lines: usize) -> usize {
+        given.or_else(|| self.screen.rows(other_lines)).unwrap_or(ROWS)
+    }
+}
