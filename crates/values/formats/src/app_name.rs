@@ -1,25 +1,25 @@
-//! The query parameter `name`: `app.name{key=value,key2=value2}` (docs/compatibility/ingest.md#post-ingest).
+//! Parses the query parameter `name`: `app.name{key=value,key2=value2}` (docs/compatibility/ingest.md#post-ingest).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use flamelake_model::label_name;
 
-/// A parsed name.
+/// An application name with its labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AppName {
-    /// What stands before the braces.
+    /// The part before the braces.
     pub app: String,
-    /// What stands within; the last of a name wins.
+    /// The labels inside the braces. If a name is repeated, the last value wins.
     pub labels: BTreeMap<String, String>,
 }
 
 impl AppName {
-    /// The error is a text for the caller.
+    /// Parses a name. The error is a message for the client.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (app, labels) = text.split_once('{').map_or((text, ""), |(app, labels)| (app, labels));
         let mut name = Self { app: checked_app(app.trim())?.to_owned(), labels: BTreeMap::new() };
-        // What follows the closing brace is not looked at; without one the last label is kept all the same.
+        // Text after the closing brace is ignored. If the brace is missing, the last label is still kept.
         let mut rest = Some(labels);
         while let Some(labels) = rest {
             let end = labels.find(['=', ',', '}']).unwrap_or(labels.len());
@@ -37,7 +37,7 @@ impl AppName {
     }
 }
 
-/// A value up to its comma or the closing brace, and what follows. It may be quoted, as selectors have it: `{pod="a,b"}`.
+/// Reads a value up to the next comma or closing brace, and returns it with the rest. It may be quoted as in selectors: `{pod="a,b"}`.
 fn value(text: &str) -> (String, &str) {
     quoted(text.trim_start()).unwrap_or_else(|| {
         let (value, rest) = text.split_at(text.find([',', '}']).unwrap_or(text.len()));
@@ -45,7 +45,7 @@ fn value(text: &str) -> (String, &str) {
     })
 }
 
-/// `None`: quotes that are part of a value.
+/// Reads a quoted value. `None` unless the quotes enclose the whole value; other quotes are literal characters.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let inner = text.strip_prefix('"')?;
     let (mut value, mut chars) = (String::new(), inner.char_indices().peekable());
@@ -60,7 +60,7 @@ fn quoted(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// A value as it stands in a name: in quotes where it would end early, or lose its own.
+/// Formats a label value for use in a name. Adds quotes if the parser would otherwise end it early, or strip its quotes or spaces.
 pub fn quoted_value(value: &str) -> Cow<'_, str> {
     if !value.contains([',', '}']) && !value.starts_with('"') && value.trim() == value {
         return Cow::Borrowed(value);
@@ -88,7 +88,7 @@ fn checked_label(name: &str) -> Result<&str, String> {
     }
 }
 
-/// A hostile name must not make the answer huge.
+/// Truncates a name, so that a hostile one cannot inflate the error response.
 fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(256)]
 }
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(parse(r#"a{b="c", d = "e,f}" ,g=h}"#), Ok(r#"a {"b": "c", "d": "e,f}", "g": "h"}"#.to_owned()));
         assert_eq!(parse(r#"a{b="say \"x\" \\ C:\temp"}"#), Ok(r#"a {"b": "say \"x\" \\ C:\\temp"}"#.to_owned()));
         assert_eq!(parse(r#"a{b="",c="d"#), Ok(r#"a {"b": "", "c": "\"d"}"#.to_owned()));
-        // Quotes within a value are its own.
+        // Quotes that do not enclose the whole value are literal.
         assert_eq!(parse(r#"a{b=5"x,c="d"e}"#), Ok(r#"a {"b": "5\"x", "c": "\"d\"e"}"#.to_owned()));
     }
 

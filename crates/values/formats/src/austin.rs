@@ -1,43 +1,44 @@
-//! Austin (a sampler of Python): folded stacks whose header says what is measured. Times are microseconds, memory is bytes.
+//! Decodes the output of Austin, a Python sampler: folded stacks with a header that states what was measured. Times are in microseconds,
+//! memory in bytes.
 
 use flamelake_pprof::DecodeError;
 
 use crate::folded::split;
 use crate::skipped::Skipped;
-use crate::stacks::{Place, ROOT, Stacks};
+use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text::{lines, short};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, Decoded, Refused, Source};
 
 const NS_PER_US: i64 = 1000;
 
-/// What the metrics at the end of a line are.
+/// The meaning of the numbers at the end of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
     Wall,
     Cpu,
     Memory,
-    /// Time, whether the thread was idle, memory: `12,0,4096`.
+    /// Time, an idle flag and memory: `12,0,4096`.
     Full,
 }
 
-/// Does the text begin with Austin's header?
-pub(crate) fn is_it(text: &str) -> bool {
+/// Whether the text begins with Austin's header.
+pub(crate) fn is_recognised(text: &str) -> bool {
     lines(text)
         .map(|(_, line)| line)
         .take_while(|line| line.starts_with('#'))
         .any(|line| meta(line, "austin").is_some())
 }
 
-/// `# key: value`.
+/// The value of a header line `# key: value`.
 fn meta<'a>(line: &'a str, key: &str) -> Option<&'a str> {
     line.strip_prefix('#')?.trim_start().strip_prefix(key)?.strip_prefix(':').map(str::trim)
 }
 
-/// A series for each thing that is measured.
+/// Decodes one series per measured quantity.
 pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Result<Decoded, Refused> {
-    let said = |key| lines(text).find_map(|(_, line)| meta(line, key));
-    let mode = match said("mode").unwrap_or("wall") {
+    let header_value = |key| lines(text).find_map(|(_, line)| meta(line, key));
+    let mode = match header_value("mode").unwrap_or("wall") {
         "wall" => Mode::Wall,
         "cpu" => Mode::Cpu,
         "memory" => Mode::Memory,
@@ -47,19 +48,19 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
             return Err(Refused::malformed(text));
         }
     };
-    let interval_us = said("interval").and_then(|interval| interval.parse().ok()).unwrap_or(0_i64);
+    let interval_us = header_value("interval").and_then(|interval| interval.parse().ok()).unwrap_or(0_i64);
     let mut skipped = Skipped::default();
     let mut freed = 0_usize;
     let new = || Stacks::new(limits, text.len());
     let (mut wall, mut cpu, mut memory) = (new(), new(), new());
     for (at, line) in lines(text).filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
         let Some((stack, metrics)) = split(line) else {
-            skipped.line(at);
+            skipped.add_line(at);
             continue;
         };
         let Some((time, is_idle, bytes)) = read(mode, metrics) else {
             if text.ends_with(line) {
-                skipped.line(at);
+                skipped.add_line(at);
                 continue;
             }
             let metrics = short(metrics);
@@ -71,9 +72,9 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         freed += usize::from(bytes < 0);
     }
     if freed > 0 {
-        skipped.tell(format!("memory that was freed is left out ({freed} samples)"));
+        skipped.report(format!("memory that was freed is left out ({freed} samples)"));
     }
-    let (service, _) = TextType::said(&source.app.app);
+    let (service, _) = TextType::split_suffix(&source.app.app);
     let mut series = Vec::new();
     for (kind, stacks, per_value) in [("wall", wall, NS_PER_US), ("cpu", cpu, NS_PER_US), ("alloc_space", memory, 1)] {
         let kind = TextType::of_suffix(kind)?;
@@ -84,7 +85,7 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
     Ok(Decoded { series, skipped: skipped.messages() })
 }
 
-/// Frames are `file:function:line`, below the process and the thread.
+/// Adds a stack. Its first two entries are the process and the thread, and the others have the form `file:function:line`.
 fn add(stacks: &mut Stacks, stack: &str, value: i64) -> Result<(), DecodeError> {
     if value <= 0 {
         return Ok(());
@@ -92,17 +93,17 @@ fn add(stacks: &mut Stacks, stack: &str, value: i64) -> Result<(), DecodeError> 
     let mut node = ROOT;
     for frame in stack.split(';') {
         let mut parts = frame.rsplitn(3, ':');
-        let place = match (parts.next().and_then(|line| line.parse().ok()), parts.next(), parts.next()) {
-            (Some(line), Some(function), Some(file)) => Place { function, file, start_line: 0, line },
-            _ => Place { function: frame, ..Place::default() },
+        let position = match (parts.next().and_then(|line| line.parse().ok()), parts.next(), parts.next()) {
+            (Some(line), Some(function), Some(file)) => SourcePosition { function, file, start_line: 0, line },
+            _ => SourcePosition { function: frame, ..SourcePosition::default() },
         };
-        let number = stacks.frame_at(place)?;
+        let number = stacks.frame_at(position)?;
         node = stacks.child_of(node, number)?;
     }
     stacks.add(node, value)
 }
 
-/// Time, idle or not, memory.
+/// Parses the metrics of a line into time, idle flag and memory.
 fn read(mode: Mode, metrics: &str) -> Option<(i64, bool, i64)> {
     match mode {
         Mode::Wall | Mode::Cpu => Some((metrics.parse().ok()?, false, 0)),
@@ -119,14 +120,14 @@ fn read(mode: Mode, metrics: &str) -> Option<(i64, bool, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shown::shown;
+    use crate::shown::render;
     use crate::tests::{limits, source};
 
     fn seen(mode: &str, lines: &str) -> String {
         let text = format!("# austin: 3.6.0\n# interval: 100\n# mode: {mode}\n\n{lines}\n# duration: 1500\n");
-        assert!(is_it(&text));
+        assert!(is_recognised(&text));
         series(&text, &source("shop.cpu"), limits())
-            .map_or_else(|refused| refused.to_string(), |one| shown(&one.series))
+            .map_or_else(|refused| refused.to_string(), |one| render(&one.series))
     }
 
     #[test]
@@ -146,6 +147,6 @@ mod tests {
     fn other_metrics_are_refused() {
         assert!(seen("wall", "P1;T1;a.py:main:10 1,0,2").starts_with("line 5: \"1,0,2\" is not what Austin writes"));
         assert!(seen("gc", "P1 1").starts_with("unknown mode \"gc\" of Austin"));
-        assert!(!is_it("# made by austin: 1\nmain 3\n") && !is_it("main 3\n# austin: 3\n"));
+        assert!(!is_recognised("# made by austin: 1\nmain 3\n") && !is_recognised("main 3\n# austin: 3\n"));
     }
 }

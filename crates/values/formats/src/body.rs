@@ -1,4 +1,4 @@
-//! A body becomes series: unpacked, taken out of its form, and read as what its sender says it is or as what it turns out to be.
+//! Turns a request body into series: extracts it from a multipart form, decompresses it, and decodes it in the stated or detected format.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ use crate::detect::{Unrecognised, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
 use crate::text_type::TextType;
-use crate::unpack::{is_rarely_packed, unpacked};
+use crate::unpack::{is_zstd_or_lz4, unpacked};
 use crate::{
     DecodeLimits, Decoded, Format, PushSeries, Refused, Source, austin, cpuprofile, flamebearer, folded, jfr,
     multipart, perf_script, pprof, speedscope, stackprof, tree,
@@ -19,7 +19,8 @@ use crate::{
 
 const FORM: &str = "multipart/form-data";
 
-/// What a request says its body is: the parameter `format`, or a type of content of older clients. `None`: nothing, or nothing known.
+/// The format that a request states, in the parameter `format` or, for older clients, in the content type. `None` if it states no known
+/// format.
 pub fn stated_format(format: &str, content_type: &str) -> Option<Format> {
     match (Format::of_word(format), content_type) {
         (Some(format), _) => Some(format),
@@ -29,15 +30,15 @@ pub fn stated_format(format: &str, content_type: &str) -> Option<Format> {
     }
 }
 
-/// What stands beside a profile in a form.
+/// The parts of a form that accompany the profile.
 #[derive(Clone, Copy, Debug, Default)]
-struct Beside<'a> {
+struct Attachments<'a> {
     sample_types: Option<&'a pprof::SampleTypes>,
-    /// Of a recording's samples.
+    /// The labels snapshot for the samples of a JFR recording.
     labels: Option<&'a [u8]>,
 }
 
-/// Reads a body. `stated` counts as long as the body is that; what is plainly something else is read as what it is.
+/// Decodes a request body in the `stated` format. A body that is unmistakably in another format is decoded in that one.
 ///
 /// # Errors
 /// See [`Refused`].
@@ -49,9 +50,9 @@ pub fn decode(
     limits: DecodeLimits,
 ) -> Result<Decoded, Refused> {
     let mut decoded = if content_type.contains(FORM) {
-        of_form(body, content_type, stated, source, limits)?
+        decode_form(body, content_type, stated, source, limits)?
     } else {
-        of_file(body, stated, Beside::default(), source, limits)?
+        decode_file(body, stated, Attachments::default(), source, limits)?
     };
     if decoded.series.is_empty() && decoded.skipped.is_empty() && !body.is_empty() {
         decoded.skipped.push("the profile holds no samples".to_owned());
@@ -60,11 +61,12 @@ pub fn decode(
 }
 
 const NO_RECORDING: &str = "the form has no file named jfr";
-/// Files that stand beside a profile.
-const BESIDE: [&str; 3] = ["sample_type_config", "labels", "prev_profile"];
+/// Names of the form parts that are never the profile itself.
+const ATTACHMENT_NAMES: [&str; 3] = ["sample_type_config", "labels", "prev_profile"];
 
-/// As SDKs send it: `profile` with `sample_type_config`, or `jfr` with `labels`. People give one file any name, or no file name.
-fn of_form(
+/// Decodes a multipart form. SDKs send `profile` with `sample_type_config`, or `jfr` with `labels`. A manual upload may use any part name,
+/// or omit the file name.
+fn decode_form(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
@@ -82,18 +84,24 @@ fn of_form(
         let labels = file("labels").filter(|labels| !labels.is_empty());
         let mut inflater = Inflater::default();
         let labels = labels.map(|labels| inflater.run(labels, limits.bytes_max)).transpose()?;
-        return of_file(recording, Some(Format::Jfr), Beside { labels, ..Beside::default() }, source, limits);
+        return decode_file(
+            recording,
+            Some(Format::Jfr),
+            Attachments { labels, ..Attachments::default() },
+            source,
+            limits,
+        );
     }
     let types = file("sample_type_config").map(|json| pprof::sample_types(json)).transpose()?;
-    let beside = Beside { sample_types: types.as_ref(), ..Beside::default() };
+    let attachments = Attachments { sample_types: types.as_ref(), ..Attachments::default() };
     if let Some(profile) = file("profile") {
         return match stated {
             Some(Format::Jfr) => Err(Refused::malformed(NO_RECORDING)),
-            _ => of_file(profile, Some(stated.unwrap_or(Format::Pprof)), beside, source, limits),
+            _ => decode_file(profile, Some(stated.unwrap_or(Format::Pprof)), attachments, source, limits),
         };
     }
     match only_profile(&parts) {
-        Some(profile) => of_file(profile, stated, beside, source, limits),
+        Some(profile) => decode_file(profile, stated, attachments, source, limits),
         None if stated == Some(Format::Jfr) => Err(Refused::malformed(NO_RECORDING)),
         None => {
             Ok(Decoded { series: Vec::new(), skipped: vec!["the form has no file named profile or jfr".to_owned()] })
@@ -101,50 +109,52 @@ fn of_form(
     }
 }
 
-/// What can be nothing but the profile of a form, if its name does not say so.
+/// Finds the profile in a form that does not follow the SDKs' conventions. `None` unless exactly one part could be the profile.
 fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
-    // A text without counts in a file of another name may be anything.
+    // Under an unknown part name, text without counts is too ambiguous to accept.
     let is_stacks = |text: &[u8]| !is_text(text) || Format::of(text).is_ok_and(|format| format != Format::Lines);
     let is_profile = |part: &&multipart::Part| match part.name.as_str() {
         "profile" | "jfr" => !part.content.is_empty(),
-        name => part.is_file && !BESIDE.contains(&name) && !part.content.is_empty() && is_stacks(&part.content),
+        name => {
+            part.is_file && !ATTACHMENT_NAMES.contains(&name) && !part.content.is_empty() && is_stacks(&part.content)
+        }
     };
     let mut profiles = parts.iter().filter(is_profile);
     let first = profiles.next()?;
     profiles.next().is_none().then_some(&first.content)
 }
 
-fn of_file(
+fn decode_file(
     body: &Bytes,
     stated: Option<Format>,
-    beside: Beside<'_>,
+    attachments: Attachments<'_>,
     source: &Source,
     limits: DecodeLimits,
 ) -> Result<Decoded, Refused> {
-    let read = |format, body: &Bytes| read(format, body, beside, source, limits);
-    if stated == Some(Format::Pprof) && !is_rarely_packed(body) {
-        // It is unpacked where it is read, within the bound of a profile.
+    let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
+    if stated == Some(Format::Pprof) && !is_zstd_or_lz4(body) {
+        // The pprof decoder handles gzip itself, under the size limit of a profile.
         return read(Format::Pprof, body).or_else(|refused| match unpacked(body, limits.body_bytes_max) {
-            Ok(plain) => otherwise(Format::Pprof, &plain, refused, read),
+            Ok(plain) => fall_back(Format::Pprof, &plain, refused, read),
             Err(_) => Err(refused),
         });
     }
     let plain = unpacked(body, limits.body_bytes_max)?;
     match stated {
-        Some(format @ (Format::Folded | Format::Lines)) => read(of_text(format, &plain)?, &plain),
-        Some(format) => read(format, &plain).or_else(|refused| otherwise(format, &plain, refused, read)),
+        Some(format @ (Format::Folded | Format::Lines)) => read(text_format(format, &plain)?, &plain),
+        Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
         None => match Format::of(&plain) {
             Ok(format) => read(format, &plain),
             Err(Unrecognised::Empty) => Ok(Decoded::default()),
-            // Whoever says nothing means folded stacks, whose decoder tells the line.
+            // Text without a stated format defaults to folded stacks, whose decoder reports the offending line.
             Err(Unrecognised::Unknown) if is_text(&plain) => read(Format::Folded, &plain),
             Err(unrecognised) => Err(Refused::malformed(unrecognised.to_string())),
         },
     }
 }
 
-/// A body that is not what its sender says: only what cannot be mistaken counts instead.
-fn otherwise(
+/// Handles a body that is malformed in its stated format. Tries the detected format instead, but only if the detection is certain.
+fn fall_back(
     stated: Format,
     plain: &Bytes,
     refused: Refused,
@@ -160,8 +170,9 @@ fn otherwise(
     }
 }
 
-/// Any text is stacks, so other formats are looked for first.
-fn of_text(stated: Format, plain: &[u8]) -> Result<Format, Refused> {
+/// Checks whether a body that is stated to be folded stacks or lines has another format. This must come first, because any text parses as
+/// stacks.
+fn text_format(stated: Format, plain: &[u8]) -> Result<Format, Refused> {
     if plain.is_empty() {
         return Ok(stated);
     }
@@ -176,31 +187,33 @@ fn of_text(stated: Format, plain: &[u8]) -> Result<Format, Refused> {
 fn read(
     format: Format,
     body: &Bytes,
-    beside: Beside<'_>,
+    attachments: Attachments<'_>,
     source: &Source,
     limits: DecodeLimits,
 ) -> Result<Decoded, Refused> {
     let text = || -> Cow<'_, str> { text(body) };
     match format {
         Format::Pprof => {
-            Ok(pprof::series(body, beside.sample_types, source, limits)?.into_iter().collect::<Vec<_>>().into())
+            Ok(pprof::series(body, attachments.sample_types, source, limits)?.into_iter().collect::<Vec<_>>().into())
         }
-        Format::Jfr => jfr::series(body, beside.labels, source, limits).map(|decoded| identified(decoded, body)),
+        Format::Jfr => {
+            jfr::series(body, attachments.labels, source, limits).map(|decoded| with_recording_id(decoded, body))
+        }
         Format::Speedscope => speedscope::series(body, source, limits).map(Decoded::from),
         Format::CpuProfile => cpuprofile::series(body, source, limits).map(Decoded::from),
         Format::Stackprof => stackprof::series(body, source, limits).map(Decoded::from),
         Format::Flamebearer => flamebearer::series(&text(), source, limits).map(Decoded::from),
         Format::PerfScript => perf_script::series(&text(), source, limits),
-        Format::Tree => of_stacks(tree::tree(body, limits)?, 1, source).map(Decoded::from),
-        Format::Trie => of_stacks(tree::trie(body, limits)?, 1, source).map(Decoded::from),
-        Format::Lines => of_stacks(folded::each_line(&text(), limits)?, 1, source).map(Decoded::from),
+        Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source).map(Decoded::from),
+        Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source).map(Decoded::from),
+        Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source).map(Decoded::from),
         Format::Folded => {
             let text = text();
-            if austin::is_it(&text) {
+            if austin::is_recognised(&text) {
                 return austin::series(&text, source, limits);
             }
             let folded::Folded { stacks, per_count, skipped } = folded::groups(&text, limits)?;
-            Ok(Decoded { series: of_stacks(stacks, per_count, source)?, skipped: skipped.messages() })
+            Ok(Decoded { series: stacks_to_series(stacks, per_count, source)?, skipped: skipped.messages() })
         }
         Format::Otlp | Format::OtlpJson => {
             Err(Refused::Otlp { plain: body.clone(), is_json: format == Format::OtlpJson })
@@ -208,17 +221,18 @@ fn read(
     }
 }
 
-/// Two idle processes can have equal samples, but never the same recording: it tells a repeated push from another process.
-fn identified(mut decoded: Decoded, recording: &[u8]) -> Decoded {
+/// Uses a hash of the whole recording as the profile id. Two idle processes can have equal samples but never equal recordings, so this
+/// distinguishes a retry from another process.
+fn with_recording_id(mut decoded: Decoded, recording: &[u8]) -> Decoded {
     let id = ProfileId(xxh3_128(recording).to_be_bytes()).to_string();
     decoded.series.iter_mut().flat_map(|series| &mut series.profiles).for_each(|profile| profile.id.clone_from(&id));
     decoded
 }
 
-/// Stacks say neither what was counted nor how often: the name and the query do.
-fn of_stacks(stacks: Stacks, per_count: i64, source: &Source) -> Result<Vec<PushSeries>, Refused> {
+/// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
+fn stacks_to_series(stacks: Stacks, per_count: i64, source: &Source) -> Result<Vec<PushSeries>, Refused> {
     let (service, kind) = TextType::of(&source.app.app);
-    // A profile of one span belongs to an older protocol; nothing asks for it.
+    // Per-span profiles belong to an older protocol and no query reads them, so drop them.
     if source.app.labels.get("profile_id").is_some_and(|id| !id.is_empty()) {
         return Ok(Vec::new());
     }

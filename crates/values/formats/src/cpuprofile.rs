@@ -1,7 +1,8 @@
-//! `.cpuprofile`: what V8 writes for Chrome, Node and Deno, and Bun after it. A tree of calls, and which node of it each sample met.
+//! Decodes `.cpuprofile` files, which V8 writes for Chrome, Node and Deno, and which Bun imitates. They hold a call tree and the node that
+//! each sample hit.
 //!
-//! V8 samples in wall-clock time and names what is not JavaScript: `(program)`, `(garbage collector)` and `(idle)` are functions here too, so
-//! that the total is the time that was recorded. A `.heapprofile` is the same tree with the bytes that each function holds.
+//! V8 samples wall-clock time and uses pseudo-functions outside JavaScript: `(program)`, `(garbage collector)` and `(idle)`. They are kept
+//! as functions, so that the total equals the recorded time. A `.heapprofile` is the same tree with the live bytes of each function.
 
 mod nested;
 mod times;
@@ -14,14 +15,14 @@ use flamelake_pprof::DecodeError;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 
-use crate::json::{self, Integer, IntegerVisitor, Number, Text, Whole};
-use crate::stacks::{Place, ROOT, Stacks};
+use crate::json::{self, Integer, IntegerVisitor, Number, Rounder, Text};
+use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, PushSeries, Refused, Source};
 
-/// JSON may be so much larger than the pprof that is made of it.
+/// The JSON may be this many times larger than the size limit of the resulting pprof.
 const BODY_PER_PROFILE_MAX: usize = 16;
-/// How often V8 samples if nobody says another interval, in microseconds.
+/// V8's default sampling interval, in microseconds.
 const INTERVAL_US: f64 = 1000.0;
 const NS_PER_US: f64 = 1000.0;
 
@@ -33,11 +34,11 @@ struct File<'a> {
     start_time: Option<Number>,
     end_time: Option<Number>,
     samples: Option<Vec<SampledNode>>,
-    /// Microseconds since the sample before, the first since the start.
+    /// Microseconds since the previous sample. The first delta counts from the start.
     time_deltas: Option<Vec<Number>>,
-    /// Microseconds, in old files in place of deltas.
+    /// Sample times in microseconds. Old files have these instead of deltas.
     timestamps: Option<Vec<Number>>,
-    /// The answer of the protocol's `Profiler.stop`, saved whole.
+    /// Set if the file is the complete response of the DevTools method `Profiler.stop`.
     #[serde(borrow)]
     profile: Option<Box<File<'a>>>,
 }
@@ -53,9 +54,9 @@ struct Node<'a> {
     self_size: Option<Number>,
     children: Option<Vec<Integer<i64>>>,
     parent: Option<Integer<i64>>,
-    /// The parent's place in the list, where [`nested`] made it.
+    /// Index of the parent in the node list. Only [`nested`] writes this field.
     above: Option<usize>,
-    // In old files a node is its own call frame, and lines count from 1.
+    // Old files put the call frame's fields directly in the node, and count lines from 1.
     #[serde(borrow)]
     function_name: Text<'a>,
     #[serde(borrow)]
@@ -70,11 +71,11 @@ struct CallFrame<'a> {
     function_name: Text<'a>,
     #[serde(borrow)]
     url: Text<'a>,
-    /// Of the function's start, from 0; -1 = unknown.
+    /// First line of the function, counted from 0; -1 = unknown.
     line_number: Option<Number>,
 }
 
-/// The node that a sample met. Those of heap profiles are objects, whose sizes the nodes have as well.
+/// The id of the node that a sample hit. Samples of heap profiles are objects, which are ignored because the nodes carry the same sizes.
 #[derive(Clone, Copy, Debug, Default)]
 struct SampledNode(i64);
 
@@ -116,24 +117,24 @@ impl<'de> Visitor<'de> for SampledNodeVisitor {
 }
 
 impl Node<'_> {
-    fn place(&self) -> Place<'_> {
+    fn position(&self) -> SourcePosition<'_> {
         let (function, file, line) = match &self.call_frame {
             Some(frame) => (&frame.function_name, &frame.url, frame.line_number.map_or(0.0, |line| line.0 + 1.0)),
             None => (&self.function_name, &self.url, self.line_number.unwrap_or_default().0),
         };
         let function = if function.0.is_empty() { "(anonymous)" } else { &function.0 };
         let line = (line as i64).max(0);
-        Place { function, file: &file.0, start_line: line, line }
+        SourcePosition { function, file: &file.0, start_line: line, line }
     }
 }
 
-/// One series, of wall-clock time or of memory.
+/// Decodes one series, of wall-clock time or of memory.
 pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
     let text = json::text(body);
-    let flat = nested::flat(&text).map_err(not_cpuprofile)?;
+    let flat = nested::flatten(&text).map_err(not_cpuprofile)?;
     let mut file: File<'_> = serde_json::from_str(flat.as_deref().unwrap_or(&text)).map_err(not_cpuprofile)?;
     if let Some(inner) = file.profile.take() {
         file = *inner;
@@ -141,26 +142,26 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     if file.nodes.is_empty() {
         return Err(not_cpuprofile("it has no nodes"));
     }
-    // Old files tell the start and the end in seconds.
+    // Old files give the start and end in seconds rather than microseconds.
     let second = if flat.is_some() { 1e6 } else { 1.0 };
     let (start, end) = (file.start_time.map(|at| at.0 * second), file.end_time.map(|at| at.0 * second));
     let is_heap = file.nodes.iter().any(|node| node.self_size.is_some());
     let values = match file.samples.as_deref() {
         _ if is_heap => file.nodes.iter().map(|node| node.self_size.unwrap_or_default().0).collect(),
-        Some(samples) if !samples.is_empty() => of_samples(&file, samples, start, end)?,
-        _ => of_hits(&file.nodes, start, end),
+        Some(samples) if !samples.is_empty() => values_from_samples(&file, samples, start, end)?,
+        _ => values_from_hits(&file.nodes, start, end),
     };
     let (kind, per_value) = if is_heap { ("inuse_space", 1.0) } else { ("wall", NS_PER_US) };
     let mut stacks = Stacks::new(limits, body.len());
     let nodes = Tree::of(&file.nodes)?.nodes(&file.nodes, &mut stacks)?;
-    let mut whole = Whole::default();
+    let mut rounder = Rounder::default();
     for (mut node, value) in nodes.into_iter().zip(values).filter(|(_, value)| *value > 0.0) {
         if node == ROOT {
             node = stacks.child(ROOT, b"(root)")?;
         }
-        stacks.add(node, whole.of(value * per_value))?;
+        stacks.add(node, rounder.round(value * per_value))?;
     }
-    let (service, _) = TextType::said(&source.app.app);
+    let (service, _) = TextType::split_suffix(&source.app.app);
     let kind = TextType::of_suffix(kind)?;
     let (mut head, _) = kind.head(source, Some((INTERVAL_US * NS_PER_US) as i64));
     if let Some(start_ns) = start.map(|start| (start * NS_PER_US) as i64) {
@@ -176,8 +177,8 @@ fn not_cpuprofile(error: impl fmt::Display) -> Refused {
     Refused::malformed(format!("not a .cpuprofile file: {error}"))
 }
 
-/// Microseconds of each node, by the samples that met it.
-fn of_samples(
+/// Microseconds per node, summed over the samples that hit it.
+fn values_from_samples(
     file: &File<'_>,
     samples: &[SampledNode],
     start: Option<f64>,
@@ -186,8 +187,8 @@ fn of_samples(
     let known: HashMap<i64, usize> = file.nodes.iter().enumerate().map(|(at, node)| (node.id.0, at)).collect();
     let list = |times: &Option<Vec<Number>>| times.as_deref().filter(|times| !times.is_empty()).map(<[Number]>::to_vec);
     let lengths = match (list(&file.time_deltas), list(&file.timestamps)) {
-        (Some(deltas), _) => times::of_deltas(&deltas, samples.len(), start.zip(end)),
-        (None, Some(moments)) => times::of_moments(&moments, samples.len()),
+        (Some(deltas), _) => times::from_deltas(&deltas, samples.len(), start.zip(end)),
+        (None, Some(moments)) => times::from_timestamps(&moments, samples.len()),
         (None, None) => times::even(samples.len(), start.zip(end)),
     };
     let lengths = lengths.map_err(not_cpuprofile)?;
@@ -201,8 +202,8 @@ fn of_samples(
     Ok(values)
 }
 
-/// Microseconds of each node, where only hits were counted.
-fn of_hits(nodes: &[Node<'_>], start: Option<f64>, end: Option<f64>) -> Vec<f64> {
+/// Microseconds per node, for files that have only hit counts.
+fn values_from_hits(nodes: &[Node<'_>], start: Option<f64>, end: Option<f64>) -> Vec<f64> {
     let hits = |node: &Node<'_>| node.hit_count.map_or(0.0, |hits| hits.0.max(0.0));
     let all: f64 = nodes.iter().map(hits).sum();
     let recorded = start.zip(end).map(|(start, end)| end - start).filter(|length| *length > 0.0);
@@ -210,7 +211,7 @@ fn of_hits(nodes: &[Node<'_>], start: Option<f64>, end: Option<f64>) -> Vec<f64>
     nodes.iter().map(|node| if all > 0.0 { hits(node) * interval } else { 0.0 }).collect()
 }
 
-/// The parent of each node of the list.
+/// The parent index of each node in the file.
 struct Tree {
     parents: Vec<Option<usize>>,
 }
@@ -233,34 +234,34 @@ impl Tree {
         Ok(Self { parents })
     }
 
-    /// The nodes of the stacks. The root of the tree is no function.
+    /// Inserts the tree into `stacks` and returns the stack node of each file node. The root is skipped, because it is not a function.
     fn nodes(&self, nodes: &[Node<'_>], stacks: &mut Stacks) -> Result<Vec<u32>, Refused> {
-        let mut made: Vec<Option<u32>> = vec![None; nodes.len()];
-        let mut way = Vec::new();
+        let mut inserted: Vec<Option<u32>> = vec![None; nodes.len()];
+        let mut path = Vec::new();
         for at in 0..nodes.len() {
             let mut above = ROOT;
             let mut next = Some(at);
             while let Some(at) = next {
-                if let Some(node) = made[at] {
+                if let Some(node) = inserted[at] {
                     above = node;
                     break;
                 }
-                if way.len() > nodes.len() {
+                if path.len() > nodes.len() {
                     return Err(not_cpuprofile("a node is below itself"));
                 }
-                way.push(at);
+                path.push(at);
                 next = self.parents[at];
             }
-            while let Some(at) = way.pop() {
-                let is_root = self.parents[at].is_none() && nodes[at].place().function == "(root)";
+            while let Some(at) = path.pop() {
+                let is_root = self.parents[at].is_none() && nodes[at].position().function == "(root)";
                 if !is_root {
-                    let frame = stacks.frame_at(nodes[at].place())?;
+                    let frame = stacks.frame_at(nodes[at].position())?;
                     above = stacks.child_of(above, frame)?;
                 }
-                made[at] = Some(above);
+                inserted[at] = Some(above);
             }
         }
-        Ok(made.into_iter().map(|node| node.unwrap_or(ROOT)).collect())
+        Ok(inserted.into_iter().map(|node| node.unwrap_or(ROOT)).collect())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Flamebearer documents (version 1, `single`): flame graphs as the legacy routes answer them and people keep them.
+//! Decodes flamebearer documents (version 1, format `single`): the JSON flame graphs that the legacy routes return and users save.
 
 use flamelake_pprof::ProfileHead;
 use serde::Deserialize;
@@ -17,7 +17,7 @@ struct Document {
     flamebearer: Bars,
     #[serde(default)]
     metadata: Metadata,
-    /// Of documents that a server answered: of other shapes in other releases.
+    /// Present in server responses. It is untyped because its shape differs between releases.
     #[serde(default)]
     timeline: serde_json::Value,
 }
@@ -25,7 +25,7 @@ struct Document {
 #[derive(Deserialize)]
 struct Bars {
     names: Vec<String>,
-    /// Quadruples: offset from the end of the bar before, total, self, name.
+    /// Four numbers per bar: offset from the end of the previous bar, total, self value, and name index.
     levels: Vec<Vec<i64>>,
 }
 
@@ -35,11 +35,11 @@ struct Metadata {
     format: String,
     units: String,
     name: String,
-    /// Values of the unit `samples` are this part of a second.
+    /// Samples per second, for the unit `samples`.
     sample_rate: i64,
 }
 
-/// One series, of the type that the document names.
+/// Decodes one series, of the type that the document names.
 pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
     let document: Document = serde_json::from_str(text)
         .map_err(|error| Refused::malformed(format!("the flamebearer document is not valid: {error}")))?;
@@ -48,7 +48,7 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         return Err(Refused::malformed("the flamebearer document is not of version 1 and format single"));
     }
     let mut stacks = Stacks::new(limits, text.len());
-    if !fill(&mut stacks, &document.flamebearer)? {
+    if !add_bars(&mut stacks, &document.flamebearer)? {
         return Err(Refused::malformed("the flamebearer document's levels are damaged"));
     }
     let is_time = metadata.units == "samples" && metadata.sample_rate > 0;
@@ -59,9 +59,9 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         other => short(other),
     };
     let kind = if metadata.name.is_empty() { "samples" } else { short(&metadata.name) };
-    let (service, said) = TextType::said(&source.app.app);
-    let own = TextType::of_suffix(kind).ok().or(said);
-    let (time_nanos, duration_nanos) = source.time_of(taken(&document.timeline), limits);
+    let (service, stated) = TextType::split_suffix(&source.app.app);
+    let own = TextType::of_suffix(kind).ok().or(stated);
+    let (time_nanos, duration_nanos) = source.time_of(time_range(&document.timeline), limits);
     let head = ProfileHead {
         sample_types: vec![(kind.to_owned(), unit.to_owned())],
         time_nanos,
@@ -74,23 +74,23 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
     Ok(tables.map(|tables| source.series_of_app(service, name, &[], tables)).into_iter().collect())
 }
 
-/// First moment and last of a timeline, which has a value for each of its steps; 0 = not said.
-fn taken(timeline: &serde_json::Value) -> (i64, i64) {
+/// Start and end of a timeline in nanoseconds; 0 = unknown. The timeline has one value per step.
+fn time_range(timeline: &serde_json::Value) -> (i64, i64) {
     let seconds = |key: &str| timeline[key].as_i64().unwrap_or_default();
     let steps = timeline["samples"].as_array().map_or(0, Vec::len) as i64;
     let start = seconds("startTime").saturating_mul(SECOND_NS);
     (start, start.saturating_add(seconds("durationDelta").saturating_mul(steps).saturating_mul(SECOND_NS)))
 }
 
-/// A bar of the level above: where it lies, and its node.
+/// A bar's horizontal extent and its node in the stacks.
 struct Bar {
     start: i64,
     end: i64,
     node: u32,
 }
 
-/// Do the levels fit together?
-fn fill(stacks: &mut Stacks, bars: &Bars) -> Result<bool, Refused> {
+/// Adds the bars to `stacks`. Returns false if the levels are inconsistent.
+fn add_bars(stacks: &mut Stacks, bars: &Bars) -> Result<bool, Refused> {
     let mut parents: Vec<Bar> = Vec::new();
     for (depth, level) in bars.levels.iter().enumerate() {
         let (quadruples, rest) = level.as_chunks();
@@ -105,7 +105,7 @@ fn fill(stacks: &mut Stacks, bars: &Bars) -> Result<bool, Refused> {
             let Some(((name, start), end)) = name.zip(start).zip(end) else { return Ok(false) };
             x = end;
             let mut node = ROOT;
-            // The first level is the total.
+            // The first level is the total, which is not a stack frame.
             if depth > 0 {
                 while parents.get(parent).is_some_and(|one| one.end < end || one.end <= start) {
                     parent += 1;
@@ -125,7 +125,7 @@ fn fill(stacks: &mut Stacks, bars: &Bars) -> Result<bool, Refused> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shown::shown;
+    use crate::shown::render;
     use crate::tests::{limits, source};
 
     const DOCUMENT: &str = r#"{"version":1,"flamebearer":{"names":["total","main","work","idle"],
@@ -133,7 +133,7 @@ mod tests {
         "metadata":{"format":"single","sampleRate":100,"units":"samples","name":"cpu"}}"#;
 
     fn seen(document: &str) -> Result<String, String> {
-        series(document, &source("s"), limits()).map(|series| shown(&series)).map_err(|refused| refused.to_string())
+        series(document, &source("s"), limits()).map(|series| render(&series)).map_err(|refused| refused.to_string())
     }
 
     #[test]

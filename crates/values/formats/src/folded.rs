@@ -1,4 +1,5 @@
-//! Text of stacks: `groups` (folded, collapsed), lines `a;b;c 3`, and `lines`, where each line is a stack that counts one.
+//! Decodes the two text formats of stacks. In `groups` (also called folded or collapsed), a line is `a;b;c 3`. In `lines`, each line is a
+//! stack that counts once.
 
 use std::borrow::Cow;
 
@@ -7,30 +8,30 @@ use crate::stacks::{NO_STACK, Stacks};
 use crate::text::{lines, short};
 use crate::{DecodeLimits, Refused};
 
-/// A line of `lines` may be this long.
+/// Maximum length of a line in the format `lines`.
 const LINE_BYTES_MAX: usize = 64 << 10;
-/// Counts with decimals are kept in millionths.
+/// Fractional counts are stored as millionths.
 const MILLION: i64 = 1_000_000;
 
-/// What a text holds.
+/// The result of parsing folded stacks.
 #[derive(Debug)]
 pub(crate) struct Folded {
     pub(crate) stacks: Stacks,
-    /// Values of the stacks for a count of one.
+    /// The stored value of a count of 1. It is [`MILLION`] if the file has fractional counts, and otherwise 1.
     pub(crate) per_count: i64,
     pub(crate) skipped: Skipped,
 }
 
-/// `<stack> <count>` a line; the count is what stands behind the last blank.
+/// Parses lines of `<stack> <count>`. The count is the text after the last space or tab.
 pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<Folded, Refused> {
     match read(text, limits, 1)? {
         Some(folded) => Ok(folded),
-        // Few files have decimals, so that nobody else pays for them.
+        // Fractional counts are rare, so only files that have them pay for a second pass.
         None => read(text, limits, MILLION)?.ok_or_else(|| Refused::malformed("a count is too exact")),
     }
 }
 
-/// `None`: a count has decimals, and `per_count` has no room for them.
+/// Returns `None` at the first fractional count if `per_count` is 1.
 fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folded>, Refused> {
     let mut folded = Folded { stacks: Stacks::new(limits, text.len()), per_count, skipped: Skipped::default() };
     let (mut counted, mut twice, mut negative) = (0_usize, 0_usize, 0_usize);
@@ -41,26 +42,26 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         }
         let (stack, count) = match split(line) {
             Some(parts) => parts,
-            // Samplers write a count alone where they met a thread without a stack.
+            // Samplers write a bare count for a thread without a stack.
             None if Count::of(line).is_some() => (NO_STACK, line),
             None => {
-                folded.skipped.line(at);
+                folded.skipped.add_line(at);
                 continue;
             }
         };
         let value = match Count::of(count) {
             Some(Count::Whole(value)) => value.saturating_mul(per_count),
             Some(Count::Decimal(_)) if per_count == 1 => return Ok(None),
-            // Out of range saturates.
+            // The cast saturates.
             Some(Count::Decimal(value)) => (value * per_count as f64).round() as i64,
-            None if (is_cut(text, line) && !is_number_led(count))
+            None if (is_truncated(text, line) && !starts_like_number(count))
                 || is_remark(stack, count)
                 || (counted == 0 && folded.skipped.lines == 0 && is_heading(stack, count)) =>
             {
-                folded.skipped.line(at);
+                folded.skipped.add_line(at);
                 continue;
             }
-            None => return Err(Refused::malformed(format!("line {at}: {}", no_count(count)))),
+            None => return Err(Refused::malformed(format!("line {at}: {}", bad_count_message(count)))),
         };
         counted += 1;
         twice += usize::from(ends_in_count(stack));
@@ -75,12 +76,12 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         return Err(Refused::malformed("no line ends in a count; stacks that count one each have the format lines"));
     }
     if negative > 0 {
-        folded.skipped.tell(format!("{negative} negative counts were left out"));
+        folded.skipped.report(format!("{negative} negative counts were left out"));
     }
     Ok(Some(folded))
 }
 
-/// A stack a line; blank lines are skipped.
+/// Parses one stack per line, skipping blank lines and comments.
 pub(crate) fn each_line(text: &str, limits: DecodeLimits) -> Result<Stacks, Refused> {
     let mut stacks = Stacks::new(limits, text.len());
     for (at, line) in lines(text) {
@@ -94,7 +95,8 @@ pub(crate) fn each_line(text: &str, limits: DecodeLimits) -> Result<Stacks, Refu
     Ok(stacks)
 }
 
-/// A remark of a tool or a person. Ruby has frames that start with `#<`, and any frame may start a stack of several.
+/// Whether a line is a comment. Ruby frames that start with `#<` are not, and neither is a stack of several frames whose first starts with
+/// `#`.
 pub(crate) fn is_comment(line: &str) -> bool {
     let Some(rest) = line.strip_prefix('#') else { return false };
     match rest.as_bytes().first() {
@@ -104,14 +106,14 @@ pub(crate) fn is_comment(line: &str) -> bool {
     }
 }
 
-/// A stack and what stands behind the last blank.
+/// Splits a line at the last whitespace into stack and count.
 pub(crate) fn split(line: &str) -> Option<(&str, &str)> {
     let start = memchr::memrchr2(b' ', b'\t', line.as_bytes()).map_or(0, |blank| blank + 1);
     let (mut stack, mut count) = line.split_at(start);
     if !count.is_ascii() {
-        // Pages and word processors have blanks of their own, which come along when text is copied.
+        // Text that was copied from a web page or word processor may contain Unicode spaces.
         count = count.trim_end();
-        let frame = count.trim_end_matches(|c: char| is_of_number(c) || c.is_whitespace());
+        let frame = count.trim_end_matches(|c: char| is_number_char(c) || c.is_whitespace());
         if count[frame.len()..].starts_with(char::is_whitespace) {
             (stack, count) = (&line[..start + frame.len()], count[frame.len()..].trim_start());
         }
@@ -120,11 +122,11 @@ pub(crate) fn split(line: &str) -> Option<(&str, &str)> {
     (!stack.is_empty()).then_some((stack, count))
 }
 
-fn is_of_number(c: char) -> bool {
+fn is_number_char(c: char) -> bool {
     c.is_ascii_digit() || matches!(c, ',' | '.' | '\'' | '\u{2019}' | '_')
 }
 
-/// A count as tools write it.
+/// A parsed count, which may be fractional.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Count {
     Whole(i64),
@@ -136,7 +138,7 @@ impl Count {
         if let Ok(whole) = text.parse() {
             return Some(Self::Whole(whole));
         }
-        // awk writes large sums as 1e+09; `inf` and `nan` are names.
+        // awk writes large sums as 1e+09. `inf` and `nan` parse as floats too, but here they are names.
         let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte));
         let value = text.parse::<f64>().ok().filter(|value| is_number && value.is_finite())?;
         let is_whole = value.fract() == 0.0 && value.abs() < i64::MAX as f64;
@@ -144,25 +146,25 @@ impl Count {
     }
 }
 
-/// Does a word want to be a count? `1,300` does, and is refused when it is read.
+/// Whether a word looks intended as a count. `1,300` does, although the decoder rejects it.
 pub(crate) fn looks_like_count(word: &str) -> bool {
-    is_number_led(word) && word.chars().all(|c| is_of_number(c) || c.is_whitespace() || "eE+-".contains(c))
+    starts_like_number(word) && word.chars().all(|c| is_number_char(c) || c.is_whitespace() || "eE+-".contains(c))
 }
 
-/// Does a word begin as a number, such as `5ms`, `12%` and `.5`?
-pub(crate) fn is_number_led(word: &str) -> bool {
+/// Whether a word starts like a number, as `5ms`, `12%` and `.5` do.
+pub(crate) fn starts_like_number(word: &str) -> bool {
     let word = word.strip_prefix(['+', '-']).unwrap_or(word);
     word.strip_prefix('.').unwrap_or(word).starts_with(|c: char| c.is_ascii_digit())
 }
 
-/// Does a line end in a number behind what parts the cells of a table?
+/// Whether a line ends in a cell separator followed by a number, as in CSV.
 pub(crate) fn ends_in_cell(line: &str) -> bool {
     let line = line.strip_suffix('"').unwrap_or(line);
     let cells = line.trim_end_matches(|c: char| c.is_ascii_digit());
     cells.len() < line.len() && cells.strip_suffix('"').unwrap_or(cells).ends_with([',', ';', '|'])
 }
 
-/// Spreadsheets and data frames put a cell with spaces or commas in quotes.
+/// Removes the quotes that spreadsheets and data frames put around a cell with spaces or commas.
 fn unquoted(stack: &str) -> Cow<'_, str> {
     let inner = stack.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     match inner.filter(|inner| !inner.replace("\"\"", "").contains('"')) {
@@ -171,35 +173,35 @@ fn unquoted(stack: &str) -> Cow<'_, str> {
     }
 }
 
-/// Is the last word of a stack a count as well?
+/// Whether the last word of the stack is a count too.
 fn ends_in_count(stack: &str) -> bool {
     stack.ends_with(|c: char| c.is_ascii_digit()) && split(stack).is_some_and(|(_, word)| Count::of(word).is_some())
 }
 
-/// Whoever wrote the file was stopped within this line: it is the last one, and does not end.
-fn is_cut(text: &str, line: &str) -> bool {
+/// Whether the file was truncated in this line: it is the last one and has no line ending.
+fn is_truncated(text: &str, line: &str) -> bool {
     text.ends_with(line) && line.contains(';')
 }
 
-/// A warning or a heading that got into the file: several words, none of them a number at the end.
+/// Whether a line is a stray warning or heading: several words, of which the last is not a number.
 fn is_remark(stack: &str, last: &str) -> bool {
-    !stack.contains(';') && stack.contains([' ', '\t']) && !is_number_led(last)
+    !stack.contains(';') && stack.contains([' ', '\t']) && !starts_like_number(last)
 }
 
-/// The first line of a table that was copied: `stack count`.
+/// Whether a line could be the header of a copied table, such as `stack count`.
 fn is_heading(stack: &str, last: &str) -> bool {
-    !stack.contains(';') && !last.contains(';') && !stack.ends_with(',') && !is_number_led(last)
+    !stack.contains(';') && !last.contains(';') && !stack.ends_with(',') && !starts_like_number(last)
 }
 
-/// Does a line begin with a count, as `uniq -c` writes it?
+/// Whether a line starts with a count, as in the output of `uniq -c`.
 pub(crate) fn begins_with_count(line: &str) -> bool {
     let stack = line.trim_start_matches(|c: char| c.is_ascii_digit());
     stack.len() < line.len() && stack.starts_with([' ', '\t']) && !stack.trim().is_empty()
 }
 
-fn no_count(text: &str) -> String {
+fn bad_count_message(text: &str) -> String {
     let is_grouped =
-        text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(|c| is_of_number(c) || c.is_whitespace());
+        text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(|c| is_number_char(c) || c.is_whitespace());
     let advice = if is_grouped {
         "write it without separators, decimals behind a point"
     } else {
@@ -213,7 +215,7 @@ mod tests {
     use super::*;
     use crate::tests::limits;
 
-    /// Sum of the counts, and what was left out.
+    /// The sum of the counts, and the messages about skipped lines.
     fn sum(text: &str) -> Result<(f64, Vec<String>), String> {
         let folded = groups(text, limits()).map_err(|refused| refused.to_string())?;
         Ok((folded.stacks.sum() as f64 / folded.per_count as f64, folded.skipped.messages()))

@@ -1,29 +1,29 @@
-//! The formats by name. How a file shows which it has is in `detect`.
+//! The supported formats and their names. `detect` recognises them from a file's content.
 
-/// Formats of profiles.
+/// A supported profile format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// One message, gzip or plain.
+    /// A pprof message, gzip or plain.
     Pprof,
     /// A recording of the Java Flight Recorder.
     Jfr,
-    /// Folded stacks: lines `main;work 3`. Austin's header says more.
+    /// Folded stacks, with lines such as `main;work 3`. This includes Austin's variant with a header.
     Folded,
-    /// A stack a line, each counted once.
+    /// One stack per line, each counted once.
     Lines,
-    /// Nodes are frames.
+    /// A binary prefix tree whose nodes are stack frames.
     Tree,
-    /// Nodes are bytes of folded stacks.
+    /// A binary prefix tree over the bytes of folded stacks.
     Trie,
     /// Speedscope's JSON.
     Speedscope,
-    /// What V8 writes for Chrome, Node and Deno.
+    /// The `.cpuprofile` files that V8 writes for Chrome, Node and Deno.
     CpuProfile,
-    /// JSON of Ruby's stackprof.
+    /// The JSON output of Ruby's stackprof.
     Stackprof,
-    /// The text of `perf script`.
+    /// The text output of `perf script`.
     PerfScript,
-    /// A flame graph as JSON, as ad hoc profiles are downloaded.
+    /// A flame graph as JSON, the format in which ad hoc profiles are downloaded.
     Flamebearer,
     /// OTLP profiles, protobuf.
     Otlp,
@@ -32,7 +32,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// All of them.
+    /// All formats.
     pub const ALL: [Self; 13] = [
         Self::Pprof,
         Self::Jfr,
@@ -49,7 +49,7 @@ impl Format {
         Self::OtlpJson,
     ];
 
-    /// The word for it, as in the parameter `format` and the flag `--format`.
+    /// The format's name in the parameter `format` and the flag `--format`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Pprof => "pprof",
@@ -68,7 +68,7 @@ impl Format {
         }
     }
 
-    /// The format of a word; `groups` and `collapsed` are other names of folded stacks.
+    /// Looks up a format by name. `groups` and `collapsed` are aliases of `folded`.
     pub fn of_word(word: &str) -> Option<Self> {
         match word {
             "groups" | "collapsed" => Some(Self::Folded),
@@ -76,7 +76,7 @@ impl Format {
         }
     }
 
-    /// Can nothing else look like it? Short bodies of any kind may pass for trees or lines.
+    /// Whether detecting this format is reliable. A short body of any kind can pass for a tree, a trie or lines.
     pub(crate) fn is_certain(self) -> bool {
         !matches!(self, Self::Lines | Self::Tree | Self::Trie)
     }

@@ -1,8 +1,7 @@
-//! Java Flight Recorder: chunks of events with the description of their own classes (docs/compatibility/ingest.md#post-ingest).
+//! Decodes Java Flight Recorder (JFR) recordings: self-describing chunks of events (docs/compatibility/ingest.md#post-ingest).
 //!
-//! A parser of our own: it reads by the metadata of the file, keeps what profiles need, and every read, recursion and table is bounded
-//! by the bytes that are there. The recording decides: units, intervals and times are those that it states, and the query of the
-//! request only fills gaps.
+//! The parser is driven by the file's metadata and keeps only what profiles need. Every read, recursion and table is bounded by the size of
+//! the input. Units, intervals and times come from the recording, and the request's parameters only fill gaps.
 
 mod chunk;
 mod events;
@@ -22,14 +21,15 @@ pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;
 
-use crate::jfr::chunk::{Chunk, Frame};
+use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::broken;
 use crate::{DecodeLimits, Decoded, Refused, Source};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
-/// A series for each kind of profile that the recording holds; `labels` is the part of this name. What is not finished is left out, and told.
+/// Decodes one series per kind of profile in the recording. `labels` is the form part of that name. An unfinished tail is skipped and
+/// reported.
 pub(crate) fn series(
     body: &[u8],
     labels: Option<&[u8]>,
@@ -44,24 +44,24 @@ pub(crate) fn series(
     let (mut rest, mut time_ns, mut unfinished) = (body, None, 0);
     while !rest.is_empty() {
         let before = rest.len();
-        let Some(frame) = Frame::split(&mut rest)? else {
+        let Some(raw) = RawChunk::split(&mut rest)? else {
             unfinished = before;
             break;
         };
-        match read_chunk(frame, &mut profiles) {
-            // The header of an open chunk may be from another moment than its tables.
-            Err(Refused::Malformed(_)) if frame.is_open() => {
+        match read_chunk(raw, &mut profiles) {
+            // In a chunk that is still being written, the header and the tables may be out of step.
+            Err(Refused::Malformed(_)) if raw.is_open() => {
                 profiles.drop_chunk();
                 unfinished = before;
                 break;
             }
             result => result?,
         }
-        let (start, end) = frame.time_ns();
+        let (start, end) = raw.time_ns();
         time_ns = Some(time_ns.map_or((start, end), |(first, last): (i64, i64)| (first.min(start), last.max(end))));
-        if !Frame::starts(rest) {
-            // Behind an open chunk stand events that it does not count yet.
-            if frame.is_open() {
+        if !RawChunk::starts(rest) {
+            // An open chunk is followed by events that its header does not cover yet.
+            if raw.is_open() {
                 unfinished = rest.len();
                 break;
             }
@@ -74,19 +74,20 @@ pub(crate) fn series(
         ));
     };
     let series = profiles.into_series(time_ns)?;
-    // Agents send what there is, and an idle program has nothing. A person who sends a file wants to know.
+    // An agent, which always states the time, sends empty recordings when the program is idle. A user who uploads a file needs to know that
+    // it is empty.
     if series.is_empty() && !source.has_time {
         return Err(Refused::malformed(
             "the recording has no samples of CPU time, allocations, locks or anything else that becomes a profile: turn on \
              jdk.ExecutionSample, or record with settings=profile",
         ));
     }
-    let told = format!("the recording is unfinished: what its last {unfinished} bytes hold was left out");
-    Ok(Decoded { series, skipped: if unfinished > 0 { vec![told] } else { Vec::new() } })
+    let message = format!("the recording is unfinished: what its last {unfinished} bytes hold was left out");
+    Ok(Decoded { series, skipped: if unfinished > 0 { vec![message] } else { Vec::new() } })
 }
 
-fn read_chunk(frame: Frame<'_>, profiles: &mut Profiles<'_>) -> Result<(), Refused> {
-    let chunk = Chunk::read(frame)?;
+fn read_chunk(raw: RawChunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), Refused> {
+    let chunk = Chunk::read(raw)?;
     events::read(&chunk, profiles)?;
     profiles.end_chunk(&chunk.pools)
 }

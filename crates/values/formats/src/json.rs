@@ -1,4 +1,4 @@
-//! JSON as profilers write it: with a byte-order mark, in UTF-16, with numbers in quotes.
+//! Lenient JSON values for the output of profilers, which may have a byte-order mark, UTF-16 encoding, or quoted numbers.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,7 +9,7 @@ use serde::de::{self, Deserializer, Visitor};
 
 pub(crate) use crate::text::text;
 
-/// A number, perhaps in quotes.
+/// A number, which may be quoted.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Number(pub(crate) f64);
 
@@ -41,7 +41,7 @@ impl Visitor<'_> for NumberVisitor {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Number, E> {
-        // Where the writer's language has a decimal comma, quoted numbers have one too.
+        // Quoted numbers may use the decimal comma of the writer's locale.
         let number: Result<f64, _> = text.trim().parse().or_else(|_| text.trim().replacen(',', ".", 1).parse());
         match number {
             Ok(number) if number.is_finite() => Ok(Number(number)),
@@ -50,7 +50,7 @@ impl Visitor<'_> for NumberVisitor {
     }
 }
 
-/// A whole number, perhaps in quotes or with a point: `3`, `"3"`, `3.0`.
+/// An integer, which may be quoted or have a decimal point: `3`, `"3"`, `3.0`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Integer<T>(pub(crate) T);
 
@@ -78,7 +78,7 @@ impl<T: TryFrom<i64> + TryFrom<u64>> Visitor<'_> for IntegerVisitor<T> {
     }
 
     fn visit_f64<E: de::Error>(self, number: f64) -> Result<Integer<T>, E> {
-        // Beyond it a float is no longer exact.
+        // Above 2⁵³, a float no longer represents every integer exactly.
         if number.fract() == 0.0 && number.abs() <= (1_u64 << 53) as f64 {
             return self.visit_i64(number as i64);
         }
@@ -93,7 +93,7 @@ impl<T: TryFrom<i64> + TryFrom<u64>> Visitor<'_> for IntegerVisitor<T> {
     }
 }
 
-/// A text, which may be missing or null; borrowed where nothing in it is escaped.
+/// A string that may be missing or null. It is borrowed unless it contains escapes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Text<'a>(pub(crate) Cow<'a, str>);
 
@@ -125,19 +125,19 @@ impl<'de> Visitor<'de> for TextVisitor {
     }
 }
 
-/// Measured amounts as whole numbers: what rounding takes from one, the next gets, so that the sum stays right.
+/// Rounds amounts to integers and carries each rounding error over to the next amount, so that the sum stays correct.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Whole {
+pub(crate) struct Rounder {
     left_over: f64,
 }
 
-impl Whole {
-    /// Out of range saturates.
-    pub(crate) fn of(&mut self, amount: f64) -> i64 {
+impl Rounder {
+    /// Rounds the next amount. The result saturates.
+    pub(crate) fn round(&mut self, amount: f64) -> i64 {
         let exact = amount + self.left_over;
-        let whole = exact.round();
-        self.left_over = if whole.is_finite() { exact - whole } else { 0.0 };
-        whole as i64
+        let rounded = exact.round();
+        self.left_over = if rounded.is_finite() { exact - rounded } else { 0.0 };
+        rounded as i64
     }
 }
 
@@ -175,9 +175,9 @@ mod tests {
 
     #[test]
     fn rounding_keeps_the_sum() {
-        let mut whole = Whole::default();
-        assert_eq!((0..30).map(|_| whole.of(0.1)).sum::<i64>(), 3);
-        assert_eq!((0..3).map(|_| whole.of(1e6)).sum::<i64>(), 3_000_000);
-        assert_eq!(whole.of(1e300), i64::MAX);
+        let mut rounder = Rounder::default();
+        assert_eq!((0..30).map(|_| rounder.round(0.1)).sum::<i64>(), 3);
+        assert_eq!((0..3).map(|_| rounder.round(1e6)).sum::<i64>(), 3_000_000);
+        assert_eq!(rounder.round(1e300), i64::MAX);
     }
 }

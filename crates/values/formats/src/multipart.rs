@@ -1,22 +1,22 @@
-//! `multipart/form-data`, as far as SDKs use it: parts by name, in memory.
+//! An in-memory parser for the subset of `multipart/form-data` that SDKs use.
 
 use bytes::Bytes;
 
-/// More parts than any SDK sends.
+/// Maximum number of parts. No SDK comes near it.
 const PARTS_MAX: usize = 1000;
-/// Bytes of the headers of a part.
+/// Maximum size of a part's headers.
 const HEADER_BYTES_MAX: usize = 16 << 10;
 
-/// A part that has a name.
+/// A named part of a form.
 #[derive(Debug)]
 pub(crate) struct Part {
     pub(crate) name: String,
-    /// Has it a file name as well? Without one it is a field of the form.
+    /// Whether the part has a file name. Otherwise it is a plain form field.
     pub(crate) is_file: bool,
     pub(crate) content: Bytes,
 }
 
-/// The parts in their order.
+/// Splits a form into its named parts, in order.
 pub(crate) fn parts(content_type: &str, body: &Bytes) -> Result<Vec<Part>, String> {
     let boundary = parameter(content_type, "boundary").filter(|boundary| (1..=70).contains(&boundary.len()));
     let boundary = boundary.ok_or("the Content-Type has no boundary of 1 to 70 characters")?;
@@ -36,7 +36,7 @@ pub(crate) fn parts(content_type: &str, body: &Bytes) -> Result<Vec<Part>, Strin
             None => return Err(format!("the headers of a part do not end within {HEADER_BYTES_MAX} bytes")),
         };
         let after = next_line(body, content.saturating_sub(2), &delimiter).ok_or("the last part does not end")?;
-        // The line end before a boundary belongs to it.
+        // The line break before a boundary is not part of the content.
         let end = (after - delimiter.len()).saturating_sub(2).max(content);
         if let Some((name, is_file)) = name(headers) {
             parts.push(Part { name, is_file, content: body.slice(content..end) });
@@ -46,7 +46,7 @@ pub(crate) fn parts(content_type: &str, body: &Bytes) -> Result<Vec<Part>, Strin
     Err(format!("the body has more than {PARTS_MAX} parts"))
 }
 
-/// Where the next delimiter at the start of a line ends.
+/// Finds the next delimiter at the start of a line, and returns the offset after it.
 fn next_line(body: &[u8], from: usize, delimiter: &[u8]) -> Option<usize> {
     let mut at = from;
     loop {
@@ -58,7 +58,7 @@ fn next_line(body: &[u8], from: usize, delimiter: &[u8]) -> Option<usize> {
     }
 }
 
-/// Bytes up to the next line; spaces may stand behind a boundary.
+/// Number of bytes up to the start of the next line. A boundary may be followed by spaces.
 fn line_end(rest: &[u8]) -> Option<usize> {
     let blanks = rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
     rest[blanks..].starts_with(b"\r\n").then_some(blanks + 2)
@@ -75,7 +75,7 @@ fn name(headers: &[u8]) -> Option<(String, bool)> {
     Some((parameter(header, "name")?, is_file))
 }
 
-/// A parameter of a header value: a token, or a text in quotes.
+/// Reads a parameter of a header value, which is a token or a quoted string.
 fn parameter(header: &str, wanted: &str) -> Option<String> {
     let mut rest = header.split_once(';')?.1;
     loop {

@@ -1,5 +1,7 @@
-//! The text of `perf script` (its manual page): a line for each event, below it its frames from the leaf on, then an empty line. Each kind
-//! of event becomes a profile of its own: cycles and nanoseconds cannot be added.
+//! Decodes the output of `perf script`, as described in its manual page. Each event has a header line, its frames leaf first, and an empty
+//! line.
+//!
+//! Each kind of event becomes a separate profile, because cycles and nanoseconds cannot be added.
 
 mod header;
 
@@ -14,16 +16,16 @@ use crate::text::lines;
 use crate::text_type::TextType;
 use crate::{DecodeLimits, Decoded, Refused, Source};
 
-/// Kinds of events that one recording may have.
+/// Maximum number of event kinds in one file.
 const KINDS_MAX: usize = 100;
-/// Of perf itself, before the first event.
+/// Maximum number of warning lines that perf may print before the first event.
 const WARNING_LINES_MAX: usize = 50;
 
-/// Is the text one of `perf script`? Its first event tells.
-pub(crate) fn is_it(text: &str) -> bool {
+/// Whether the text is output of `perf script`, judging by its first event.
+pub(crate) fn is_recognised(text: &str) -> bool {
     let mut lines =
         lines(text).map(|(_, line)| line).filter(|line| !line.starts_with('#') && !line.is_empty()).peekable();
-    // Warnings come first where both outputs were written to one file.
+    // Warnings come first if stderr and stdout were redirected to the same file.
     if lines.peek().is_some_and(|line| line.starts_with("Warning:")) {
         let is_event = |line: &str| Event::read(line).is_some_and(|event| event.has_time);
         let mut left = WARNING_LINES_MAX;
@@ -37,7 +39,7 @@ pub(crate) fn is_it(text: &str) -> bool {
     }
     match Event::read(first) {
         Some(event) if event.frame.is_some() => true,
-        // Without a time, only the frames tell it from a sentence with a colon.
+        // Without a timestamp, only the frames distinguish an event from a sentence with a colon.
         Some(event) => match lines.next().filter(|line| line.starts_with([' ', '\t'])) {
             Some(line) => frame(line).is_some() || (event.has_time && Event::read(line).is_some()),
             None => event.has_time,
@@ -46,22 +48,22 @@ pub(crate) fn is_it(text: &str) -> bool {
     }
 }
 
-/// Of `--show-task-events` and the like: no samples.
+/// Whether a line comes from an option such as `--show-task-events`. Such lines are not samples.
 fn is_record(line: &str) -> bool {
     line.contains(" PERF_RECORD_")
 }
 
 /// The events of one kind.
-struct Kind {
-    /// How many there are.
+struct EventStacks {
+    /// Number of events per stack.
     events: Stacks,
-    /// How much they stand for, if each says so.
+    /// Sum of the periods per stack, if the events state them.
     periods: Option<Stacks>,
 }
 
-/// A series for each kind of event.
+/// Decodes the series of every kind of event.
 pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Result<Decoded, Refused> {
-    let mut kinds: BTreeMap<(&str, bool), Kind> = BTreeMap::new();
+    let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
     let (mut skipped, mut odd, mut frames) = (Skipped::default(), 0_usize, Vec::new());
     let mut lines = lines(text).filter(|(_, line)| !line.starts_with('#')).peekable();
     while let Some((at, line)) = lines.next() {
@@ -69,10 +71,10 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
             continue;
         }
         let Some(event) = Event::read(line) else {
-            // Frames without an event: what stood above them was cut off, or is a warning.
+            // The line is a warning, or a frame whose event header was cut off.
             odd += 1;
             if odd == 1 {
-                skipped.tell(format!(
+                skipped.report(format!(
                     "line {at} is neither an event nor a frame of perf script; lines like it were left out"
                 ));
             }
@@ -80,8 +82,8 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         };
         frames.clear();
         frames.extend(event.frame);
-        while let Some((_, line)) = lines.next_if(|(_, line)| is_below(line)) {
-            // Lines of source code stand below their frames; editors leave empty ones anywhere.
+        while let Some((_, line)) = lines.next_if(|(_, line)| continues_event(line)) {
+            // Ignore lines that are not frames: source positions, and empty lines that editors may leave anywhere.
             frames.extend(frame(line));
         }
         let key = (event.kind, event.period.is_some());
@@ -90,7 +92,7 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         }
         let kind = kinds.entry(key).or_insert_with(|| {
             let new = || Stacks::new(limits, 0);
-            Kind { events: new(), periods: event.period.is_some().then(new) }
+            EventStacks { events: new(), periods: event.period.is_some().then(new) }
         });
         add(&mut kind.events, event.program, &frames, 1)?;
         if let Some((periods, period)) = kind.periods.as_mut().zip(event.period) {
@@ -101,9 +103,9 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         return Err(Refused::malformed("the text of perf script has no events"));
     }
     let period_ns = sampling_period_ns(text).or(source.period_ns());
-    let (service, _) = TextType::said(&source.app.app);
+    let (service, _) = TextType::split_suffix(&source.app.app);
     let mut series = Vec::new();
-    for ((event, _), Kind { events, periods }) in kinds {
+    for ((event, _), EventStacks { events, periods }) in kinds {
         for (name, head, stacks, factor) in measures(event, events, periods, period_ns, source)? {
             let tables = stacks.into_tables(&head, factor)?;
             series.extend(tables.map(|tables| source.series_of_app(service, name, &[], tables)));
@@ -112,12 +114,12 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
     Ok(Decoded { series, skipped: skipped.messages() })
 }
 
-/// Of an event: its frames, and where they are in the source code. What starts an event is none of them.
-fn is_below(line: &str) -> bool {
+/// Whether a line belongs to the current event, as a frame or source position, rather than starting the next one.
+fn continues_event(line: &str) -> bool {
     line.is_empty() || line.starts_with('\t') || (line.starts_with(' ') && Event::read(line).is_none())
 }
 
-/// `frames` from the leaf on.
+/// Adds a stack whose root is the program name. `frames` is leaf first.
 fn add(stacks: &mut Stacks, program: &str, frames: &[Frame<'_>], value: i64) -> Result<(), DecodeError> {
     let mut node = if program.is_empty() { ROOT } else { stacks.child(ROOT, program.as_bytes())? };
     for frame in frames.iter().rev() {
@@ -129,7 +131,7 @@ fn add(stacks: &mut Stacks, program: &str, frames: &[Frame<'_>], value: i64) -> 
     stacks.add(node, value)
 }
 
-/// A profile's name and head, its values and by what they are multiplied.
+/// A profile's name, its header, its stacks, and the factor for their values.
 type Measure = (&'static str, ProfileHead, Stacks, i64);
 
 fn measures(
@@ -141,16 +143,16 @@ fn measures(
 ) -> Result<Vec<Measure>, Refused> {
     let cpu = TextType::of_suffix("cpu")?;
     match (event.rsplit('/').next().unwrap_or(event), periods) {
-        // Clocks count nanoseconds.
+        // The periods of clock events are nanoseconds.
         ("cpu-clock" | "task-clock", Some(periods)) => {
             Ok(vec![(cpu.name, cpu.head(source, Some(period_ns.unwrap_or(1))).0, periods, 1)])
         }
-        // Samples of CPU time, as in folded stacks.
+        // Without periods, these are plain CPU samples, as in folded stacks.
         ("cpu-clock" | "task-clock" | "cycles" | "cpu-cycles", None) => {
             let (head, factor) = cpu.head(source, period_ns);
             Ok(vec![(cpu.name, head, events, factor)])
         }
-        // A tracepoint is counted; of others, the number of samples says how sure the sums are.
+        // A tracepoint is simply counted. Other events also get a sample count, which shows how reliable their sums are.
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());
@@ -172,17 +174,17 @@ fn measures(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Frame<'a> {
     Function(&'a str),
-    /// Where the function is not known.
+    /// The function is unknown, so the frame is named after its binary.
     Binary(&'a str),
 }
 
-/// `address symbol+0xoffset (binary)`; of functions that were inlined, `(inlined)` stands in place of the binary.
+/// Parses `address symbol+0xoffset (binary)`. Inlined functions have `(inlined)` in place of the binary.
 fn frame(line: &str) -> Option<Frame<'_>> {
     let (address, rest) = line.trim_start().split_once([' ', '\t']).unwrap_or((line.trim_start(), ""));
     u64::from_str_radix(address.trim_start_matches("0x"), 16).ok()?;
     let rest = rest.trim();
     let (symbol, binary) = match in_brackets(rest) {
-        // `f(int)` alone is a function with its parameters.
+        // Without a space before it, the bracket is a parameter list, as in `f(int)`.
         Some((symbol, binary)) if symbol.is_empty() || symbol.ends_with(' ') => (symbol.trim_end(), binary),
         _ => (rest, ""),
     };
@@ -197,7 +199,7 @@ fn frame(line: &str) -> Option<Frame<'_>> {
     Some(Frame::Binary(binary.unwrap_or("unknown")))
 }
 
-/// What stands before the last pair of brackets, and in it: a path can have brackets too, as in `(/usr/lib/libx.so (deleted))`.
+/// Splits text into what precedes its last pair of parentheses and what they contain. They may nest, as in `(/usr/lib/libx.so (deleted))`.
 fn in_brackets(text: &str) -> Option<(&str, &str)> {
     let inner = text.strip_suffix(')')?;
     let mut depth = 1_usize;

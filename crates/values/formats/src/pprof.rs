@@ -1,7 +1,7 @@
-//! pprof on `/ingest`: the profile's name, and repairs of what some SDKs send (docs/compatibility/ingest.md#post-ingest).
+//! Handles pprof on `/ingest`: derives the profile's name and repairs the quirks of some SDKs (docs/compatibility/ingest.md#post-ingest).
 //!
-//! A repair appends to the message or to one of its parts: of a repeated scalar the last counts. So no object tree is built, and what
-//! needs no repair is not touched.
+//! A repair appends a field to the message or to a nested one, because the last occurrence of a scalar wins. No object tree is built, and
+//! all other bytes stay unchanged.
 
 use std::collections::HashMap;
 
@@ -13,10 +13,10 @@ use serde::Deserialize;
 use crate::{Content, PushSeries};
 use crate::{DecodeLimits, Refused, Source};
 
-/// Profiles of the year 1970 carry no time that anyone meant.
+/// A time within the year 1970 is treated as missing.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
-/// `sample_type_config`: what clients say of sample types. Only the name matters.
+/// An entry of the client's `sample_type_config`. Only the display name is used.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct SampleType {
     #[serde(rename = "display-name", default)]
@@ -39,19 +39,19 @@ pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, Refused> {
         .map_err(|error| Refused::malformed(format!("sample_type_config is not valid: {error}")))
 }
 
-/// The name (`__name__`) of a profile whose sender gives none, from its sample types. `message`: unpacked.
+/// Derives the `__name__` of a profile from its sample types, for clients that send no name. `message` must be uncompressed.
 ///
 /// # Errors
-/// It is no pprof; the error says what it is instead, as far as that is known.
+/// If the bytes are not a pprof message. The error describes them, if they are recognised.
 pub fn pprof_name(message: &[u8]) -> Result<String, DecodeError> {
     Ok(parts(message)?.name(None))
 }
 
-fn parts(message: &[u8]) -> Result<Parts<'_>, DecodeError> {
-    Parts::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.or_foreign(message))
+fn parts(message: &[u8]) -> Result<ProfileFields<'_>, DecodeError> {
+    ProfileFields::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.or_foreign(message))
 }
 
-/// The one series of a pprof, gzip or plain; `None` if it is empty.
+/// Turns a pprof, gzip or plain, into a series. `None` if the body is empty.
 pub(crate) fn series(
     body: &[u8],
     types: Option<&SampleTypes>,
@@ -65,18 +65,19 @@ pub(crate) fn series(
     let message = inflater.run(body, limits.bytes_max)?;
     let parts = parts(message)?;
     let name = parts.name(types);
-    let mut message = parts.repaired(message, types, &source.spy, limits.bytes_max).map_err(Refused::malformed)?;
+    let mut message =
+        parts.repair_message(message, types, &source.spy, limits.bytes_max).map_err(Refused::malformed)?;
     if source.is_now || parts.time_ns < YEAR_1970_NS {
         append_field(&mut message, 9, FieldValue::Int(source.from_ns as u64));
     }
     Ok(Some(source.series(&source.app.app, &name, &[], Content::Pprof(message.into()))))
 }
 
-/// What names and repairs look at.
+/// The fields of a pprof message that naming and repairs need.
 #[derive(Debug, Default)]
-struct Parts<'a> {
+struct ProfileFields<'a> {
     texts: Vec<&'a [u8]>,
-    /// Text number of each sample type.
+    /// The string index of each sample type's name.
     sample_types: Vec<u64>,
     functions: Vec<Function>,
     location_ids: Vec<u64>,
@@ -90,7 +91,7 @@ struct Function {
     filename: u64,
 }
 
-/// The numbers of a message's fields 1 to 4, where they are numbers.
+/// Reads the varint fields 1 to 4 of a message, indexed by field number.
 fn numbers(mut message: Reader<'_>) -> Result<[u64; 5], Fault> {
     let mut numbers = [0; 5];
     while !message.is_empty() {
@@ -102,7 +103,7 @@ fn numbers(mut message: Reader<'_>) -> Result<[u64; 5], Fault> {
     Ok(numbers)
 }
 
-impl<'a> Parts<'a> {
+impl<'a> ProfileFields<'a> {
     fn read(message: &'a [u8]) -> Result<Self, Fault> {
         let mut parts = Self::default();
         let mut reader = Reader::new(message);
@@ -126,7 +127,7 @@ impl<'a> Parts<'a> {
         usize::try_from(at).ok().and_then(|at| self.texts.get(at)).copied().unwrap_or_default()
     }
 
-    /// `__name__`, from the sample types as the client calls them.
+    /// Derives `__name__` from the display names of the sample types.
     fn name(&self, types: Option<&SampleTypes>) -> String {
         let texts: Vec<_> = self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))).collect();
         if texts.iter().any(|text| text == "wall") {
@@ -137,7 +138,7 @@ impl<'a> Parts<'a> {
         known.or(shown.last().copied()).unwrap_or_default().replace('-', "_")
     }
 
-    fn repaired(
+    fn repair_message(
         &self,
         message: &[u8],
         types: Option<&SampleTypes>,
@@ -188,23 +189,23 @@ fn known_name(text: &str) -> Option<&'static str> {
     }
 }
 
-/// Which parts are written anew.
+/// The repairs to apply to a message.
 struct Repair<'a> {
-    parts: &'a Parts<'a>,
-    /// Functions are called `<file> <function>`.
+    parts: &'a ProfileFields<'a>,
+    /// Rename functions to `<file> <function>`.
     files: bool,
-    /// Also those of files with an absolute path.
+    /// Also rename functions whose file has an absolute path.
     absolute_files: bool,
-    /// Functions take the ids of locations.
+    /// Give each function the id of the location at the same position.
     ids: bool,
-    /// Sample types lose their dashes.
+    /// Replace dashes in sample type names with underscores.
     dashes: bool,
 }
 
 impl Repair<'_> {
     fn run(&self, message: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
         let mut out = Vec::with_capacity(message.len() + message.len() / 4);
-        let mut texts = NewTexts::behind(self.parts.texts.len());
+        let mut texts = AppendedStrings::after(self.parts.texts.len());
         let mut functions = 0;
         let mut reader = Reader::new(message);
         while !reader.is_empty() {
@@ -214,7 +215,7 @@ impl Repair<'_> {
                     let part = reader.bytes()?;
                     let text = self.parts.text(numbers(Reader::new(part))?[1]);
                     let text: Vec<u8> = text.iter().map(|byte| if *byte == b'-' { b'_' } else { *byte }).collect();
-                    append_field(&mut out, 1, FieldValue::Bytes(&with(part, 1, texts.number(text))));
+                    append_field(&mut out, 1, FieldValue::Bytes(&with_field(part, 1, texts.number(text))));
                 }
                 (5, BYTES) => {
                     let part = reader.bytes()?;
@@ -235,7 +236,7 @@ impl Repair<'_> {
         Ok(out)
     }
 
-    fn function(&self, part: &[u8], at: usize, texts: &mut NewTexts) -> Vec<u8> {
+    fn function(&self, part: &[u8], at: usize, texts: &mut AppendedStrings) -> Vec<u8> {
         let mut part = part.to_vec();
         let function = self.parts.functions.get(at).copied().unwrap_or_default();
         if let Some(id) = self.parts.location_ids.get(at).filter(|_| self.ids) {
@@ -253,24 +254,24 @@ impl Repair<'_> {
     }
 }
 
-fn with(part: &[u8], field: u32, number: u64) -> Vec<u8> {
+fn with_field(part: &[u8], field: u32, number: u64) -> Vec<u8> {
     let mut part = part.to_vec();
     append_field(&mut part, field, FieldValue::Int(number));
     part
 }
 
-/// Texts that go behind those of the message.
-struct NewTexts {
+/// Strings to append to the message's string table.
+struct AppendedStrings {
     texts: HashMap<Vec<u8>, u64>,
-    /// By the numbers of file and function.
+    /// Index of the new function name, by the string indexes of the file and the old name.
     functions: HashMap<(u64, u64), u64>,
     first: u64,
     order: Vec<Vec<u8>>,
     bytes: usize,
 }
 
-impl NewTexts {
-    fn behind(texts: usize) -> Self {
+impl AppendedStrings {
+    fn after(texts: usize) -> Self {
         Self { texts: HashMap::new(), functions: HashMap::new(), first: texts as u64, order: Vec::new(), bytes: 0 }
     }
 

@@ -1,4 +1,4 @@
-//! Files that real profilers wrote, where they are at hand: each gives the total that its own numbers say.
+//! Checks the totals of files from real profilers against the numbers in those files. Skipped if the files are not available.
 
 use bytes::Bytes;
 

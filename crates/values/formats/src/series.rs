@@ -1,15 +1,15 @@
-//! What a file of any format turns into: series of profiles, nothing judged yet.
+//! The result of decoding any format: series of profiles that have not been validated yet.
 
 use bytes::Bytes;
 use flamelake_pprof::Tables;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// What a body held.
+/// The result of decoding a request body.
 #[derive(Debug, Default)]
 pub struct Decoded {
-    /// To be stored.
+    /// The series to store.
     pub series: Vec<PushSeries>,
-    /// Sentences about what is left out.
+    /// Messages for the client about data that was skipped.
     pub skipped: Vec<String>,
 }
 
@@ -22,34 +22,34 @@ impl From<Vec<PushSeries>> for Decoded {
 /// Profiles with the same labels.
 #[derive(Clone, Debug, Default)]
 pub struct PushSeries {
-    /// As sent: any order, perhaps with repeats or empty values.
+    /// The labels as sent. They may be unsorted, repeated or empty.
     pub labels: Vec<(String, String)>,
-    /// Each becomes a profile of its own.
+    /// Each is stored as a separate profile.
     pub profiles: Vec<RawProfile>,
 }
 
 impl PushSeries {
-    /// The value of the first label of a name; empty if there is none.
+    /// The value of the first label with this name. Empty if the label is missing.
     pub fn label(&self, name: &str) -> &str {
         self.labels.iter().find(|(other, _)| other == name).map_or("", |(_, value)| value.as_str())
     }
 }
 
-/// One profile.
+/// A profile as received, before validation.
 #[derive(Clone, Debug, Default)]
 pub struct RawProfile {
-    /// What it holds.
+    /// The profile's data.
     pub content: Content,
-    /// What the client calls it: any text, may be empty.
+    /// The client's id for the profile. It can be any text, or empty.
     pub id: String,
 }
 
-/// What a profile holds.
+/// The data of a profile.
 #[derive(Clone, Debug)]
 pub enum Content {
     /// A pprof message, gzip or plain.
     Pprof(Bytes),
-    /// What was decoded from another format.
+    /// Tables that were decoded from another format.
     Tables(Box<Tables>),
 }
 
@@ -60,7 +60,7 @@ impl Default for Content {
 }
 
 impl Content {
-    /// As a pprof message, gzip if it came so.
+    /// Converts to a pprof message, which stays gzipped if it arrived that way.
     pub fn into_pprof(self) -> Bytes {
         match self {
             Self::Pprof(bytes) => bytes,
@@ -68,7 +68,7 @@ impl Content {
         }
     }
 
-    /// Bytes as sent, or as a message.
+    /// The size as sent, or for tables their estimated size as a pprof message.
     pub fn bytes(&self) -> u64 {
         match self {
             Self::Pprof(bytes) => bytes.len() as u64,
@@ -76,7 +76,7 @@ impl Content {
         }
     }
 
-    /// Equal for equal contents that came in the same way.
+    /// A hash that is equal for equal content in the same encoding.
     pub fn hash(&self) -> u128 {
         match self {
             Self::Pprof(bytes) => xxh3_128(bytes),

@@ -1,17 +1,17 @@
-//! Decoded series as text, for tests that read as file → what is stored.
+//! Renders decoded series as text, so that a test can show an input file next to what is stored.
 
 use flamelake_pprof::frame::Frame;
 
 use super::tests::frames;
 use crate::PushSeries;
 
-/// `service name:type:unit [profile_name]` and a line for each stack, root first, frames as `function file:line`.
-pub(crate) fn shown(series: &[PushSeries]) -> String {
-    let one = |series: &PushSeries| frames(series).iter().map(|frame| shown_frame(series, frame)).collect::<String>();
+/// Renders `service name:type:unit [profile_name]`, then one line per stack, root first, with frames as `function file:line`.
+pub(crate) fn render(series: &[PushSeries]) -> String {
+    let one = |series: &PushSeries| frames(series).iter().map(|frame| render_frame(series, frame)).collect::<String>();
     series.iter().map(one).collect()
 }
 
-fn shown_frame(series: &PushSeries, frame: &Frame) -> String {
+fn render_frame(series: &PushSeries, frame: &Frame) -> String {
     let text = |at: u32| frame.strings.get(at);
     let profile_name = series.label("profile_name");
     let kind = frame.sample_types[0];

@@ -1,29 +1,29 @@
-//! What a body held and is not stored: told to whoever sent it, and kept with the refusals of the tenant.
+//! Tracks the parts of a body that are not stored. They are reported to the client and recorded with the tenant's rejections.
 
-/// Nothing, mostly.
+/// The skipped parts of one body. Usually empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Skipped {
-    /// Without a count.
+    /// Number of lines that were skipped because they have no count.
     pub(crate) lines: usize,
     first: usize,
     others: Vec<String>,
 }
 
 impl Skipped {
-    /// Leaves out a line, numbered from 1.
-    pub(crate) fn line(&mut self, at: usize) {
+    /// Records a skipped line by its number, counted from 1.
+    pub(crate) fn add_line(&mut self, at: usize) {
         if self.lines == 0 {
             self.first = at;
         }
         self.lines += 1;
     }
 
-    /// Leaves out something else; `what` is a sentence.
-    pub(crate) fn tell(&mut self, what: impl Into<String>) {
+    /// Records any other skipped data. `what` is a complete sentence.
+    pub(crate) fn report(&mut self, what: impl Into<String>) {
         self.others.push(what.into());
     }
 
-    /// A sentence for each kind.
+    /// One message for each kind of skipped data.
     pub(crate) fn messages(self) -> Vec<String> {
         let lines = match self.lines {
             0 => None,

@@ -1,6 +1,7 @@
-//! speedscope JSON: profiles of stacks over shared frames, evented or sampled (docs/compatibility/ingest.md#post-ingest).
+//! Decodes speedscope JSON: evented or sampled profiles over a shared list of frames (docs/compatibility/ingest.md#post-ingest).
 //!
-//! The file says its unit, so weights are exact and nothing rescales them. `none` counts samples, whose length the request says.
+//! The file states its unit, so weights are exact and are not scaled by the sample rate. The exception is the unit `none`, which counts
+//! samples whose period comes from the request.
 
 mod evented;
 mod samples;
@@ -13,15 +14,15 @@ use flamelake_pprof::{DecodeError, ProfileHead};
 use serde::Deserialize;
 
 use self::samples::Samples;
-use crate::json::{self, Integer, Number, Text, Whole};
-use crate::stacks::{NO_STACK, Place, ROOT, Stacks};
+use crate::json::{self, Integer, Number, Rounder, Text};
+use crate::stacks::{NO_STACK, ROOT, SourcePosition, Stacks};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, PushSeries, Refused, Source};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
-/// JSON may be so much larger than the pprof that is made of it.
+/// The JSON may be this many times larger than the size limit of the resulting pprof.
 const BODY_PER_PROFILE_MAX: usize = 16;
-/// Profiles that differ in name or type; each is a series of its own.
+/// Maximum number of profiles that differ in name or type. Each becomes a separate series.
 const PROFILES_MAX: usize = 1000;
 
 #[derive(Debug, Deserialize)]
@@ -83,19 +84,19 @@ impl Profile<'_> {
     }
 }
 
-/// What the values of a profile are: its type, and the number of its units that one weight of 1 is.
+/// The type of a profile's values, and the factor that converts a weight to that type's unit.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Measure {
     kind: TextType,
     factor: f64,
-    /// Are weights lengths of time?
+    /// Whether the weights are durations.
     timed: bool,
 }
 
 impl Measure {
-    /// The unit decides; `said` is what the name of the request says, and counts where it measures in this unit.
-    fn of(unit: &str, said: Option<TextType>, source: &Source) -> Result<Self, Refused> {
-        let measured_in = |unit: &str| said.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
+    /// Chooses the type from the file's unit. The type `stated` from the request's name is used only if it has a matching unit.
+    fn of(unit: &str, stated: Option<TextType>, source: &Source) -> Result<Self, Refused> {
+        let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
             "nanoseconds" => ("nanoseconds", "wall", 1.0),
             "microseconds" => ("nanoseconds", "wall", 1e3),
@@ -103,7 +104,7 @@ impl Measure {
             "seconds" => ("nanoseconds", "wall", 1e9),
             "bytes" => ("bytes", "bytes", 1.0),
             "none" | "" => {
-                let kind = said.map_or_else(|| TextType::of_suffix("cpu"), Ok)?;
+                let kind = stated.map_or_else(|| TextType::of_suffix("cpu"), Ok)?;
                 let factor = kind.head(source, source.period_ns()).1 as f64;
                 return Ok(Self { kind, factor, timed: false });
             }
@@ -116,7 +117,7 @@ impl Measure {
         Ok(Self { kind, factor, timed: unit == "nanoseconds" })
     }
 
-    /// Without a period, if weights are lengths of time.
+    /// The profile's header. Its period is 0 if the weights are durations.
     fn head(&self, source: &Source) -> ProfileHead {
         if !self.timed {
             return self.kind.head(source, source.period_ns()).0;
@@ -127,7 +128,7 @@ impl Measure {
     fn read(
         &self,
         profile: &Profile<'_>,
-        taken: &mut Taken,
+        timing: &mut Timing,
         frames: &mut Frames<'_>,
         stacks: &mut Stacks,
     ) -> Result<(), Refused> {
@@ -138,21 +139,21 @@ impl Measure {
         };
         if self.timed {
             let ns = |at: f64| (at * self.factor) as i64;
-            taken.add(shortest, ns(profile.start()), ns(profile.end.map_or(profile.start(), |end| end.0)));
+            timing.add(shortest, ns(profile.start()), ns(profile.end.map_or(profile.start(), |end| end.0)));
         }
         Ok(())
     }
 }
 
-/// What profiles of one name say of their time, in nanoseconds.
+/// The period and time range of the profiles with one name, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
-struct Taken {
+struct Timing {
     period: i64,
     start: i64,
     end: i64,
 }
 
-impl Taken {
+impl Timing {
     fn add(&mut self, period: i64, start: i64, end: i64) {
         *self = match self.end {
             0 => Self { period, start, end },
@@ -160,8 +161,8 @@ impl Taken {
         };
     }
 
-    /// Where the file says how often it sampled, when and for how long, that counts.
-    fn tell(self, head: &mut ProfileHead, source: &Source, limits: DecodeLimits) {
+    /// Overrides the header's period, time and duration wherever the file provides them.
+    fn apply_to(self, head: &mut ProfileHead, source: &Source, limits: DecodeLimits) {
         let Self { period, start, end } = self;
         head.period = period.max(head.period);
         head.time_nanos = source.time_of((start, end), limits).0;
@@ -169,22 +170,22 @@ impl Taken {
     }
 }
 
-/// A series for each name and type of the file's profiles, most often one for each thread.
+/// Decodes one series per distinct profile name and type, which usually means one per thread.
 pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
     let text = json::text(body);
     let file: File<'_> = serde_json::from_str(&text).map_err(not_speedscope)?;
-    // The first files had no schema.
+    // The earliest speedscope files have no schema.
     let Some(shared) = file.shared.filter(|_| file.schema.is_empty() || file.schema.contains("speedscope")) else {
         return Err(Refused::malformed(format!("not a speedscope file: $schema must be {SCHEMA}")));
     };
-    let (service, said) = TextType::said(&source.app.app);
+    let (service, stated) = TextType::split_suffix(&source.app.app);
     let mut groups: Vec<Vec<(Measure, &Profile<'_>)>> = Vec::new();
     let mut known = HashMap::new();
     for profile in &file.profiles {
-        let measure = Measure::of(&profile.unit.0, said, source)?;
+        let measure = Measure::of(&profile.unit.0, stated, source)?;
         let group = *known.entry((&*profile.name.0, measure.kind)).or_insert(groups.len());
         match groups.get_mut(group) {
             Some(group) => group.push((measure, profile)),
@@ -198,14 +199,14 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     let mut series = Vec::with_capacity(groups.len());
     for group in groups {
         let mut stacks = Stacks::new(limits, if series.is_empty() { body.len() } else { 0 });
-        frames.forget();
+        frames.reset();
         let (measure, first) = group[0];
-        let mut taken = Taken::default();
+        let mut timing = Timing::default();
         for (measure, profile) in group {
-            measure.read(profile, &mut taken, &mut frames, &mut stacks)?;
+            measure.read(profile, &mut timing, &mut frames, &mut stacks)?;
         }
         let mut head = measure.head(source);
-        taken.tell(&mut head, source, limits);
+        timing.apply_to(&mut head, source, limits);
         if let Some(tables) = stacks.into_tables(&head, 1)? {
             let labels = [("profile_name", &*first.name.0)];
             series.push(source.series_of_app(service, measure.kind.name, &labels, tables));
@@ -218,21 +219,21 @@ fn not_speedscope(error: impl fmt::Display) -> Refused {
     Refused::malformed(format!("not a speedscope file: {error}"))
 }
 
-/// A hostile text must not make the answer huge.
+/// Truncates text, so that hostile input cannot inflate the error response.
 fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }
 
-/// Frames of the file as numbers of a group's stacks: a long name is looked up once.
+/// Maps the file's frames to frame ids in the current group's stacks, so that each name is looked up only once.
 struct Frames<'a> {
     frames: &'a [Frame<'a>],
-    /// 0 = not used yet.
+    /// The frame id of each file frame; 0 = not used yet.
     known: Vec<u32>,
 }
 
 impl Frames<'_> {
-    /// Before other stacks.
-    fn forget(&mut self) {
+    /// Clears the ids. Call it before switching to another [`Stacks`].
+    fn reset(&mut self) {
         self.known.clear();
         self.known.resize(self.frames.len(), 0);
     }
@@ -244,19 +245,24 @@ impl Frames<'_> {
         };
         if *number == 0 {
             let line = (found.line.unwrap_or_default().0 as i64).max(0);
-            *number = stacks.frame_at(Place { function: &found.name.0, file: &found.file.0, line, start_line: 0 })?;
+            *number = stacks.frame_at(SourcePosition {
+                function: &found.name.0,
+                file: &found.file.0,
+                line,
+                start_line: 0,
+            })?;
         }
         Ok(stacks.child_of(parent, *number)?)
     }
 }
 
-/// Adds the samples of a profile; the smallest weight that is not 0.
+/// Adds the samples of a sampled profile, and returns the smallest weight above 0.
 fn sampled(profile: &Profile<'_>, factor: f64, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<i64, Refused> {
     if profile.samples.len() != profile.weights.len() {
         let (samples, weights) = (profile.samples.len(), profile.weights.len());
         return Err(Refused::malformed(format!("a profile has {samples} samples and {weights} weights")));
     }
-    let (mut whole, mut smallest) = (Whole::default(), i64::MAX);
+    let (mut rounder, mut smallest) = (Rounder::default(), i64::MAX);
     for (sample, Number(weight)) in profile.samples.iter().zip(&profile.weights) {
         if !(*weight >= 0.0 && weight.is_finite()) {
             return Err(Refused::malformed(format!("a weight is {weight}, and cannot be negative")));
@@ -265,7 +271,7 @@ fn sampled(profile: &Profile<'_>, factor: f64, frames: &mut Frames<'_>, stacks: 
             [] => stacks.child(ROOT, NO_STACK.as_bytes())?,
             sample => sample.iter().try_fold(ROOT, |node, frame| frames.child(stacks, node, *frame))?,
         };
-        let value = whole.of(weight * factor);
+        let value = rounder.round(weight * factor);
         if value > 0 {
             smallest = smallest.min(value);
             stacks.add(node, value)?;

@@ -1,6 +1,7 @@
-//! JSON of Ruby's stackprof: `raw` holds every stack. Without `raw` (stackprof's default) only functions with their callers are known.
+//! Decodes the JSON output of Ruby's stackprof. The key `raw` holds complete stacks. By default stackprof omits it, and only functions and
+//! their call edges are known.
 //!
-//! Time is samples × interval, as stackprof itself reports it. Allocations are samples × interval too: it samples every nth.
+//! Time is samples × interval, as stackprof itself reports it. The same holds for allocations, because it samples every nth one.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -8,14 +9,14 @@ use std::fmt;
 use flamelake_pprof::{DecodeError, ProfileHead};
 use serde::Deserialize;
 
-use crate::json::{self, Integer, Number, Text, Whole};
-use crate::stacks::{Place, ROOT, Stacks};
+use crate::json::{self, Integer, Number, Rounder, Text};
+use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, PushSeries, Refused, Source};
 
-/// JSON may be so much larger than the pprof that is made of it.
+/// The JSON may be this many times larger than the size limit of the resulting pprof.
 const BODY_PER_PROFILE_MAX: usize = 16;
-/// Of time, if the file does not say it.
+/// The default sampling interval of the time modes, in microseconds.
 const INTERVAL_US: f64 = 1000.0;
 
 #[derive(Debug, Deserialize)]
@@ -25,10 +26,10 @@ struct File<'a> {
     interval: Option<Number>,
     #[serde(borrow)]
     frames: BTreeMap<u64, Frame<'a>>,
-    /// For each stack: how many frames, the frames from the root on, how many samples.
+    /// For each stack: the number of frames, the frame ids from the root, and the sample count.
     #[serde(default)]
     raw: Option<Vec<Integer<u64>>>,
-    /// The same, with lines in place of frames.
+    /// The same layout as `raw`, with line numbers in place of frame ids.
     #[serde(default)]
     raw_lines: Option<Vec<Integer<i64>>>,
 }
@@ -40,23 +41,23 @@ struct Frame<'a> {
     name: Text<'a>,
     #[serde(borrow)]
     file: Text<'a>,
-    /// Where the function starts.
+    /// First line of the function.
     line: Option<Integer<i64>>,
     samples: Integer<u64>,
-    /// How often it was met as the caller of others.
+    /// For each callee, the number of samples in which this function called it.
     edges: Option<BTreeMap<u64, Integer<u64>>>,
 }
 
 impl Frame<'_> {
-    fn place(&self, line: Option<i64>) -> Place<'_> {
+    fn position(&self, line: Option<i64>) -> SourcePosition<'_> {
         let function = if self.name.0.is_empty() { "(unknown)" } else { &self.name.0 };
         let start_line = self.line.unwrap_or_default().0.max(0);
         let line = line.filter(|line| *line > 0).unwrap_or(start_line);
-        Place { function, file: &self.file.0, start_line, line }
+        SourcePosition { function, file: &self.file.0, start_line, line }
     }
 }
 
-/// One series, of the type that `mode` says.
+/// Decodes one series, whose type follows from `mode`.
 pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
@@ -66,10 +67,10 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     let (name, head, factor) = measure(&file, source)?;
     let mut stacks = Stacks::new(limits, body.len());
     match file.raw.as_deref().filter(|raw| !raw.is_empty()) {
-        Some(raw) => of_raw(&file, raw, factor, &mut stacks)?,
-        None => of_callers(&file.frames, factor, &mut stacks)?,
+        Some(raw) => add_raw_stacks(&file, raw, factor, &mut stacks)?,
+        None => add_estimated_stacks(&file.frames, factor, &mut stacks)?,
     }
-    let (service, _) = TextType::said(&source.app.app);
+    let (service, _) = TextType::split_suffix(&source.app.app);
     let tables = stacks.into_tables(&head, 1)?;
     Ok(tables.map(|tables| source.series_of_app(service, name, &[], tables)).into_iter().collect())
 }
@@ -78,7 +79,7 @@ fn not_stackprof(error: impl fmt::Display) -> Refused {
     Refused::malformed(format!("not a JSON file of stackprof: {error}"))
 }
 
-/// The profile's name, its head, and what a sample counts.
+/// Returns the profile's name, its header, and the value of one sample.
 fn measure(file: &File<'_>, source: &Source) -> Result<(&'static str, ProfileHead, f64), Refused> {
     let interval = file.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0);
     let time = |kind: &str| {
@@ -104,10 +105,10 @@ fn measure(file: &File<'_>, source: &Source) -> Result<(&'static str, ProfileHea
     }
 }
 
-fn of_raw(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), Refused> {
+fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), Refused> {
     let cut = || not_stackprof("raw is cut short");
     let lines = file.raw_lines.as_deref().filter(|lines| lines.len() == raw.len());
-    let (mut whole, mut known) = (Whole::default(), HashMap::new());
+    let (mut rounder, mut known) = (Rounder::default(), HashMap::new());
     let mut at = 0;
     while let Some(Integer(depth)) = raw.get(at) {
         let end = usize::try_from(*depth).ok().and_then(|depth| (at + 1).checked_add(depth)).ok_or_else(cut)?;
@@ -120,24 +121,25 @@ fn of_raw(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stack
                 None => {
                     let frame = file.frames.get(&id);
                     let frame = frame.ok_or_else(|| not_stackprof(format!("raw names the unknown frame {id}")))?;
-                    let number = stacks.frame_at(frame.place(line))?;
+                    let number = stacks.frame_at(frame.position(line))?;
                     known.insert((id, line), number);
                     number
                 }
             };
             node = stacks.child_of(node, number)?;
         }
-        stacks.add(node, whole.of(samples as f64 * factor))?;
+        stacks.add(node, rounder.round(samples as f64 * factor))?;
         at = end + 1;
     }
     Ok(())
 }
 
-/// Each function below the one that called it most: its own samples and the sum are right, the totals of its callers as near as they get.
-fn of_callers(frames: &BTreeMap<u64, Frame<'_>>, factor: f64, stacks: &mut Stacks) -> Result<(), Refused> {
+/// Approximates stacks by placing each function under its most frequent caller. Self values and the overall sum are exact, but callers'
+/// totals are estimates.
+fn add_estimated_stacks(frames: &BTreeMap<u64, Frame<'_>>, factor: f64, stacks: &mut Stacks) -> Result<(), Refused> {
     let mut callers: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for (caller, frame) in frames {
-        // Calls of itself are recursion, which has no caller of its own.
+        // Ignore direct recursion, so that a function is never its own caller.
         for (callee, Integer(calls)) in frame.edges.iter().flatten().filter(|(callee, _)| *callee != caller) {
             let best = callers.entry(*callee).or_insert((*calls, *caller));
             if *calls > best.0 {
@@ -146,30 +148,30 @@ fn of_callers(frames: &BTreeMap<u64, Frame<'_>>, factor: f64, stacks: &mut Stack
         }
     }
     let mut made: BTreeMap<u64, u32> = BTreeMap::new();
-    let mut whole = Whole::default();
+    let mut rounder = Rounder::default();
     for (id, frame) in frames.iter().filter(|(_, frame)| frame.samples.0 > 0) {
-        let (mut way, mut next, mut above) = (Vec::new(), Some(*id), ROOT);
+        let (mut path, mut next, mut above) = (Vec::new(), Some(*id), ROOT);
         while let Some(id) = next {
             if let Some(node) = made.get(&id) {
                 above = *node;
                 break;
             }
-            way.push(id);
-            // Marks the way: functions that call each other in a circle start at the root.
+            path.push(id);
+            // Mark the path as visited, so that a cycle of callers is attached to the root.
             made.insert(id, ROOT);
             next = callers.get(&id).map(|(_, caller)| *caller).filter(|caller| frames.contains_key(caller));
         }
-        for id in way.into_iter().rev() {
-            let number = stacks.frame_at(frames[&id].place(None))?;
+        for id in path.into_iter().rev() {
+            let number = stacks.frame_at(frames[&id].position(None))?;
             above = stacks.child_of(above, number)?;
             made.insert(id, above);
         }
-        stacks.add(made[id], whole.of(frame.samples.0 as f64 * factor))?;
+        stacks.add(made[id], rounder.round(frame.samples.0 as f64 * factor))?;
     }
     Ok(())
 }
 
-/// A hostile text must not make the answer huge.
+/// Truncates text, so that hostile input cannot inflate the error response.
 fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }

@@ -1,17 +1,17 @@
-//! Stacks of named frames with one value each, merged as they come: a tree of frames.
+//! A tree of stack frames with one value per stack. Equal stacks are merged as they are added.
 
 use flamelake_pprof::{DecodeError, FunctionRow, ProfileHead, Tables, TablesBuilder};
 use hashbrown::HashMap;
 
 use crate::{DecodeLimits, Refused};
 
-/// The frame of values that have none, as in other formats.
+/// The frame for samples without a stack. The pprof decoder uses the same name.
 pub(crate) const NO_STACK: &str = "[no stack]";
-/// The node above all stacks.
+/// The root node, which is the parent of all stacks.
 pub(crate) const ROOT: u32 = 0;
-/// So many children of a node hang in a list, where most nodes have all of theirs; the others are found by hash.
+/// A node keeps this many children in a linked list, which is enough for most nodes. Further children go into a hash map.
 const LISTED_MAX: usize = 8;
-/// Bytes of text for each frame that room is made for, and the most frames that is done for.
+/// Estimated input bytes per distinct frame, used to reserve capacity for at most [`FRAMES_RESERVED_MAX`] frames.
 const FRAME_BYTES: usize = 40;
 const FRAMES_RESERVED_MAX: usize = 1 << 16;
 
@@ -20,45 +20,46 @@ struct Node {
     parent: u32,
     frame: u32,
     depth: u32,
-    /// The first of the listed children, and the next in the list that this node is in; the root is nobody's child and ends it.
+    /// The head of this node's child list; `sibling` is the link. [`ROOT`] ends a list, because it is never a child.
     child: u32,
     sibling: u32,
     value: i64,
 }
 
-/// Where a frame is in the source code.
+/// A function and its position in the source code.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Place<'a> {
+pub(crate) struct SourcePosition<'a> {
     pub(crate) function: &'a str,
-    /// Empty = unknown.
+    /// The source file. Empty = unknown.
     pub(crate) file: &'a str,
-    /// Where the function starts; 0 = unknown.
+    /// First line of the function; 0 = unknown.
     pub(crate) start_line: i64,
-    /// 0 = unknown.
+    /// The sampled line; 0 = unknown.
     pub(crate) line: i64,
 }
 
-/// See the module. Its memory is bounded by what the profile made of it may hold.
+/// Accumulates stacks and converts them to [`Tables`]. The limits of the resulting profile also bound its memory.
 #[derive(Debug)]
 pub(crate) struct Stacks {
     limits: DecodeLimits,
     nodes: Vec<Node>,
-    /// Those that are not listed, by parent and frame.
+    /// The children that do not fit into their parent's list, by parent and frame.
     children: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
     tables: TablesBuilder,
-    /// Functions with a file or a first line, and their frames by line.
+    /// Ids of the functions that have a file or a start line. `lines` holds their frame ids by line.
     functions: HashMap<(u32, u32, i64), u64, foldhash::fast::RandomState>,
     lines: HashMap<(u64, i64), u32, foldhash::fast::RandomState>,
     stacks: usize,
-    /// Locations of all stacks.
+    /// Total depth of all stacks.
     locations: usize,
-    /// The stack that was added last, and where each of its frames ends, with its node: the next often starts like it.
+    /// The previous folded stack. `last_nodes` has the end offset and node of each of its frames, because consecutive stacks often share a
+    /// prefix.
     last: Vec<u8>,
     last_nodes: Vec<(usize, u32)>,
 }
 
 impl Stacks {
-    /// For a body of so many bytes.
+    /// Creates an empty tree, with capacity estimated from the size of the body in bytes.
     pub(crate) fn new(limits: DecodeLimits, body: usize) -> Self {
         let mut tables = TablesBuilder::new(limits.bytes_max);
         let frames = (body / FRAME_BYTES).min(FRAMES_RESERVED_MAX);
@@ -79,13 +80,13 @@ impl Stacks {
         }
     }
 
-    /// The node of a frame under another. Past the depth limit it is that other: leaf frames are cut.
+    /// Returns the child node of `parent` for a frame. At the depth limit it returns `parent`, which truncates the stack at the leaf.
     pub(crate) fn child(&mut self, parent: u32, frame: &[u8]) -> Result<u32, DecodeError> {
         let frame = self.frame(frame)?;
         self.child_of(parent, frame)
     }
 
-    /// As [`child`](Self::child), by the number of a frame.
+    /// Like [`child`](Self::child), for a frame id.
     pub(crate) fn child_of(&mut self, parent: u32, frame: u32) -> Result<u32, DecodeError> {
         let Node { depth, child, .. } = self.nodes[parent as usize];
         if depth as usize >= self.limits.depth_max {
@@ -119,7 +120,7 @@ impl Stacks {
         Ok(new)
     }
 
-    /// Adds to the value of the stack that ends in a node. A stack without frames holds nothing.
+    /// Adds a value to the stack that ends at `node`. Empty stacks and values below 1 are ignored.
     pub(crate) fn add(&mut self, node: u32, value: i64) -> Result<(), DecodeError> {
         let Node { depth, value: before, .. } = self.nodes[node as usize];
         if value <= 0 || depth == 0 {
@@ -139,10 +140,10 @@ impl Stacks {
         Ok(())
     }
 
-    /// Adds a whole stack, root first, frames separated by `;`.
+    /// Adds a folded stack: root first, with frames separated by `;`.
     pub(crate) fn add_folded(&mut self, stack: &[u8], value: i64) -> Result<(), DecodeError> {
         let same = common_prefix(&self.last, stack);
-        // A frame is the same one if it ends at a separator, or at the end, of both.
+        // A frame in the common prefix can be reused only if it also ends there in the new stack.
         let ends_at = |text: &[u8], end: usize| text.get(end).is_none_or(|byte| *byte == b';');
         let mut known = self.last_nodes.partition_point(|(end, _)| *end <= same);
         if known > 0 && !ends_at(stack, self.last_nodes[known - 1].0) {
@@ -162,13 +163,13 @@ impl Stacks {
         self.add(node, value)
     }
 
-    /// The profile, values multiplied; `None` if there are none.
+    /// Converts to tables, multiplying each value by `factor`. `None` if there are no stacks.
     pub(crate) fn into_tables(self, head: &ProfileHead, factor: i64) -> Result<Option<Tables>, Refused> {
         self.into_tables_of(head, factor, 1)
     }
 
-    /// As [`into_tables`](Self::into_tables), of values that were kept as parts: so many make one. What rounding takes from one stack, the
-    /// next gets, so that the sum stays right.
+    /// Like [`into_tables`](Self::into_tables), but also divides each value by `parts`. Rounding errors carry over to the next stack, so
+    /// the sum stays correct.
     pub(crate) fn into_tables_of(
         mut self,
         head: &ProfileHead,
@@ -196,7 +197,7 @@ impl Stacks {
                 node.value.saturating_mul(factor)
             } else {
                 let exact = i128::from(node.value) * i128::from(factor) + left_over;
-                // To the nearest: half of a part more, rounded down.
+                // Round to the nearest integer.
                 let whole = (exact + i128::from(parts / 2)).div_euclid(i128::from(parts));
                 left_over = exact - whole * i128::from(parts);
                 i64::try_from(whole).unwrap_or(i64::MAX)
@@ -206,21 +207,21 @@ impl Stacks {
         Ok(Some(self.tables.finish(head)?))
     }
 
-    /// Of all values.
+    /// The sum of all values.
     #[cfg(test)]
     pub(crate) fn sum(&self) -> i64 {
         self.nodes.iter().map(|node| node.value).sum()
     }
 
-    /// The number of a frame.
+    /// Interns a frame by name and returns its id.
     pub(crate) fn frame(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
-        // As many as there may be bytes: never more than 32 bits count.
+        // The size limit of the tables keeps ids within 32 bits.
         self.tables.location(name, 0).map(|frame| frame as u32)
     }
 
-    /// The number of a frame whose place is known: functions of one name in two files are two.
-    pub(crate) fn frame_at(&mut self, place: Place<'_>) -> Result<u32, DecodeError> {
-        let Place { function, file, start_line, line } = place;
+    /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
+    pub(crate) fn frame_at(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
+        let SourcePosition { function, file, start_line, line } = position;
         if file.is_empty() && start_line == 0 {
             return self.tables.location(function.as_bytes(), line).map(|frame| frame as u32);
         }
@@ -247,7 +248,7 @@ impl Stacks {
     }
 }
 
-/// How many bytes two texts begin with in common.
+/// Length of the common prefix of two byte strings.
 fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     const STRIDE: usize = 16;
     let strides = a.chunks_exact(STRIDE).zip(b.chunks_exact(STRIDE)).take_while(|(a, b)| a == b).count() * STRIDE;

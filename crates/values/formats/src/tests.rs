@@ -1,4 +1,4 @@
-//! Formats as input → stacks, and a fuzz target for each decoder.
+//! Tests that span several formats, and a fuzz target for each decoder.
 
 use bytes::Bytes;
 use flamelake_pprof::frame::Frame;
@@ -34,7 +34,7 @@ fn small() -> DecodeLimits {
     DecodeLimits { bytes_max: 1000, samples_max: 3, depth_max: 2, name_bytes_max: 4, ..limits() }
 }
 
-/// Frames of a series, through the whole decoder of pprof.
+/// Runs a series through the whole pprof decoder and returns its frames.
 pub(crate) fn frames(series: &PushSeries) -> Vec<Frame> {
     let limits = ProfileLimits { now_ns: 1_795_359_600_000_000_000, ..ProfileLimits::default() };
     let id = flamelake_model::ProfileId([1; 16]);
@@ -50,7 +50,7 @@ fn groups(text: &str, limits: DecodeLimits) -> Result<Stacks, Refused> {
     folded::groups(text, limits).map(|folded| folded.stacks)
 }
 
-/// Bytes of the message that hold a text: good enough to see what was written.
+/// The estimated pprof size of the stacks, which is enough to show that something was written.
 fn pprof_of(stacks: Result<Stacks, Refused>) -> Result<usize, Refused> {
     let source = source("a.cpu");
     let (_, kind) = TextType::of("a.cpu");
@@ -98,7 +98,7 @@ fn what_a_body_grows_to_is_bounded() {
     let reason = |stacks: Result<Stacks, Refused>| stacks.unwrap_err().reason().as_str();
     assert_eq!(reason(groups("a 1\nb 1\nc 1\nd 1", small())), "samples_limit");
     assert_eq!(reason(groups(&format!("{} 1", "a".repeat(2000)), small())), "profile_size_limit");
-    // Leaf frames past the depth are cut, so these are one stack.
+    // Frames beyond the depth limit are cut, so these become one stack.
     assert!(pprof_of(groups("a;b;c 1\na;b;d 1\na;b;e 1\na;b;f 1", small())).is_ok());
 }
 
@@ -176,7 +176,7 @@ fn packed_files_are_read_as_what_they_hold() {
             let decoded = decode(&packed, "", stated, &source("a"), limits()).unwrap();
             assert_eq!(decoded.series.len(), series, "{format:?} {stated:?}");
         }
-        // Before a file is unpacked, only a recording is recognised.
+        // Only a JFR recording is recognised while it is still compressed.
         assert_eq!(Format::of(&packed).is_ok(), format == Format::Jfr);
     }
 }
@@ -272,7 +272,7 @@ fn a_form_with_one_file_needs_no_name_for_it() {
         assert_eq!(of(parts, None), Ok((1, 0)), "{parts:?}");
     }
     assert_eq!(of(&[("recording", file, &recording)], Some(Format::Jfr)), Ok((2, 0)));
-    // No field, no text that may be anything, and none of several files.
+    // A plain field, ambiguous text, or one of several files is not accepted as the profile.
     assert_eq!(of(&[("notes", file, b"x")], None), Ok((0, 1)));
     assert_eq!(of(&[("app", "", b"shop")], None), Ok((0, 1)));
     assert_eq!(of(&[config, ("a", file, &cpu), ("b", file, &cpu)], None), Ok((0, 1)));

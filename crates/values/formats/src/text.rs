@@ -1,13 +1,13 @@
-//! Text as people's machines save it, made UTF-8 in one place for all formats: byte-order marks, UTF-16, line ends of other systems.
+//! Converts text files to UTF-8 for all formats. It handles byte-order marks, UTF-16 and UTF-32, and all kinds of line ending.
 
 use std::borrow::Cow;
 
-/// So much of a body without a mark tells whether it is text, and in which encoding.
-const LOOKED_AT: usize = 4096;
-/// Fewer units would match by accident.
+/// Without a byte-order mark, this many bytes are inspected to decide whether a body is text, and in which encoding.
+const INSPECTED_BYTES: usize = 4096;
+/// Minimum number of code units for detecting UTF-16. Fewer could match by accident.
 const UTF16_UNITS_MIN: usize = 3;
 
-/// The text of a file. Bytes that are no text become U+FFFD.
+/// Decodes a file as text. Invalid bytes become U+FFFD.
 pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
     match body {
         [0xff, 0xfe, 0, 0, rest @ ..] => utf32(rest, u32::from_le_bytes),
@@ -21,12 +21,12 @@ pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Mostly all is well, which is found out many bytes at a time.
+/// Tries the vectorised `from_utf8` first, because most input is valid.
 fn utf8(body: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
-/// Is it text in any of these encodings? Formats of bytes have zeros and other control characters within their first lengths.
+/// Whether a body is text in a supported encoding. Binary formats have zeros or other control characters in their first length fields.
 pub(crate) fn is_text(body: &[u8]) -> bool {
     if body.starts_with(&[0xff, 0xfe]) || body.starts_with(&[0xfe, 0xff]) || body.starts_with(&[0, 0, 0xfe, 0xff]) {
         return true;
@@ -34,8 +34,8 @@ pub(crate) fn is_text(body: &[u8]) -> bool {
     if is_utf16(body, u16::from_le_bytes) || is_utf16(body, u16::from_be_bytes) {
         return true;
     }
-    let start = &body[..body.len().min(LOOKED_AT)];
-    // Terminals' colours and form feeds get into captured output; a name may hold an odd byte.
+    let start = &body[..body.len().min(INSPECTED_BYTES)];
+    // Tolerate some control characters. Captured output may contain terminal colours and form feeds, and a name may contain a stray byte.
     let odd = start.iter().filter(|byte| is_control(**byte)).count();
     !start.contains(&0) && odd * 64 <= start.len()
 }
@@ -44,10 +44,10 @@ fn is_control(byte: u8) -> bool {
     (byte < b' ' && !matches!(byte, b'\t' | b'\n' | b'\r' | 0x0c | 0x1b)) || byte == 0x7f
 }
 
-/// Without a mark: characters of the first 256 alone, as nearly all source code has.
+/// Detects UTF-16 without a byte-order mark. It accepts only Latin-1 characters, which covers nearly all source code.
 fn is_utf16(body: &[u8], unit: fn([u8; 2]) -> u16) -> bool {
-    // One half of each pair is zero: the first two pairs tell nearly always that it is not so.
-    let (pairs, _) = body[..body.len().min(LOOKED_AT)].as_chunks();
+    // One byte of each pair must be zero, so other input nearly always fails within two pairs.
+    let (pairs, _) = body[..body.len().min(INSPECTED_BYTES)].as_chunks();
     pairs.len() >= UTF16_UNITS_MIN
         && pairs.iter().all(|pair| matches!(unit(*pair), 0x09 | 0x0a | 0x0d | 0x20..=0x7e | 0xa0..=0xff))
 }
@@ -66,8 +66,8 @@ fn utf32(body: &[u8], unit: fn([u8; 4]) -> u32) -> Cow<'static, str> {
     Cow::Owned(chars.collect())
 }
 
-/// Lines with their numbers from 1, without the blanks at their ends. A line ends with LF, CR LF or CR alone. A byte-order mark may stand
-/// before any of them: files are joined.
+/// Iterates over lines with their numbers from 1, without trailing blanks. A line ends with LF, CR LF or CR. Any line may start with a
+/// byte-order mark, because files get concatenated.
 pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let bytes = text.as_bytes();
     let mut start = 0;
@@ -83,7 +83,7 @@ pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..).zip(std::iter::from_fn(next))
 }
 
-/// Of a user's text, so much that an error can show.
+/// Truncates user input to a length that an error message can quote.
 pub(crate) fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }

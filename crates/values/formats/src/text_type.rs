@@ -1,33 +1,34 @@
-//! What the last part of an application's name says of formats that carry no types (docs/compatibility/ingest.md#post-ingest).
+//! Derives the profile type from the suffix of the application name, for formats that carry no type
+//! (docs/compatibility/ingest.md#post-ingest).
 
 use flamelake_pprof::ProfileHead;
 
 use crate::{Refused, Source};
 
-/// A kind of profile.
+/// The profile type that a name suffix selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TextType {
     /// `__name__`.
     pub(crate) name: &'static str,
     kind: &'static str,
     unit: &'static str,
-    /// The type of values that count time once they are scaled.
+    /// For time profiles, the sample type after counts have been scaled to nanoseconds.
     pub(crate) scaled: Option<&'static str>,
 }
 
 const CPU: TextType = TextType { name: "process_cpu", kind: "samples", unit: "count", scaled: Some("cpu") };
 
 impl TextType {
-    /// As [`said`](Self::said); what says no type is `cpu`.
+    /// Like [`split_suffix`](Self::split_suffix), but defaults to `cpu` if the name has no type suffix.
     pub(crate) fn of(app: &str) -> (&str, Self) {
-        let (service, said) = Self::said(app);
-        (service, said.unwrap_or(CPU))
+        let (service, stated) = Self::split_suffix(app);
+        (service, stated.unwrap_or(CPU))
     }
 
-    /// Splits `app.suffix` if the suffix is a type; any other dot belongs to the name.
-    pub(crate) fn said(app: &str) -> (&str, Option<Self>) {
-        let said = app.rsplit_once('.').and_then(|(service, suffix)| Some((service, Self::of_suffix(suffix).ok()?)));
-        said.map_or((app, None), |(service, kind)| (service, Some(kind)))
+    /// Splits `app.suffix` if the suffix is a known type. Any other dot is part of the name.
+    pub(crate) fn split_suffix(app: &str) -> (&str, Option<Self>) {
+        let stated = app.rsplit_once('.').and_then(|(service, suffix)| Some((service, Self::of_suffix(suffix).ok()?)));
+        stated.map_or((app, None), |(service, kind)| (service, Some(kind)))
     }
 
     pub(crate) fn of_suffix(suffix: &str) -> Result<Self, Refused> {
@@ -56,7 +57,7 @@ impl TextType {
         }
     }
 
-    /// The head of its message, and by what values are multiplied. `scale`: nanoseconds a value, if it is time.
+    /// Returns the profile's header and the factor for its values. For time profiles, `scale` is the number of nanoseconds per count.
     pub(crate) fn head(self, source: &Source, scale: Option<i64>) -> (ProfileHead, i64) {
         let mut head = ProfileHead {
             sample_types: vec![(self.kind.to_owned(), self.unit.to_owned())],
@@ -72,7 +73,7 @@ impl TextType {
     }
 }
 
-/// Is it a word for what stacks count, as the end of a name: `cpu`, `inuse_space`?
+/// Whether a word is a known type suffix, such as `cpu` or `inuse_space`.
 pub fn is_kind(word: &str) -> bool {
     TextType::of_suffix(word).is_ok()
 }
@@ -87,7 +88,7 @@ mod tests {
         assert_eq!((service, kind.name, kind.unit), ("my.app", "memory", "bytes"));
         assert_eq!(TextType::of("app"), ("app", TextType::of_suffix("cpu").unwrap()));
         assert_eq!(TextType::of("com.acme.checkout"), ("com.acme.checkout", CPU));
-        assert_eq!(TextType::said("com.acme.checkout.wall").1, TextType::of_suffix("wall").ok());
+        assert_eq!(TextType::split_suffix("com.acme.checkout.wall").1, TextType::of_suffix("wall").ok());
         assert_eq!(TextType::of_suffix("service"), Err(Refused::UnknownType("service".to_owned())));
     }
 }

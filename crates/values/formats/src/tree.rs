@@ -1,15 +1,17 @@
-//! Binary prefix trees: `trie`, whose nodes are bytes of folded stacks, and `tree`, whose nodes are frames
-//! (docs/compatibility/ingest.md#post-ingest). Records `varint(len) name varint(value) varint(children)`, parents first.
+//! Decodes the binary prefix trees `trie`, whose nodes are bytes of folded stacks, and `tree`, whose nodes are frames
+//! (docs/compatibility/ingest.md#post-ingest).
+//!
+//! Both consist of records `varint(len) name varint(value) varint(children)` in pre-order.
 
 use flamelake_pprof::reader::Reader;
 
 use crate::stacks::{ROOT, Stacks};
 use crate::{DecodeLimits, Format, Refused};
 
-/// Bytes of all frames looked up for a trie: a small body can end a long frame in many ways.
+/// Maximum total length of the frames looked up for one trie. A small body can give a long frame many endings, and each repeats the lookup.
 const TRIE_FRAME_BYTES_MAX: usize = 256 << 20;
 
-/// One record.
+/// An encoded node.
 struct Record<'a> {
     name: &'a [u8],
     value: u64,
@@ -31,14 +33,14 @@ fn record<'a>(reader: &mut Reader<'a>, limits: Option<DecodeLimits>) -> Result<R
     Ok(Record { name, value, children })
 }
 
-/// A node is a frame. The root's own value is not looked at, nor is what follows the last node.
+/// Decodes the format `tree`, in which each node is a frame. The root's value and any bytes after the last node are ignored.
 pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused> {
     let mut stacks = Stacks::new(limits, body.len());
     let mut reader = Reader::new(body);
     if reader.is_empty() {
         return Ok(stacks);
     }
-    // Nodes whose children are not all read yet. Past the depth limit children are their parents, so one a level is kept all the same.
+    // Nodes that still have unread children. Beyond the depth limit a child maps to its parent's node, but each level still needs an entry.
     let mut open = vec![(ROOT, record(&mut reader, Some(limits))?.children)];
     while let Some((parent, left)) = open.last_mut() {
         if *left == 0 {
@@ -57,18 +59,18 @@ pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused>
     Ok(stacks)
 }
 
-/// A node of a trie whose children are not all read yet.
-struct Open {
-    /// Bytes of its key, and of those that frames with a `;` behind them take.
+/// A trie node that still has unread children.
+struct OpenNode {
+    /// Length of the node's key. `complete` is the length of its prefix that consists of complete frames, each followed by `;`.
     key: usize,
-    whole: usize,
-    /// The last of these frames.
+    complete: usize,
+    /// The stack node of the last complete frame.
     node: u32,
     children: u64,
 }
 
-/// A node adds bytes to the key of its parent, and may end anywhere in a frame; a key with a value is a folded stack. The input may end
-/// before any node.
+/// Decodes the format `trie`. Each node appends bytes to its parent's key and may end in the middle of a frame. A key with a value is a
+/// folded stack. The input may end between any two nodes.
 pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused> {
     let mut stacks = Stacks::new(limits, body.len());
     let mut reader = Reader::new(body);
@@ -82,7 +84,7 @@ pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused>
         Ok(stacks.child(node, frame)?)
     };
     let mut key = Vec::new();
-    let mut open = vec![Open { key: 0, whole: 0, node: ROOT, children: 1 }];
+    let mut open = vec![OpenNode { key: 0, complete: 0, node: ROOT, children: 1 }];
     while let Some(parent) = open.last_mut() {
         if parent.children == 0 {
             open.pop();
@@ -93,27 +95,27 @@ pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused>
         }
         parent.children -= 1;
         key.truncate(parent.key);
-        let (mut whole, mut node) = (parent.whole, parent.node);
+        let (mut complete, mut node) = (parent.complete, parent.node);
         let record = record(&mut reader, None)?;
         key.extend_from_slice(record.name);
         let mut at = 0;
         while let Some(end) = next_separator(record.name, at) {
-            node = child(&mut stacks, node, &key[whole..parent.key + end])?;
+            node = child(&mut stacks, node, &key[complete..parent.key + end])?;
             at = end + 1;
-            whole = parent.key + at;
+            complete = parent.key + at;
         }
         if record.value > 0 {
-            let leaf = child(&mut stacks, node, &key[whole..])?;
+            let leaf = child(&mut stacks, node, &key[complete..])?;
             stacks.add(leaf, value(record.value))?;
         }
         if record.children > 0 {
-            open.push(Open { key: key.len(), whole, node, children: record.children });
+            open.push(OpenNode { key: key.len(), complete, node, children: record.children });
         }
     }
     Ok(stacks)
 }
 
-/// Where a frame ends at or behind a place: mostly right there, where a node is a frame.
+/// Finds the next `;` at or after `at`. It checks `at` first, because the separator is usually there if nodes align with frames.
 fn next_separator(name: &[u8], at: usize) -> Option<usize> {
     let rest = name.get(at..)?;
     if rest.first() == Some(&b';') { Some(at) } else { memchr::memchr(b';', rest).map(|found| at + found) }
@@ -123,18 +125,18 @@ fn value(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// Is a whole body such records below a root without a name? Trees and tries are laid out alike; only the names of a trie hold what parts
-/// frames.
+/// Detects a body that consists entirely of tree records. Trees and tries have the same layout, but only the names in a trie contain the
+/// frame separator.
 pub(crate) fn format(body: &[u8]) -> Option<Format> {
-    let (mut reader, mut open, mut parts_frames) = (Reader::new(body), 1_u64, false);
+    let (mut reader, mut open, mut has_separator) = (Reader::new(body), 1_u64, false);
     while open > 0 {
         let Record { name, children, .. } = record(&mut reader, None).ok()?;
         open = (open - 1).checked_add(children)?;
-        // Parents stand first, so a count of children that no bytes follow is none.
+        // Children follow their parent, so there cannot be more pending nodes than remaining bytes.
         if open > reader.rest.len() as u64 {
             return None;
         }
-        parts_frames |= name.contains(&b';');
+        has_separator |= name.contains(&b';');
     }
-    reader.is_empty().then_some(if parts_frames { Format::Trie } else { Format::Tree })
+    reader.is_empty().then_some(if has_separator { Format::Trie } else { Format::Tree })
 }

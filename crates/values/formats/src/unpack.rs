@@ -1,4 +1,4 @@
-//! Files as people pack them: gzip, Zstandard and LZ4, told by their first bytes, also one within another.
+//! Decompresses gzip, Zstandard and LZ4, including nested layers. The magic bytes select the codec.
 
 use std::io::{self, Read};
 
@@ -9,60 +9,60 @@ use lz4_flex::frame::FrameDecoder;
 
 use crate::Refused;
 
-/// How often a file may be packed.
+/// Maximum number of nested compression layers.
 const LAYERS_MAX: usize = 3;
-/// Windows of Zstandard as powers of two: what every decoder takes, and the most that its own tool takes unasked.
+/// Bounds of the Zstandard window as powers of two. Every decoder supports the minimum, and the `zstd` tool accepts the maximum by default.
 const WINDOW_LOG_MIN: u32 = 23;
 const WINDOW_LOG_MAX: u32 = 27;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Packing {
+enum Codec {
     Gzip,
     Zstd,
     Lz4,
 }
 
-/// What a file holds. At most `bytes_max` bytes come out of each layer.
+/// Removes all compression layers. Each layer may yield at most `bytes_max` bytes.
 ///
 /// # Errors
-/// It is damaged, too large, or packed too often.
+/// If the file is damaged, too large, or has too many layers.
 pub fn unpacked(body: &Bytes, bytes_max: usize) -> Result<Bytes, Refused> {
     let mut plain = body.clone();
     for layer in 0.. {
-        let Some(packing) = Packing::of(&plain) else { break };
+        let Some(codec) = Codec::of(&plain) else { break };
         if layer == LAYERS_MAX {
             return Err(Refused::malformed("the file is packed more than three times"));
         }
-        plain = match packing {
-            Packing::Gzip => Bytes::copy_from_slice(Inflater::default().run(&plain, bytes_max)?),
-            packing => packing.unpack(&plain, bytes_max)?,
+        plain = match codec {
+            Codec::Gzip => Bytes::copy_from_slice(Inflater::default().run(&plain, bytes_max)?),
+            codec => codec.unpack(&plain, bytes_max)?,
         };
     }
     Ok(plain)
 }
 
-/// Is a file packed, by whatever of the three?
+/// Whether a file is compressed with gzip, Zstandard or LZ4.
 pub fn is_packed(body: &[u8]) -> bool {
-    Packing::of(body).is_some()
+    Codec::of(body).is_some()
 }
 
-/// Is a file packed in a way that readers of pprof do not know?
-pub(crate) fn is_rarely_packed(body: &[u8]) -> bool {
-    matches!(Packing::of(body), Some(Packing::Zstd | Packing::Lz4))
+/// Whether a file is compressed with Zstandard or LZ4, which pprof readers do not support.
+pub(crate) fn is_zstd_or_lz4(body: &[u8]) -> bool {
+    matches!(Codec::of(body), Some(Codec::Zstd | Codec::Lz4))
 }
 
-/// The first bytes of such a file, as far as they come out; empty if it is not packed so.
+/// Decompresses up to `N` leading bytes of a Zstandard or LZ4 file. Empty for any other input.
 pub(crate) fn first_bytes<const N: usize>(body: &[u8]) -> Vec<u8> {
-    let packing = Packing::of(body).filter(|packing| *packing != Packing::Gzip);
-    packing.and_then(|packing| packing.read(body, N).ok()).unwrap_or_default()
+    let codec = Codec::of(body).filter(|codec| *codec != Codec::Gzip);
+    codec.and_then(|codec| codec.read(body, N).ok()).unwrap_or_default()
 }
 
-impl Packing {
+impl Codec {
     fn of(body: &[u8]) -> Option<Self> {
         match body {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Self::Zstd),
-            // The second is what `lz4 -l` writes.
+            // The second magic is the legacy format of `lz4 -l`.
             [0x04, 0x22, 0x4d, 0x18, ..] | [0x02, 0x21, 0x4c, 0x18, ..] => Some(Self::Lz4),
             _ => None,
         }
@@ -75,12 +75,12 @@ impl Packing {
         if plain.len() > bytes_max { Err(DecodeError::TooLarge { limit: bytes_max }.into()) } else { Ok(plain.into()) }
     }
 
-    /// The first so many bytes.
+    /// Decompresses at most `bytes` bytes.
     fn read(self, packed: &[u8], bytes: usize) -> io::Result<Vec<u8>> {
         let mut plain = Vec::new();
         if self == Self::Lz4 {
             let mut decoder = FrameDecoder::new(packed);
-            // It stops behind each frame; tools write several one after the other.
+            // The decoder stops after each LZ4 frame, but tools may concatenate several.
             while !decoder.get_ref().is_empty() && plain.len() < bytes {
                 let left = bytes - plain.len();
                 decoder.by_ref().take(left as u64).read_to_end(&mut plain)?;
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn bounds_hold_and_damage_is_told() {
-        // Blocks that do not shrink, so that a cut is within one.
+        // Use incompressible data, so that truncation falls inside a block.
         let noise: Vec<u8> = (0..300_000_u32).flat_map(|at| at.wrapping_mul(0x9e37_79b9).to_le_bytes()).collect();
         for (packed, name) in [(lz4(&noise), "LZ4"), (zstd(&noise), "Zstandard")] {
             assert_eq!(seen(packed.clone(), noise.len()).as_ref(), Ok(&noise), "{name}");

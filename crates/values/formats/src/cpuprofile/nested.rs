@@ -1,38 +1,40 @@
-//! Old `.cpuprofile` files hold each call within its caller, below `head`. Their stacks are deeper than a JSON parser goes, so the tree is
-//! first written anew as the list `nodes` that newer files have. One pass over the text; what it does not understand, the parser refuses.
+//! Flattens old `.cpuprofile` files, which nest each call inside its caller under the key `head`.
+//!
+//! Their nesting exceeds the JSON parser's recursion limit, so the tree is first rewritten as the `nodes` list of newer files. This takes
+//! one pass over the text, and leaves it to the parser to reject invalid JSON.
 
-/// What a bracket holds.
+/// What an open bracket belongs to.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Level {
     File,
-    /// A node, by its place in the list.
+    /// A node, given by its index in the list.
     Node(usize),
-    /// The calls of a node.
-    Calls(usize),
-    /// Anything within a node or the file.
+    /// The `children` array of a node.
+    Children(usize),
+    /// Any other object or array.
     Other,
 }
 
 #[derive(Debug, Default)]
-struct Flat {
+struct Flattener {
     levels: Vec<Level>,
     file: String,
-    /// The text of each node.
+    /// The JSON text of each node.
     nodes: Vec<String>,
-    /// Nodes that are open: text goes to the last.
+    /// The stack of open nodes. Text is appended to the last one.
     open: Vec<usize>,
 }
 
-/// The file with `nodes` in place of `head`; `None`: it has no `head`.
-pub(super) fn flat(text: &str) -> Result<Option<String>, &'static str> {
+/// Rewrites the file with `nodes` in place of `head`. `None` if it has no `head`.
+pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
     if memchr::memmem::find(text.as_bytes(), br#""head""#).is_none() {
         return Ok(None);
     }
-    let (mut flat, mut rest) = (Flat::default(), text);
+    let (mut flat, mut rest) = (Flattener::default(), text);
     while let Some(at) = rest.find(['"', '{', '}', '[', ']', ',']) {
         let (before, token) = rest.split_at(at);
         flat.text(before);
-        let length = if token.starts_with('"') { string(token).ok_or("a text does not end")? } else { 1 };
+        let length = if token.starts_with('"') { string_len(token).ok_or("a text does not end")? } else { 1 };
         let (token, after) = token.split_at(length);
         rest = flat.token(token, after)?;
     }
@@ -43,9 +45,9 @@ pub(super) fn flat(text: &str) -> Result<Option<String>, &'static str> {
     Ok(Some(format!(r#"{{"nodes":[{}],{rest}"#, flat.nodes.join(","))))
 }
 
-impl Flat {
+impl Flattener {
     fn text(&mut self, text: &str) {
-        if !matches!(self.levels.last(), Some(Level::Calls(_))) {
+        if !matches!(self.levels.last(), Some(Level::Children(_))) {
             match self.open.last() {
                 Some(node) => self.nodes[*node].push_str(text),
                 None => self.file.push_str(text),
@@ -53,12 +55,12 @@ impl Flat {
         }
     }
 
-    /// Takes a bracket, a comma or a text; what is left to read.
+    /// Handles a bracket, comma or string, and returns the remaining input.
     fn token<'a>(&mut self, token: &str, after: &'a str) -> Result<&'a str, &'static str> {
         let level = self.levels.last().copied();
         match (token, level) {
             ("{", None) => self.levels.push(Level::File),
-            ("{", Some(Level::Calls(parent))) => {
+            ("{", Some(Level::Children(parent))) => {
                 self.node(Some(parent));
                 return Ok(after);
             }
@@ -82,14 +84,14 @@ impl Flat {
             (r#""children""#, Some(Level::Node(node))) => {
                 if let Some(after) = value(after, '[') {
                     self.text(r#""children":null"#);
-                    self.levels.push(Level::Calls(node));
+                    self.levels.push(Level::Children(node));
                     return Ok(after);
                 }
             }
             _ => {}
         }
-        // What closes the calls of a node belongs to nobody.
-        if !matches!(level, Some(Level::Calls(_))) {
+        // Drop the commas and the closing bracket of a `children` array, which `null` has replaced.
+        if !matches!(level, Some(Level::Children(_))) {
             self.text(token);
         }
         Ok(after)
@@ -104,8 +106,8 @@ impl Flat {
     }
 }
 
-/// The bytes of the text that begins here, with its quotes.
-fn string(text: &str) -> Option<usize> {
+/// Length in bytes of the JSON string at the start of `text`, including its quotes.
+fn string_len(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     let mut at = 1;
     loop {
@@ -117,7 +119,7 @@ fn string(text: &str) -> Option<usize> {
     }
 }
 
-/// What follows the bracket that is the value of a key.
+/// If a key's value starts with `bracket`, returns the text after that bracket.
 fn value(after_key: &str, bracket: char) -> Option<&str> {
     after_key.trim_start().strip_prefix(':')?.trim_start().strip_prefix(bracket)
 }
@@ -136,12 +138,12 @@ mod tests {
             r#"{"above":0,"id":3}"#,
         ];
         let expected = format!(r#"{{"nodes":[{}],"a":[{{"b":1}}],"head":null,"z":2}}"#, nodes.join(","));
-        assert_eq!(flat(text), Ok(Some(expected)));
+        assert_eq!(flatten(text), Ok(Some(expected)));
         for other in [r#"{"nodes":[]}"#, r#"{"a":"head"}"#, r#"{"a":{"head":{}}}"#] {
-            assert_eq!(flat(other), Ok(None), "{other}");
+            assert_eq!(flatten(other), Ok(None), "{other}");
         }
         for bad in [r#"{"head":{"a"#, r#""head"}"#] {
-            assert!(flat(bad).is_err(), "{bad}");
+            assert!(flatten(bad).is_err(), "{bad}");
         }
     }
 }

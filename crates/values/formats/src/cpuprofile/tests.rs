@@ -1,7 +1,7 @@
-//! Files of V8 and its followers → what is stored.
+//! Tests of `.cpuprofile` files from V8 and compatible runtimes.
 
 use super::*;
-use crate::shown::shown;
+use crate::shown::render;
 use crate::tests::{limits, source};
 
 const NODES: &str = r#"[{"id":1,"callFrame":{"functionName":"(root)","url":"","lineNumber":-1},"hitCount":0,"children":[2,4]},
@@ -11,7 +11,7 @@ const NODES: &str = r#"[{"id":1,"callFrame":{"functionName":"(root)","url":"","l
 
 fn read(file: &str) -> Result<String, String> {
     let series = series(file.as_bytes(), &source("s.cpu"), limits());
-    series.map(|series| shown(&series)).map_err(|refused| refused.to_string())
+    series.map(|series| render(&series)).map_err(|refused| refused.to_string())
 }
 
 fn check(file: &str, stacks: [i64; 3]) {
@@ -56,7 +56,7 @@ fn the_file_says_when() {
     let at = |time_ns| (time_ns, 4_000_000_000);
     assert_eq!(taken(asked / 1000 - 3_500_000_000, &silent), at(asked - 3_500_000_000_000));
     assert_eq!(taken(asked / 1000 - 7_000_000, &source("s")), at(asked));
-    // V8's own clock counts from the start of the machine.
+    // V8's own clock counts from boot, so its times are ignored.
     assert_eq!(taken(9_420_750_291_744, &silent), at(asked));
 }
 
@@ -84,7 +84,7 @@ fn old_files_hold_calls_within_calls() {
         [1_000_000, 2_000_000, 1_500_000],
     );
     check(&format!(r#"{{"head":{head},"startTime":1,"endTime":1.004}}"#), [1_000_000, 2_000_000, 1_000_000]);
-    // As deep as programs go: deeper than JSON parsers.
+    // Real stacks are deeper than the JSON parser's recursion limit.
     let deep = (0..500).fold(leaf.to_owned(), |inner, _| {
         format!(r#"{{"functionName":"f","url":"","lineNumber":1,"id":1,"hitCount":0,"children":[{inner}]}}"#)
     });

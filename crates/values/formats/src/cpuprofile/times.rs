@@ -1,12 +1,13 @@
-//! How long each sample of a `.cpuprofile` stands for, in microseconds.
+//! Computes the duration of each sample of a `.cpuprofile`, in microseconds.
 //!
-//! A sample stands for the time since the one before it, the first for the time since the start: so all add up to what was recorded. Files
-//! whose first sample was taken right at the start would lose it: there samples stand for the time until the next, the last until the end.
+//! A sample accounts for the time since the previous one, and the first for the time since the start, so the durations add up to the
+//! recorded time. If the first sample was taken right at the start, that would give it no weight. In such files each sample accounts for
+//! the time until the next, and the last for the time until the end.
 
 use super::{INTERVAL_US, Number};
 
-/// By the time between samples, which may be negative: V8 writes some samples late.
-pub(super) fn of_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
+/// Durations from the deltas between samples. A delta may be negative, because V8 writes some samples late.
+pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     if deltas.len() < samples {
         return Err(format!("it has {samples} samples and only {} time deltas", deltas.len()));
     }
@@ -23,8 +24,8 @@ pub(super) fn of_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f6
     Ok(lengths(&moments, end))
 }
 
-/// By the moments of samples, on a clock that tells nothing of the start.
-pub(super) fn of_moments(moments: &[Number], samples: usize) -> Result<Vec<f64>, String> {
+/// Durations from timestamps, on a clock that is unrelated to the profile's start time.
+pub(super) fn from_timestamps(moments: &[Number], samples: usize) -> Result<Vec<f64>, String> {
     if moments.len() < samples {
         return Err(format!("it has {samples} samples and only {} timestamps", moments.len()));
     }
@@ -32,13 +33,13 @@ pub(super) fn of_moments(moments: &[Number], samples: usize) -> Result<Vec<f64>,
     Ok(lengths(&moments[..samples].iter().map(|at| at.0 - first).collect::<Vec<_>>(), None))
 }
 
-/// Of samples without times.
+/// Equal durations, for samples without times.
 pub(super) fn even(samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     let length = span.map(|(start, end)| (end - start) / samples as f64).filter(|length| *length > 0.0);
     Ok(vec![length.unwrap_or(INTERVAL_US); samples])
 }
 
-/// By moments since the start.
+/// Durations from sample times that are relative to the start.
 fn lengths(moments: &[f64], end: Option<f64>) -> Vec<f64> {
     let mut order: Vec<usize> = (0..moments.len()).collect();
     order.sort_by(|a, b| moments[*a].total_cmp(&moments[*b]));
@@ -66,7 +67,7 @@ mod tests {
 
     fn deltas(deltas: &[f64], end: f64) -> Vec<f64> {
         let deltas: Vec<Number> = deltas.iter().copied().map(Number).collect();
-        of_deltas(&deltas, 3, Some((100.0, 100.0 + end))).unwrap()
+        from_deltas(&deltas, 3, Some((100.0, 100.0 + end))).unwrap()
     }
 
     #[test]
@@ -75,16 +76,16 @@ mod tests {
         assert_eq!(deltas(&[0.0, 10.0, 20.0], 36.0), [10.0, 20.0, 6.0]);
         assert_eq!(deltas(&[0.0, 10.0, 20.0], 0.0), [10.0, 20.0, 15.0]);
         assert_eq!(deltas(&[0.0, 10.0, 20.0, 7.0], 0.0), [10.0, 20.0, 7.0]);
-        // The third was taken before the second.
+        // The third sample was taken before the second.
         assert_eq!(deltas(&[5.0, 10.0, -4.0], 36.0), [5.0, 4.0, 6.0]);
     }
 
     #[test]
     fn moments_and_nothing() {
         let moments = [Number(7e9), Number(7e9 + 4.0), Number(7e9 + 6.0)];
-        assert_eq!(of_moments(&moments, 3).unwrap(), [4.0, 2.0, 3.0]);
+        assert_eq!(from_timestamps(&moments, 3).unwrap(), [4.0, 2.0, 3.0]);
         assert_eq!(even(2, Some((10.0, 30.0))).unwrap(), [10.0, 10.0]);
         assert_eq!(even(2, None).unwrap(), [INTERVAL_US, INTERVAL_US]);
-        assert!(of_moments(&moments, 4).is_err() && of_deltas(&moments, 4, None).is_err());
+        assert!(from_timestamps(&moments, 4).is_err() && from_deltas(&moments, 4, None).is_err());
     }
 }

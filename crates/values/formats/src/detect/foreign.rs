@@ -1,4 +1,4 @@
-//! Files that people take for profiles, or that come in place of them: each is called by its name, with what helps.
+//! Recognises files that are mistaken for profiles or arrive in their place, so that the error can name the file type and suggest a fix.
 
 use super::Unrecognised;
 
@@ -11,7 +11,7 @@ const ITS_PROFILE: &str = "send the profile that it was made of";
 const PY_SPY: &str = "send a profile of py-spy, for example";
 const PERF_SCRIPT: &str = "send the output of `perf script`";
 
-/// By the first bytes.
+/// Recognises binary files by their magic bytes.
 pub(super) fn binary(body: &[u8]) -> Option<Unrecognised> {
     const KNOWN: [(&[u8], &str, &str); 14] = [
         (b"PERFILE2", "a file of perf record", PERF_SCRIPT),
@@ -35,15 +35,15 @@ pub(super) fn binary(body: &[u8]) -> Option<Unrecognised> {
     if body.starts_with(b"go ") && memchr::memmem::find(&body[..body.len().min(16)], b" trace\0").is_some() {
         return Some(foreign("a Go execution trace, not a profile", "fetch /debug/pprof/profile"));
     }
-    // Of the two kinds of tar. A function may be called `mustard`.
+    // Match the full magic of POSIX and GNU tar, because `ustar` alone also occurs in a function called `mustard`.
     if body.get(257..).is_some_and(|at| at.starts_with(b"ustar\0") || at.starts_with(b"ustar  \0")) {
         return Some(foreign("a tar archive", UNPACK));
     }
-    // Python's marshal: a dictionary whose keys are file, line and function.
+    // Python's marshal format: a dictionary whose keys are tuples of file, line and function.
     if let [b'{' | 0xfb, b')' | 0xa9, 3, ..] = body {
         return Some(foreign("a file of cProfile, which holds no stacks", PY_SPY));
     }
-    // Words of the machine: 0, 3, 0, the period in microseconds, 0.
+    // The header consists of machine words: 0, 3, 0, the period in microseconds, 0.
     let is_old = |words: &[&[u8]]| words.iter().enumerate().all(|(at, word)| is_word(word, [0, 3, 0][at]));
     let of_size =
         |bytes: usize| body.len() > 5 * bytes && is_old(&body.chunks_exact(bytes).take(3).collect::<Vec<_>>());
@@ -55,8 +55,8 @@ fn is_word(word: &[u8], value: u8) -> bool {
     word.first() == Some(&value) && word[1..].iter().all(|byte| *byte == 0)
 }
 
-/// What web servers say in place of a file, with or without the number before it.
-const ANSWERS: [&str; 9] = [
+/// Error bodies of web servers. They may be preceded by the status code.
+const HTTP_ERRORS: [&str; 9] = [
     "page not found",
     "not found",
     "unauthorized",
@@ -68,7 +68,7 @@ const ANSWERS: [&str; 9] = [
     "gateway timeout",
 ];
 
-/// By the first words.
+/// Recognises text files by their beginning.
 pub(super) fn text(text: &str) -> Option<Unrecognised> {
     let start = text.trim_start();
     let begins = |words: &[&str]| {
@@ -79,7 +79,7 @@ pub(super) fn text(text: &str) -> Option<Unrecognised> {
         return Some(foreign("an HTML page, not a profile", advice));
     }
     let words = start.trim_end().trim_start_matches(|c: char| c.is_ascii_digit() || c == ' ');
-    if ANSWERS.iter().any(|answer| words.eq_ignore_ascii_case(answer)) {
+    if HTTP_ERRORS.iter().any(|answer| words.eq_ignore_ascii_case(answer)) {
         return Some(foreign(
             "the answer of a web server, not a profile",
             "check the address that it was fetched from",
@@ -112,11 +112,12 @@ pub(super) fn text(text: &str) -> Option<Unrecognised> {
     None
 }
 
-/// Lines of logs end in numbers too: each begins with a date, or tells of a request.
+/// Whether the first lines all start with a date or look like an access log. Log lines often end in a number and would pass for folded
+/// stacks.
 fn is_log(text: &str) -> bool {
     let has_date = |line: &str| {
         let date = line.trim_start_matches('[').as_bytes();
-        // The root of a stack may be a time too.
+        // The root frame of a stack can be a timestamp too.
         !line.contains(';')
             && date.len() > 10
             && date[..10]
@@ -129,7 +130,8 @@ fn is_log(text: &str) -> bool {
     lines.peek().is_some() && lines.all(|line| has_date(line) || is_request(line))
 }
 
-/// Reports of other profilers, by words in their first lines. For texts that are no stacks: a function may have any name.
+/// Recognises reports of other profilers by phrases in their first lines. Call it only for text that is not stacks, because a function name
+/// could contain any phrase.
 pub(super) fn report(text: &str) -> Option<Unrecognised> {
     const HEAD_LINES: usize = 20;
     const KNOWN: [(&str, &str, &str); 11] = [
@@ -153,11 +155,11 @@ pub(super) fn report(text: &str) -> Option<Unrecognised> {
     if head().next().is_some_and(|line| line.starts_with("goroutine ") && line.ends_with("]:")) {
         return Some(foreign("a dump of goroutines", "fetch /debug/pprof/goroutine without ?debug=2"));
     }
-    // Maps of stacks: `@[`, `@counts[`.
+    // bpftrace prints maps keyed by stack as `@[` or `@counts[`.
     if head().any(|line| line.starts_with('@') && line.ends_with('[')) {
         return Some(foreign("output of bpftrace", "fold it with stackcollapse-bpftrace.pl"));
     }
-    // A call a line, indented: library`function+offset.
+    // DTrace prints one indented frame per line, with a backtick between library and function.
     if head().any(|line| line.starts_with([' ', '\t']) && line.contains('`') && !line.trim().contains(' ')) {
         return Some(foreign("output of DTrace", "fold it with stackcollapse.pl"));
     }

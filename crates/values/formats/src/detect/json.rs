@@ -1,4 +1,4 @@
-//! JSON is told by the keys of its outermost object. Values are passed over, so that a function called `dictionary` means nothing.
+//! Detects JSON formats by the keys of the top-level object. Values are skipped, so a function called `dictionary` cannot mislead it.
 
 use std::fmt;
 
@@ -10,10 +10,10 @@ use crate::Format;
 const TRACE: Unrecognised =
     Unrecognised::Foreign { what: "a trace of events, not a profile", advice: "record a CPU profile (.cpuprofile)" };
 
-/// `None`: the text is no JSON.
+/// Returns `None` if the text is not JSON.
 pub(super) fn format(text: &str) -> Option<Result<Format, Unrecognised>> {
-    let start = behind_remarks(text);
-    // `{main}` is a frame of PHP, and `[unknown]` one of native code.
+    let start = skip_comments(text);
+    // A bracket alone is not enough: `{main}` is a PHP frame, and `[unknown]` a native one.
     let is_object = start.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with(['"', '}']));
     let is_list = start.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['{', ']']));
     if is_list {
@@ -23,14 +23,14 @@ pub(super) fn format(text: &str) -> Option<Result<Format, Unrecognised>> {
         return None;
     }
     let mut keys = Keys::default();
-    // It ends early once the format is known; of a broken file, the keys that were met still count.
+    // The visitor aborts with an error once the format is known. In a damaged file, the keys read so far still count.
     let _ = serde_json::Deserializer::from_str(start).deserialize_map(&mut keys);
     Some(keys.format())
 }
 
-/// Where the first line is that is neither a comment nor the fence of a code block: text that was copied from a page has these. No JSON parser
-/// takes them, but the file must not pass for stacks.
-fn behind_remarks(text: &str) -> &str {
+/// Skips leading comments and code fences, which come along when JSON is copied from a web page. The JSON parser will reject them, but the
+/// file must not be mistaken for stacks.
+fn skip_comments(text: &str) -> &str {
     let mut start = text.trim_start();
     while start.starts_with("//") || start.starts_with("```") {
         start = start.split_once('\n').map_or("", |(_, rest)| rest.trim_start());
@@ -38,7 +38,7 @@ fn behind_remarks(text: &str) -> &str {
     start
 }
 
-/// Those that tell formats apart.
+/// The keys that distinguish the formats.
 const KNOWN: [&str; 20] = [
     "$schema",
     "shared",
@@ -70,8 +70,8 @@ impl Keys {
         self.0.contains(&key)
     }
 
-    /// What needs no further keys.
-    fn decided(&self) -> Option<Format> {
+    /// The format, if the keys seen so far settle it.
+    fn certain_format(&self) -> Option<Format> {
         let has = |key| self.has(key);
         match () {
             () if has("resourceProfiles") || has("resource_profiles") => Some(Format::OtlpJson),
@@ -85,10 +85,10 @@ impl Keys {
 
     fn format(&self) -> Result<Format, Unrecognised> {
         let foreign = |what, advice| Err(Unrecognised::Foreign { what, advice });
-        match self.decided() {
+        match self.certain_format() {
             Some(format) => Ok(format),
             None if self.has("$schema") || self.has("shared") || self.has("profiles") => Ok(Format::Speedscope),
-            // Old files of Chrome have a tree below `head`; debuggers save the whole answer.
+            // Old Chrome files have their tree under `head`. Debuggers save the whole response, which has the key `profile`.
             None if self.has("head") || self.has("profile") => Ok(Format::CpuProfile),
             None if self.has("dictionary") => Ok(Format::OtlpJson),
             None if self.has("traceEvents") => Err(TRACE),
@@ -112,12 +112,12 @@ impl<'de> Visitor<'de> for &mut Keys {
         while let Some(key) = map.next_key::<std::borrow::Cow<'_, str>>()? {
             self.0.extend(KNOWN.iter().find(|known| **known == key));
             if key == "$schema" {
-                // Of speedscope alone: other files have a schema too.
+                // Other formats have a schema too, so the key counts only if it names speedscope.
                 let schema: serde_json::Value = map.next_value()?;
                 if !schema.as_str().is_some_and(|schema| schema.contains("speedscope")) {
                     self.0.retain(|known| *known != "$schema");
                 }
-            } else if self.decided().is_some() {
+            } else if self.certain_format().is_some() {
                 return Err(A::Error::custom("this is enough"));
             } else {
                 map.next_value::<IgnoredAny>()?;

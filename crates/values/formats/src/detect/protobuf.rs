@@ -1,10 +1,11 @@
-//! Messages of protobuf have no names in them: formats are told by what their first field holds.
+//! Detects protobuf formats. Messages carry no type name, so the shape of their first field decides.
 
 use crate::Format;
 
-/// pprof and OTLP are told by their first field: `sample_type` holds numbers alone, `resource_profiles` messages alone.
+/// Distinguishes pprof from OTLP by field 1. In pprof's `sample_type` it holds only numbers, and in OTLP's `resource_profiles` only
+/// messages.
 pub(super) fn format(body: &[u8]) -> Option<Format> {
-    // The whole must be one message.
+    // The whole body must be a valid message.
     if fields(body).any(|field| field.is_none()) {
         return None;
     }
@@ -34,7 +35,7 @@ enum Wire<'a> {
     Bytes(&'a [u8]),
 }
 
-/// The fields of a message; `None` once where it is broken.
+/// Iterates over the fields of a message. At invalid data, yields one `None` and stops.
 fn fields(mut rest: &[u8]) -> impl Iterator<Item = Option<(u64, Wire<'_>)>> {
     std::iter::from_fn(move || {
         if rest.is_empty() {

@@ -1,4 +1,4 @@
-//! Files as people have them → their format, or what they are instead.
+//! Tests that realistic files are detected as their format, or rejected with a description.
 
 use flamelake_testkit::{ProfileBuilder, fuzz};
 
@@ -60,7 +60,7 @@ fn a_word_or_an_odd_line_changes_nothing() {
     for remark in ["// copied", "```json"] {
         assert_eq!(is(format!("{remark}\n{speedscope}\n").as_bytes()), Some("speedscope"));
     }
-    // Keys behind more than a MiB of others.
+    // The deciding keys come after more than 1 MiB of other data.
     let late = format!(r#"{{"exporter":"{}","shared":{{}},"profiles":[]}}"#, "x".repeat(2 << 20));
     assert_eq!(is(late.as_bytes()), Some("speedscope"));
     let long = format!("main;{} 3\n", "com/acme/Handler.run;".repeat(500));

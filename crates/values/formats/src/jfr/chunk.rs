@@ -1,4 +1,4 @@
-//! A chunk: header, events, constants and metadata. Each stands alone.
+//! Reads a JFR chunk: header, events, constants and metadata. Each chunk is self-contained.
 
 use crate::Refused;
 use crate::jfr::metadata::Classes;
@@ -7,18 +7,18 @@ use crate::jfr::reader::{Reader, broken};
 
 const MAGIC: &[u8] = b"FLR\0";
 const HEADER_BYTES: usize = 68;
-/// Integers take as many bytes as they need.
+/// The header flag for varint-encoded integers.
 const FLAG_COMPRESSED: u8 = 1;
 
-/// The bytes of a chunk that is all there, and its header.
+/// The unparsed bytes of a complete chunk, and its header.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Frame<'a> {
+pub(crate) struct RawChunk<'a> {
     bytes: &'a [u8],
     header: &'a [u8; HEADER_BYTES],
 }
 
-impl<'a> Frame<'a> {
-    /// Takes the next chunk off a recording; `None`: the profiler never finished it, or the file is cut off in it.
+impl<'a> RawChunk<'a> {
+    /// Splits the next chunk off a recording. `None` if the profiler never finished the chunk, or the file is truncated inside it.
     pub(crate) fn split(rest: &mut &'a [u8]) -> Result<Option<Self>, Refused> {
         if !Self::starts(rest) {
             return Err(Refused::malformed("this is not a JFR recording: it does not start with FLR"));
@@ -49,37 +49,37 @@ impl<'a> Frame<'a> {
         Ok(Some(Self { bytes, header }))
     }
 
-    /// Does a chunk start here, as far as there are bytes to tell?
+    /// Whether the bytes match the chunk magic, as far as they go.
     pub(crate) fn starts(rest: &[u8]) -> bool {
         rest.iter().zip(MAGIC).all(|(byte, magic)| byte == magic)
     }
 
-    /// Was the file copied while this chunk was written? It holds then what was complete a moment before.
+    /// Whether the file was copied while this chunk was being written. The chunk then covers only what had been completed shortly before.
     pub(crate) fn is_open(&self) -> bool {
         const STATE: usize = 64;
         self.header[STATE] != 0
     }
 
-    /// First moment and last, nanoseconds since the epoch.
+    /// Start and end of the chunk, in nanoseconds since the epoch.
     pub(crate) fn time_ns(&self) -> (i64, i64) {
         let start = number(self.header, 32);
         (start, start.saturating_add(number(self.header, 40).max(0)))
     }
 }
 
-/// A chunk whose tables are read.
+/// A chunk with its metadata and constant pools parsed.
 #[derive(Debug)]
 pub(crate) struct Chunk<'a> {
     pub(crate) events: &'a [u8],
     pub(crate) classes: Classes,
     pub(crate) pools: Pools<'a>,
-    /// Of the clock that events are measured by.
+    /// Frequency of the clock that times the events.
     pub(crate) ticks_per_s: i64,
 }
 
 impl<'a> Chunk<'a> {
-    pub(crate) fn read(frame: Frame<'a>) -> Result<Self, Refused> {
-        let Frame { bytes: chunk, header } = frame;
+    pub(crate) fn read(raw: RawChunk<'a>) -> Result<Self, Refused> {
+        let RawChunk { bytes: chunk, header } = raw;
         let offset = |at| usize::try_from(number(header, at)).unwrap_or(usize::MAX);
         let (pools, metadata) = (offset(16), offset(24));
         let Some(bytes) = chunk.get(metadata..) else { return broken("its metadata lies outside its chunk") };

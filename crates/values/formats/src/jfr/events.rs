@@ -1,25 +1,25 @@
-//! The events of a chunk that become samples.
+//! Reads the events of a chunk and turns them into samples.
 
 use crate::Refused;
 use crate::jfr::chunk::Chunk;
 use crate::jfr::labels_snapshot::Context;
 use crate::jfr::measures::Measure;
 use crate::jfr::metadata::{Class, Map};
-use crate::jfr::plan::Plan;
+use crate::jfr::plan::ReadPlan;
 use crate::jfr::pools::ThreadState;
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::{Reader, broken};
 use crate::jfr::tally::Tally;
 
-/// Fields of samples.
+/// The fields to read from a sample event.
 const SAMPLE: [&str; 6] = ["stackTrace", "contextId", "spanId", "spanName", "state", "samples"];
 
-/// How the events of a class are read.
+/// How to read the events of one class.
 enum Event<'a> {
-    /// With the number of the type of event that the setting is of.
-    Setting(Plan<'a>, Plan<'a>),
-    /// A sample of a thread in some state; those of the wall clock may stand for several.
-    Sample(Plan<'a>, IsWall),
+    /// A setting. The first plan reads its name and value, and the second the id of the event type that it applies to.
+    Setting(ReadPlan<'a>, ReadPlan<'a>),
+    /// A sample of a thread with its state. One wall-clock event may represent several samples.
+    Sample(ReadPlan<'a>, IsWall),
     Measured(Measure<'a>),
 }
 
@@ -31,7 +31,7 @@ enum IsWall {
 
 impl<'a> Event<'a> {
     fn of(class: &'a Class, chunk: &'a Chunk<'_>) -> Option<Self> {
-        let plan = |wanted: &[&str]| Plan::new(class, &chunk.classes, wanted);
+        let plan = |wanted: &[&str]| ReadPlan::new(class, &chunk.classes, wanted);
         Some(match class.name.as_str() {
             "jdk.ActiveSetting" => Self::Setting(plan(&["name", "value"]), plan(&["id"])),
             "jdk.ExecutionSample" => Self::Sample(plan(&SAMPLE), IsWall::No),

@@ -1,4 +1,4 @@
-//! Writes small recordings, event by event, and reads back what they became.
+//! Test helpers that write small recordings event by event, and summarise the decoded result.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use flamelake_testkit::wire::varint;
 
 use crate::PushSeries;
 
-/// Context 7 has the label `thread=main`.
+/// A labels snapshot in which context 7 has the label `thread=main`.
 pub(crate) const LABELS: &[u8] = &[
     0x0a, 10, 8, 7, 0x12, 6, 0x0a, 4, 8, 1, 16, 2, 0x12, 10, 8, 1, 0x12, 6, b't', b'h', b'r', b'e', b'a', b'd', 0x12,
     8, 8, 2, 0x12, 4, b'm', b'a', b'i', b'n',
@@ -17,22 +17,22 @@ pub(crate) const LABELS: &[u8] = &[
 pub(crate) const START_NS: i64 = 1_795_000_000_000_000_000;
 pub(crate) const DURATION_NS: i64 = 10_000_000_000;
 
-/// Of `header`.
+/// Offset of the state byte in the chunk header.
 const STATE: usize = 64;
 
-/// The value of a field; it decides the field's type.
+/// The value of a field. The variant determines the field's type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Value<'a> {
     Long(i64),
     Float(f32),
     Double(f64),
     Text(&'a str),
-    /// A length of time and its unit, as `jdk.jfr.Timespan` has it.
+    /// A duration and its unit, as in the annotation `jdk.jfr.Timespan`.
     Time(i64, &'a str),
-    /// Classes and methods, leaf first; empty: the event has no stack.
+    /// Pairs of class and method, leaf first. Empty if the event has no stack.
     Stack(&'a [(&'a str, &'a str)]),
     State(&'a str),
-    /// The number of a type of event.
+    /// The id of the event type with this name.
     Type(&'a str),
 }
 
@@ -59,19 +59,19 @@ const STATES: i64 = 25;
 const TIMESPAN: i64 = 26;
 const FIRST_EVENT: i64 = 300;
 
-/// A chunk in the making.
+/// Builds one chunk.
 #[derive(Clone, Debug)]
 pub(crate) struct Chunk {
-    /// Names of the types of events, with their fields.
+    /// The name and fields of each event type.
     types: Vec<(String, Vec<Field>)>,
     events: Vec<u8>,
-    /// Numbers from 1.
+    /// In these pools, an entry's id is its index plus 1.
     symbols: Vec<String>,
     traces: Vec<Vec<(String, String)>>,
     states: Vec<String>,
     ticks_per_s: i64,
     start_ns: i64,
-    /// Do names begin as Oracle's JDK 9 has them?
+    /// If true, class names get the prefixes of Oracle's JDK 9.
     is_oracle: bool,
 }
 
@@ -94,7 +94,7 @@ fn text(text: &str) -> Vec<u8> {
     [&[3][..], &varint(text.len() as u64), text.as_bytes()].concat()
 }
 
-/// Its size before it, always in four bytes.
+/// Prefixes an event with its size, as a varint padded to four bytes.
 fn sized(event: &[u8]) -> Vec<u8> {
     let size = event.len() + 4;
     let byte = |at: usize| (size >> (7 * at)) as u8 & 0x7f | if at < 3 { 0x80 } else { 0 };
@@ -120,7 +120,7 @@ impl Chunk {
         self
     }
 
-    /// So many events of a type that are alike.
+    /// Adds `times` identical events.
     pub(crate) fn event(mut self, name: &str, times: usize, fields: &[(&str, Value<'_>)]) -> Self {
         let (mut body, mut types) = (Vec::new(), Vec::new());
         for (field, value) in fields {
@@ -140,13 +140,13 @@ impl Chunk {
         self
     }
 
-    /// A setting of a type of event.
+    /// Adds a setting for an event type.
     pub(crate) fn setting(self, class: &str, name: &str, value: &str) -> Self {
         let fields = [("id", Value::Type(class)), ("name", Value::Text(name)), ("value", Value::Text(value))];
         self.event("jdk.ActiveSetting", 1, &fields)
     }
 
-    /// Samples of `shop/Main.work` below `shop/Main.run`.
+    /// Adds samples of `shop/Main.work`, called by `shop/Main.run`.
     pub(crate) fn samples(self, times: usize, state: &str) -> Self {
         self.event("jdk.ExecutionSample", times, &[("stackTrace", STACK), ("state", Value::State(state))])
     }
@@ -159,7 +159,7 @@ impl Chunk {
         FIRST_EVENT + at as i64
     }
 
-    /// Writes a value; its class, whether it is in a pool, and its unit.
+    /// Writes a value. Returns its class, whether it is in a pool, and its unit.
     fn value<'a>(&mut self, value: Value<'a>, out: &mut Vec<u8>) -> (i64, bool, Option<&'a str>) {
         match value {
             Value::Long(number) => {
@@ -201,7 +201,7 @@ impl Chunk {
         }
     }
 
-    /// The pools of constants; methods and classes have the numbers of their names.
+    /// Encodes the constant pools. A class has the same id as the symbol of its name.
     fn constants(&mut self) -> Vec<u8> {
         let (mut methods, mut traces) = (Vec::new(), Vec::new());
         let all = std::mem::take(&mut self.traces);
@@ -304,7 +304,7 @@ impl Chunk {
         [header, self.events, constants, metadata].concat()
     }
 
-    /// As copied while the JVM goes on writing behind it.
+    /// Encodes the chunk as if it were copied while the JVM is still writing it.
     pub(crate) fn open(self) -> Vec<u8> {
         let mut bytes = self.bytes();
         bytes[STATE] = 3;
@@ -325,7 +325,7 @@ fn element(texts: &mut Vec<String>, name: &str, attributes: &[(&str, &str)], chi
 
 pub(crate) const STACK: Value<'_> = Value::Stack(&[("shop/Main", "work"), ("shop/Main", "run")]);
 
-/// An execution sample of context 7, twice, and an allocation.
+/// A recording with two execution samples in context 7, and one allocation.
 pub(crate) fn recording() -> Vec<u8> {
     let sample = [("stackTrace", STACK), ("state", Value::State("STATE_RUNNABLE")), ("contextId", Value::Long(7))];
     Chunk::default()
@@ -335,10 +335,10 @@ pub(crate) fn recording() -> Vec<u8> {
         .bytes()
 }
 
-/// What a series holds.
+/// The decoded content of a series.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
-    /// By `name:type:unit`.
+    /// Sum of the values by `name:type:unit`.
     pub(crate) totals: BTreeMap<String, i64>,
     pub(crate) texts: Vec<String>,
     pub(crate) samples: usize,
@@ -348,7 +348,7 @@ pub(crate) struct Summary {
     pub(crate) period: i64,
 }
 
-/// Reads the message that the series would be.
+/// Encodes a series as pprof and summarises that message.
 pub(crate) fn summary(series: &PushSeries) -> Summary {
     let message = series.profiles[0].content.clone().into_pprof();
     let (mut out, mut types, mut sums) = (Summary::default(), Vec::new(), Vec::new());
@@ -383,7 +383,7 @@ pub(crate) fn summary(series: &PushSeries) -> Summary {
     out
 }
 
-/// The numbers of these fields of a message, packed or not.
+/// Collects the values of the given varint fields of a message, packed or not.
 fn numbers(message: &[u8], fields: &[u32]) -> Vec<Vec<i64>> {
     let mut out = vec![Vec::new(); fields.len()];
     let mut reader = Reader::new(message);

@@ -1,9 +1,11 @@
-//! Names of Java frames, rid of what differs from run to run: addresses and numbers of classes that the JVM or a library makes while
-//! the program runs, and libraries unpacked to random names. One place in the code has one name in every recording.
+//! Normalises the names of Java frames, so that the same code has the same name in every recording.
+//!
+//! It removes what differs between runs: addresses and counters in the names of classes generated at run time, and the random parts of
+//! extracted native libraries' names.
 
 use crate::jfr::pools::Pools;
 
-/// Writes `<class>.<method>`; the dot stands even without a class.
+/// Writes `<class>.<method>`. The dot is written even if the class is empty.
 pub(crate) fn write_frame_name(pools: &Pools<'_>, method: i64, out: &mut String) {
     let symbol = |at: &i64| pools.symbols.get(at).map_or("", |text| text);
     let method = pools.methods.get(&method);
@@ -20,7 +22,7 @@ fn write_class(name: &str, out: &mut String) {
     }
     let plain = without_address(name);
     let is_hidden = plain.len() < name.len();
-    // Most names have no number at their end and at most one `$`: it leads the name of an inner class.
+    // Fast path: most names do not end in a digit and have at most one `$`, which introduces an inner class.
     let mut dollars = memchr::memchr_iter(b'$', plain.as_bytes());
     let (first, second) = (dollars.next(), dollars.next());
     let ends_in_digit = plain.as_bytes().last().is_some_and(u8::is_ascii_digit);
@@ -42,14 +44,15 @@ fn write_class(name: &str, out: &mut String) {
     } else {
         out.push_str(plain);
     }
-    // The JDK writes the names of hidden classes with dots, all others with slashes.
+    // The JDK writes the names of hidden classes with dots, and all others with slashes.
     if is_hidden && !out[start..].contains('/') {
         let slashes = out[start..].replace('.', "/");
         out.replace_range(start.., &slashes);
     }
 }
 
-/// Hidden classes end in an address or a hash, or both: `+0x00007f8204042140/558569884`, `/0x00000000a1065268`, `/1694819250`.
+/// Strips the address or hash, or both, from the end of a hidden class: `+0x00007f8204042140/558569884`, `/0x00000000a1065268`,
+/// `/1694819250`.
 fn without_address(mut name: &str) -> &str {
     loop {
         let head = name.trim_end_matches(|c: char| c.is_ascii_hexdigit());
@@ -65,13 +68,13 @@ fn without_address(mut name: &str) -> &str {
     }
 }
 
-/// Classes of proxies and of reflection are numbered as they are made.
+/// Whether this is a proxy or reflection class, which the JVM numbers in order of creation.
 fn is_numbered(name: &str) -> bool {
     let simple = name.rsplit(['/', '.']).next().unwrap_or(name);
     simple == "$Proxy" || simple.starts_with("Generated") && simple.ends_with("Accessor")
 }
 
-/// Packages of proxies are numbered too: `jdk/proxy2/$Proxy`.
+/// Replaces the counter in a proxy's package, as in `jdk/proxy2/$Proxy`.
 fn write_package(name: &str, out: &mut String) {
     const PROXY: &str = "jdk/proxy";
     let number = name.find(PROXY).or_else(|| name.find("jdk.proxy")).map(|at| at + PROXY.len());
@@ -82,7 +85,7 @@ fn write_package(name: &str, out: &mut String) {
     out.push_str(after);
 }
 
-/// Puts `_` for the random or numbered parts that libraries give to classes that they make.
+/// Replaces with `_` the random or numbered parts in the names of classes that libraries generate.
 fn write_generated(name: &str, out: &mut String) {
     let (mut before, mut is_enhanced) = ("", false);
     for (at, part) in name.split('$').enumerate() {
@@ -107,7 +110,8 @@ fn write_generated(name: &str, out: &mut String) {
     }
 }
 
-/// A native library that is unpacked anew at each start: those lie in a temporary folder. A bare name is kept, as the reference does.
+/// The stable name of a native library that is extracted to `/tmp` under a random name at each start. A name without that path is left
+/// unchanged, as in Grafana Pyroscope.
 fn library(name: &str) -> Option<&'static str> {
     let name = name.strip_prefix('.').unwrap_or(name).strip_prefix("/tmp/")?;
     let name = name.strip_suffix(" (deleted)").unwrap_or(name);
@@ -154,7 +158,7 @@ mod tests {
             ("jdk.proxy2.$Proxy34", "jdk.proxy_.$Proxy_"),
             ("com/sun/proxy/jdk/proxy1/$Proxy0", "com/sun/proxy/jdk/proxy_/$Proxy_"),
             ("$Proxy7", "$Proxy_"),
-            // Libraries that write classes.
+            // Libraries that generate classes.
             ("a/B$$EnhancerBySpringCGLIB$$1f2e", "a/B$$EnhancerBySpringCGLIB$$_"),
             ("a/B$$FastClassBySpringCGLIB$$1a2b3c", "a/B$$FastClassBySpringCGLIB$$_"),
             ("a/B$$EnhancerByCGLIB$$1f$$FastClassByCGLIB$$2e", "a/B$$EnhancerByCGLIB$$_$$FastClassByCGLIB$$_"),
@@ -166,7 +170,7 @@ mod tests {
             ("a/B$HibernateProxy$kZx8s2Qp", "a/B$HibernateProxy$_"),
             ("a/B$MockitoMock$123456789", "a/B$MockitoMock$_"),
             ("a/B_$$_jvst5f3_1", "a/B_$$_jvst_"),
-            // What stays.
+            // Names that stay unchanged.
             ("a/B", "a/B"),
             ("a/Sha256", "a/Sha256"),
             ("a/Base64$Decoder", "a/Base64$Decoder"),
@@ -176,7 +180,7 @@ mod tests {
             ("java/lang/reflect/Proxy", "java/lang/reflect/Proxy"),
             ("", ""),
             ("1234", "1234"),
-            // Libraries.
+            // Native libraries.
             ("./tmp/libzstd-jni-1.5.1-169313118.so (deleted)", "libzstd-jni-_.so"),
             ("/tmp/me/libasyncProfiler-linux-x64-505cc1.so", "libasyncProfiler-_.so"),
             ("libasyncProfiler-linux-x64-505cc1.so", "libasyncProfiler-linux-x64-505cc1.so"),

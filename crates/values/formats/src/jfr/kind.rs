@@ -1,11 +1,11 @@
-//! Kinds of profiles that a recording holds, and what their values are called.
+//! The kinds of profile in a recording, and the names of their sample types.
 
-/// What becomes a series of its own.
+/// A kind of profile. Each becomes a separate series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Cpu,
     Wall,
-    /// What a counter of the processor or the kernel counts: cycles, page faults, calls of a function.
+    /// Events of a CPU or kernel counter, such as cycles, page faults, or calls of a function.
     Counter,
     InTlab,
     OutsideTlab,
@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     /// `Object.wait`.
     Wait,
     Sleep,
-    /// A virtual thread that holds on to its carrier.
+    /// A virtual thread that is pinned to its carrier thread.
     Pinned,
     FileRead,
     FileWrite,
@@ -30,7 +30,7 @@ pub(crate) enum Kind {
 
 type Pair<'a> = (&'a str, &'static str);
 
-/// How a series and its values are called.
+/// The names of a series and its values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Naming<'a> {
     /// `__name__`.
@@ -44,7 +44,7 @@ pub(crate) struct Naming<'a> {
 impl Kind {
     pub(crate) const COUNT: usize = Self::Exception as usize + 1;
 
-    /// Values of a sample.
+    /// Number of values per sample.
     pub(crate) fn columns(self) -> usize {
         match self {
             Self::Cpu | Self::Wall | Self::Counter | Self::Exception => 1,
@@ -52,7 +52,7 @@ impl Kind {
         }
     }
 
-    /// `event` is what a counter counts.
+    /// The names for this kind. `event` is the counted event, and is used only for [`Self::Counter`].
     pub(crate) fn naming(self, event: &str) -> Naming<'_> {
         const NONE: Pair<'_> = ("", "");
         const SPACE: Pair<'_> = ("space", "bytes");

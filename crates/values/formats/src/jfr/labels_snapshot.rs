@@ -1,4 +1,4 @@
-//! The part `labels`: texts by number, and sets of them that events refer to as their context.
+//! Parses the form part `labels`: a string table, and the label sets that events refer to by context id.
 
 use std::collections::HashMap;
 
@@ -6,10 +6,10 @@ use flamelake_pprof::reader::{BYTES, Fault, Reader, VARINT};
 
 use crate::Refused;
 
-/// Longer texts are cut: no limit of labels is meant to be higher.
+/// Longer strings are truncated. No label limit is expected to be higher.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// The span that a sample belongs to.
+/// The label context and the span of a sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Context {
     pub(crate) id: i64,
@@ -17,10 +17,10 @@ pub(crate) struct Context {
     pub(crate) span_name: i64,
 }
 
-/// See the module.
+/// The label sets of a recording, by context id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LabelsSnapshot {
-    /// Numbers of keys and values.
+    /// String ids of the keys and values in each context.
     contexts: HashMap<i64, Vec<(i64, i64)>>,
     strings: HashMap<i64, String>,
 }
@@ -31,7 +31,7 @@ impl LabelsSnapshot {
             .map_err(|what| Refused::malformed(format!("the part labels is not a labels snapshot: {what}")))
     }
 
-    /// What a sample is labelled with.
+    /// The labels of a sample with this context.
     pub(crate) fn of(&self, context: Context) -> Vec<(String, String)> {
         let text = |at: &i64| self.strings.get(at).cloned().unwrap_or_default();
         let pairs = self.contexts.get(&context.id).map_or(&[][..], Vec::as_slice);
@@ -69,7 +69,7 @@ impl LabelsSnapshot {
     }
 }
 
-/// A map entry whose value is bytes.
+/// Reads a protobuf map entry with an integer key and a length-delimited value.
 fn entry(message: &[u8]) -> Result<(i64, &[u8]), Fault> {
     let (mut key, mut value) = (0, &[][..]);
     let mut reader = Reader::new(message);
@@ -83,7 +83,7 @@ fn entry(message: &[u8]) -> Result<(i64, &[u8]), Fault> {
     Ok((key, value))
 }
 
-/// The map of a context.
+/// Reads the key-value map of a context.
 fn pairs(message: &[u8]) -> Result<Vec<(i64, i64)>, Fault> {
     let mut pairs = Vec::new();
     let mut reader = Reader::new(message);

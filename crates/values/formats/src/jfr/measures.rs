@@ -1,32 +1,32 @@
-//! What an event is worth: which of its fields are counted, and in which unit they come.
+//! Derives sample values from events: which fields to read, and in which units.
 
 use crate::Refused;
 use crate::jfr::kind::Kind;
 use crate::jfr::metadata::{self, Class, Classes, TimeUnit};
-use crate::jfr::plan::Plan;
+use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::Reader;
 use crate::jfr::tally::Tally;
 
-/// Does the event name the span that it belongs to?
+/// Whether the event carries a label context and a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HasContext {
     Yes,
     No,
 }
 
-/// What one of the two values of a sample is made of.
+/// The source of one of a sample's two values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Column {
     Nothing,
-    /// The event itself.
+    /// Each event counts as 1.
     One,
-    /// How many the event stands for; 1 where it does not say.
+    /// The number of occurrences that the event represents; 1 if the field is missing.
     Weight(&'static str),
-    /// A number.
+    /// The field's value, unchanged.
     Plain(&'static str),
-    /// A number of each of those that the event stands for.
+    /// An amount per occurrence, which is multiplied by the weight.
     Each(&'static str),
-    /// A length of time.
+    /// A duration.
     Time(&'static str),
 }
 
@@ -39,7 +39,7 @@ impl Column {
     }
 }
 
-/// The events that have a cost: the fields are those of OpenJDK 8u262 to 25, async-profiler 2 to 4 and DataDog's profiler.
+/// The events that carry a cost, with their fields in OpenJDK 8u262 to 25, async-profiler 2 to 4, and Datadog's profiler.
 fn columns(class: &str) -> Option<(Tally, [Column; 2], HasContext)> {
     use Column::{Each, Nothing, One, Plain, Time, Weight};
     use HasContext::{No, Yes};
@@ -75,13 +75,13 @@ fn columns(class: &str) -> Option<(Tally, [Column; 2], HasContext)> {
     Some((tally, columns, has_context))
 }
 
-/// How the number of a column is understood.
+/// How to interpret the raw number of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Number {
     Fixed(i64),
-    Whole,
+    Integer,
     Time(TimeUnit),
-    /// The bits of a fraction.
+    /// The raw number holds the bits of a floating-point value.
     Float,
     Double,
 }
@@ -95,21 +95,21 @@ impl Number {
             (_, Some((metadata::Kind::Float, _))) => Self::Float,
             (_, Some((metadata::Kind::Double, _))) => Self::Double,
             (Column::Time(_), Some((_, unit))) => Self::Time(unit.unwrap_or(TimeUnit::Ticks)),
-            _ => Self::Whole,
+            _ => Self::Integer,
         }
     }
 
-    fn whole(self, number: i64, ticks_per_s: i64) -> i64 {
+    fn to_integer(self, number: i64, ticks_per_s: i64) -> i64 {
         match self {
             Self::Fixed(fixed) => fixed,
-            Self::Whole => number,
+            Self::Integer => number,
             Self::Time(TimeUnit::Nanoseconds(unit)) => number.saturating_mul(unit),
             Self::Time(TimeUnit::Ticks) => ticks_ns(number, ticks_per_s),
-            Self::Float | Self::Double => self.fraction(number).round() as i64,
+            Self::Float | Self::Double => self.to_float(number).round() as i64,
         }
     }
 
-    fn fraction(self, number: i64) -> f64 {
+    fn to_float(self, number: i64) -> f64 {
         match self {
             Self::Float => f64::from(f32::from_bits(number as u32)),
             Self::Double => f64::from_bits(number as u64),
@@ -118,7 +118,7 @@ impl Number {
     }
 }
 
-/// Ticks of the clock of a chunk as nanoseconds.
+/// Converts ticks of a chunk's clock to nanoseconds.
 pub(crate) fn ticks_ns(ticks: i64, ticks_per_s: i64) -> i64 {
     const S: i64 = 1_000_000_000;
     if ticks_per_s == S {
@@ -128,27 +128,27 @@ pub(crate) fn ticks_ns(ticks: i64, ticks_per_s: i64) -> i64 {
     i64::try_from(ns).unwrap_or(i64::MAX)
 }
 
-/// How the events of a class are read in a chunk.
+/// Reads the values from the events of one class in one chunk.
 #[derive(Debug)]
 pub(crate) struct Measure<'a> {
     pub(crate) tally: Tally,
     has_context: HasContext,
-    plan: Plan<'a>,
+    plan: ReadPlan<'a>,
     numbers: [Number; 2],
     is_each: bool,
-    /// What rounding took from the weights so far: the total must not drift with the number of events.
+    /// The rounding error carried over from earlier weights, so that the total does not drift with the number of events.
     rest: f64,
 }
 
-/// An event that was read: number of its stack trace, of its context, span and span's name, and its values.
+/// A decoded event: its stack trace id, the ids of its context, span and span name, and its two values.
 pub(crate) type Measured = (i64, [i64; 3], [i64; 2]);
 
 impl<'a> Measure<'a> {
-    /// `None`: events of this class have no cost that their fields tell.
+    /// Returns `None` if events of this class carry no known cost.
     pub(crate) fn new(class: &'a Class, classes: &'a Classes) -> Option<Self> {
         let (tally, columns, has_context) = columns(&class.name)?;
         let [first, second] = columns.map(Column::field);
-        let plan = Plan::new(class, classes, &["stackTrace", first, second, "contextId", "spanId", "spanName"]);
+        let plan = ReadPlan::new(class, classes, &["stackTrace", first, second, "contextId", "spanId", "spanName"]);
         let numbers = [Number::of(columns[0], plan.field(1)), Number::of(columns[1], plan.field(2))];
         Some(Self { tally, has_context, plan, numbers, is_each: matches!(columns[1], Column::Each(_)), rest: 0.0 })
     }
@@ -157,16 +157,16 @@ impl<'a> Measure<'a> {
         let [trace, first, second, context @ ..] = self.plan.numbers::<6>(reader)?;
         let context = if self.has_context == HasContext::Yes { context } else { [0; 3] };
         let [count, amount] = self.numbers;
-        let amount = amount.whole(second, ticks_per_s);
+        let amount = amount.to_integer(second, ticks_per_s);
         if !self.is_each {
-            return Ok((trace, context, [count.whole(first, ticks_per_s), amount]));
+            return Ok((trace, context, [count.to_integer(first, ticks_per_s), amount]));
         }
         if !matches!(count, Number::Float | Number::Double) {
-            let weight = count.whole(first, ticks_per_s);
+            let weight = count.to_integer(first, ticks_per_s);
             return Ok((trace, context, [weight, amount.saturating_mul(weight.max(0))]));
         }
-        // Of objects that are tiny beside the sampling interval, DataDog's weight is infinite.
-        let weight = Some(count.fraction(first)).filter(|weight| weight.is_finite() && *weight >= 0.0).unwrap_or(1.0);
+        // Datadog's weight is infinite for objects that are tiny compared with the sampling interval.
+        let weight = Some(count.to_float(first)).filter(|weight| weight.is_finite() && *weight >= 0.0).unwrap_or(1.0);
         let exact = weight + self.rest;
         let whole = exact.round();
         self.rest = exact - whole;

@@ -1,16 +1,16 @@
-//! The classes of a chunk: what its events and constants are made of.
+//! Parses a chunk's metadata: the classes that describe the layout of its events and constants.
 
 use std::borrow::Cow;
 
 use crate::Refused;
 use crate::jfr::reader::{Reader, Text, broken};
 
-/// Elements nest as deep as this: root, metadata, class, field, annotation.
+/// Maximum nesting depth of elements. Real files nest root, metadata, class, field and annotation.
 const DEPTH_MAX: usize = 16;
-/// Longer names are none that anyone looks for; kept, a small file could repeat one without end.
+/// Longer names are discarded. The parser needs none of them, and a small file could exhaust memory by referring to one many times.
 const NAME_BYTES_MAX: usize = 256;
 
-/// How a field is written.
+/// The encoding of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Byte,
@@ -18,23 +18,23 @@ pub(crate) enum Kind {
     Float,
     Double,
     Text,
-    /// A number in the pool of a class.
+    /// An id in the constant pool of this class.
     Pooled(i64),
-    /// The fields of a class, one after another.
+    /// The fields of this class, one after another.
     Inline(i64),
 }
 
-/// What a length of time is counted in.
+/// The unit of a duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeUnit {
-    /// Of the clock that the header of the chunk describes.
+    /// Ticks of the clock that the chunk header describes.
     Ticks,
-    /// Units of so many nanoseconds.
+    /// A unit of this many nanoseconds.
     Nanoseconds(i64),
 }
 
 impl TimeUnit {
-    /// The value of the annotation `Timespan`.
+    /// Parses the value of a `Timespan` annotation.
     fn of(text: &str) -> Option<Self> {
         Some(match text {
             "TICKS" => Self::Ticks,
@@ -52,7 +52,7 @@ pub(crate) struct Field {
     pub(crate) name: String,
     pub(crate) kind: Kind,
     pub(crate) is_array: bool,
-    /// Of a length of time, if the file says it.
+    /// The unit, if the field is annotated as a duration.
     pub(crate) unit: Option<TimeUnit>,
 }
 
@@ -62,24 +62,24 @@ pub(crate) struct Class {
     pub(crate) fields: Vec<Field>,
 }
 
-/// By id.
+/// The classes of a chunk, by id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Classes(pub(crate) Map<Class>);
 
-/// By number.
+/// A map keyed by JFR ids.
 pub(crate) type Map<T> = hashbrown::HashMap<i64, T, foldhash::fast::RandomState>;
 
-/// A field whose class may stand further down.
-struct Raw {
+/// A field whose class is not resolved yet, because it may be defined later.
+struct UnresolvedField {
     name: String,
     class: i64,
     is_pooled: bool,
     is_array: bool,
-    /// Of an annotation with such a value, with its class: moments have units too.
+    /// An annotation's class and the time unit in its value. The class matters because timestamp annotations have units too.
     unit: Option<(i64, TimeUnit)>,
 }
 
-/// What an element of the metadata stands in.
+/// The element that encloses the current one.
 #[derive(Clone, Copy)]
 enum Parent {
     Other,
@@ -90,13 +90,13 @@ enum Parent {
 
 #[derive(Default)]
 struct Builder {
-    classes: Map<(String, Vec<Raw>)>,
+    classes: Map<(String, Vec<UnresolvedField>)>,
 }
 
 impl Classes {
-    /// Reads a metadata event behind its size and type.
+    /// Reads a metadata event whose size and type have already been read.
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Refused> {
-        // Start, duration, id.
+        // Skip start, duration and id.
         for _ in 0..3 {
             reader.varint()?;
         }
@@ -104,7 +104,7 @@ impl Classes {
         let mut texts = Vec::with_capacity(count.min(1024));
         for _ in 0..count {
             match reader.text()? {
-                Text::Own(text) => texts.push(text),
+                Text::Inline(text) => texts.push(text),
                 Text::Pooled(_) => return broken("its metadata refers to a pool"),
             }
         }
@@ -145,12 +145,17 @@ impl Builder {
         let own_name = if own_name.len() > NAME_BYTES_MAX { "" } else { own_name };
         let inner = match (name, parent) {
             ("class", _) => id.map_or(Parent::Other, |id| {
-                self.classes.insert(id, (usual_name(own_name), Vec::new()));
+                self.classes.insert(id, (canonical_name(own_name), Vec::new()));
                 Parent::Class(id)
             }),
             ("field", Parent::Class(class)) => of_class.map_or(Parent::Other, |of_class| {
-                let raw =
-                    Raw { name: own_name.to_owned(), class: of_class, is_pooled: pooled, is_array: array, unit: None };
+                let raw = UnresolvedField {
+                    name: own_name.to_owned(),
+                    class: of_class,
+                    is_pooled: pooled,
+                    is_array: array,
+                    unit: None,
+                };
                 if let Some((_, fields)) = self.classes.get_mut(&class) {
                     fields.push(raw);
                 }
@@ -174,8 +179,8 @@ impl Builder {
     fn finish(self) -> Classes {
         let kinds: Map<Kind> = self.classes.iter().map(|(id, (name, _))| (*id, kind(*id, name))).collect();
         let timespan = self.classes.iter().find(|(_, (name, _))| name == "jdk.jfr.Timespan").map(|(id, _)| *id);
-        let class = |(id, (name, fields)): (i64, (String, Vec<Raw>))| {
-            let field = |raw: Raw| {
+        let class = |(id, (name, fields)): (i64, (String, Vec<UnresolvedField>))| {
+            let field = |raw: UnresolvedField| {
                 let own = kinds.get(&raw.class).copied().unwrap_or(Kind::Inline(raw.class));
                 let kind = if raw.is_pooled { Kind::Pooled(raw.class) } else { own };
                 let unit = raw.unit.filter(|(class, _)| Some(*class) == timespan).map(|(_, unit)| unit);
@@ -187,8 +192,8 @@ impl Builder {
     }
 }
 
-/// Oracle's JDK 9 and 10 have other names for the same classes.
-fn usual_name(name: &str) -> String {
+/// Maps the class names of Oracle's JDK 9 and 10 to those of later releases.
+fn canonical_name(name: &str) -> String {
     for (before, since) in [("com.oracle.jdk.", "jdk."), ("com.oracle.jfr.types.", "jdk.types.")] {
         if let Some(rest) = name.strip_prefix(before) {
             return format!("{since}{rest}");

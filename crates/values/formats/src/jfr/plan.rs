@@ -1,4 +1,4 @@
-//! How the fields of a class are read: those that are wanted go to slots, the rest is passed over.
+//! Reads selected fields of a class into slots, and skips the others.
 
 use std::borrow::Cow;
 
@@ -6,31 +6,31 @@ use crate::Refused;
 use crate::jfr::metadata::{Class, Classes, Field, Kind};
 use crate::jfr::reader::{Reader, Text, broken};
 
-/// Classes hold others inline as deep as this.
+/// Maximum nesting depth of inline classes.
 const DEPTH_MAX: usize = 8;
 
-/// See the module.
+/// A precomputed recipe for reading the wanted fields from instances of one class.
 #[derive(Debug)]
-pub(crate) struct Plan<'a> {
+pub(crate) struct ReadPlan<'a> {
     classes: &'a Classes,
-    /// The fields in order, with the slot of those that are wanted.
+    /// All fields in order, each with its slot if it is wanted.
     steps: Vec<(&'a Field, Option<usize>)>,
-    /// If every field is one number, as those of stack frames are, of which recordings mostly consist.
+    /// A fast path, set if every field is a single integer. That is true of stack frames, which make up most of a recording.
     numbers: Option<Vec<Number>>,
 }
 
-/// How a number is read.
+/// One step of the fast path.
 #[derive(Clone, Copy, Debug)]
 struct Number {
     is_byte: bool,
-    /// [`NO_SLOT`]: it is not wanted.
+    /// [`NO_SLOT`] if the field is not wanted.
     slot: u8,
 }
 
 const NO_SLOT: u8 = u8::MAX;
 
-impl<'a> Plan<'a> {
-    /// The slots are those of the names.
+impl<'a> ReadPlan<'a> {
+    /// Creates a plan in which a field's slot is its position in `wanted`.
     pub(crate) fn new(class: &'a Class, classes: &'a Classes, wanted: &[&str]) -> Self {
         let first = |name: &str| class.fields.iter().position(|field| field.name == name);
         let slot = |(at, field): (usize, &Field)| {
@@ -42,12 +42,12 @@ impl<'a> Plan<'a> {
         Self { classes, steps, numbers }
     }
 
-    /// The field of a slot.
+    /// The field that fills a slot, if the class has it.
     pub(crate) fn field(&self, slot: usize) -> Option<&'a Field> {
         self.steps.iter().find(|(_, own)| *own == Some(slot)).map(|(field, _)| *field)
     }
 
-    /// Numbers by slot; 0 where there is none. Of a fraction it is the bits.
+    /// Reads an instance and returns its numbers by slot. A missing field is 0, and a float is returned as its bits.
     pub(crate) fn numbers<const N: usize>(&self, reader: &mut Reader<'_>) -> Result<[i64; N], Refused> {
         let mut numbers = [0; N];
         if let Some(plain) = &self.numbers {
@@ -85,9 +85,9 @@ impl<'a> Plan<'a> {
         Ok(numbers)
     }
 
-    /// Texts by slot; empty where there is none.
+    /// Reads an instance and returns its strings by slot. A missing field is empty.
     pub(crate) fn texts<'r, const N: usize>(&self, reader: &mut Reader<'r>) -> Result<[Text<'r>; N], Refused> {
-        let mut texts = [const { Text::Own(Cow::Borrowed("")) }; N];
+        let mut texts = [const { Text::Inline(Cow::Borrowed("")) }; N];
         self.each(reader, |slot, field, reader| {
             if field.kind != Kind::Text || field.is_array {
                 return self.skip(reader, field);
@@ -99,7 +99,7 @@ impl<'a> Plan<'a> {
         Ok(texts)
     }
 
-    /// `take` reads the wanted fields, each whole.
+    /// Reads an instance and calls `take` for each wanted field. `take` must consume the whole field.
     #[inline]
     pub(crate) fn each<'r>(
         &self,
@@ -115,7 +115,7 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    /// Passes over a field.
+    /// Skips a field.
     #[inline]
     pub(crate) fn skip(&self, reader: &mut Reader<'_>, field: &Field) -> Result<(), Refused> {
         skip_field(reader, field, self.classes, 0)

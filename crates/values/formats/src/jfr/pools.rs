@@ -1,20 +1,20 @@
-//! Constants of a chunk: texts, classes, methods and stack traces that its events refer to by number.
+//! The constant pools of a chunk: the strings, classes, methods and stack traces that its events refer to by id.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::Refused;
 use crate::jfr::metadata::{Class, Classes, Kind, Map};
-use crate::jfr::plan::Plan;
+use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::{Reader, Text, broken};
 
-/// Checkpoint events of a chunk.
+/// Maximum number of checkpoint events in a chunk.
 const CHECKPOINTS_MAX: usize = 100_000;
 
-/// Constants of a class that room is made for at once: a file may say more than it holds.
+/// Maximum number of constants to reserve at once, because a file may announce more than it holds.
 const RESERVED_MAX: usize = 4096;
 
-/// Frame of a stack trace: number of its method, line.
+/// A frame of a stack trace: method id and line number.
 pub(crate) type Frame = (i64, i64);
 
 #[derive(Clone, Copy, Debug)]
@@ -23,10 +23,10 @@ pub(crate) struct Method {
     pub(crate) name: i64,
 }
 
-/// What a thread did when it was sampled.
+/// The state of a thread when it was sampled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ThreadState {
-    /// Nobody looked: samples of CPU time by async-profiler 3 and later.
+    /// The state was not recorded, as in the CPU samples of async-profiler 3 and later.
     Unknown,
     Runnable,
     Sleeping,
@@ -44,23 +44,23 @@ impl ThreadState {
     }
 }
 
-/// By number.
+/// The constants of a chunk, by id.
 #[derive(Debug, Default)]
 pub(crate) struct Pools<'a> {
     pub(crate) symbols: Map<Cow<'a, str>>,
     pub(crate) strings: Map<Cow<'a, str>>,
-    /// Name of each class, in `symbols`.
+    /// The name of each class, as an id in `symbols`.
     pub(crate) classes: Map<i64>,
     pub(crate) methods: Map<Method>,
-    /// Of each stack trace, in `frames`.
+    /// The range of each stack trace in `frames`.
     traces: Map<Range<usize>>,
-    /// Leaf first.
+    /// The frames of all stack traces, each leaf first.
     frames: Vec<Frame>,
     thread_states: Map<ThreadState>,
 }
 
 impl<'a> Pools<'a> {
-    /// Follows the list of checkpoint events from the last, at `offset`, to the first.
+    /// Follows the linked list of checkpoint events from the last, at `offset`, to the first.
     pub(crate) fn read(chunk: &'a [u8], offset: usize, classes: &Classes) -> Result<Self, Refused> {
         let mut pools = Self::default();
         let (mut at, mut end) = (offset, chunk.len());
@@ -74,16 +74,16 @@ impl<'a> Pools<'a> {
             }
             let mut reader = Reader::new(&bytes[..size]);
             for _ in 0..4 {
-                // Size, type, start, duration.
+                // Skip size, type, start and duration.
                 reader.varint()?;
             }
             let delta = reader.varint()?;
             reader.byte()?;
             pools.checkpoint(&mut reader, classes)?;
-            // Backwards only, so that it ends.
+            // Accept only backward links, which guarantees termination.
             match usize::try_from(delta.unsigned_abs()).ok().and_then(|delta| at.checked_sub(delta)) {
                 Some(_) if delta == 0 => return Ok(pools),
-                // One that reaches into the next would be read over and over.
+                // A checkpoint must end before its successor starts. Overlapping ones would have the same bytes parsed many times.
                 Some(before) if delta < 0 => (at, end) = (before, at),
                 _ => return broken("its checkpoints do not lead backwards"),
             }
@@ -100,21 +100,21 @@ impl<'a> Pools<'a> {
         self.thread_states.get(&state).copied().unwrap_or(ThreadState::Other)
     }
 
-    /// Can samples of this chunk be told to be of CPU time by their state?
+    /// Whether the chunk uses the unknown thread state, which identifies CPU samples.
     pub(crate) fn has_unknown_state(&self) -> bool {
         self.thread_states.values().any(|state| *state == ThreadState::Unknown)
     }
 
     pub(crate) fn text<'t>(&'t self, text: &'t Text<'_>) -> &'t str {
         match text {
-            Text::Own(text) => text,
+            Text::Inline(text) => text,
             Text::Pooled(at) => self.strings.get(at).map_or("", |text| text),
         }
     }
 
     fn owned(&self, text: Text<'a>) -> Cow<'a, str> {
         match text {
-            Text::Own(text) => text,
+            Text::Inline(text) => text,
             Text::Pooled(at) => self.strings.get(&at).cloned().unwrap_or_default(),
         }
     }
@@ -147,7 +147,7 @@ impl<'a> Pools<'a> {
     fn constant(&mut self, number: i64, constants: &Constants<'_>, reader: &mut Reader<'a>) -> Result<(), Refused> {
         match constants {
             Constants::Strings => {
-                if let Text::Own(text) = reader.text()? {
+                if let Text::Inline(text) = reader.text()? {
                     self.strings.insert(number, text);
                 }
             }
@@ -193,21 +193,21 @@ impl<'a> Pools<'a> {
     }
 }
 
-/// What the constants of a class are, and how they are read.
+/// The kind of a constant pool, with the plan for reading its entries.
 enum Constants<'a> {
     Strings,
-    Symbols(Plan<'a>),
-    ThreadStates(Plan<'a>),
-    Classes(Plan<'a>),
-    Methods(Plan<'a>),
-    /// With the plan of a frame.
-    Traces(Plan<'a>, Option<Plan<'a>>),
-    Others(Plan<'a>),
+    Symbols(ReadPlan<'a>),
+    ThreadStates(ReadPlan<'a>),
+    Classes(ReadPlan<'a>),
+    Methods(ReadPlan<'a>),
+    /// The second plan reads a frame.
+    Traces(ReadPlan<'a>, Option<ReadPlan<'a>>),
+    Others(ReadPlan<'a>),
 }
 
 impl<'a> Constants<'a> {
     fn of(class: &'a Class, classes: &'a Classes) -> Self {
-        let plan = |wanted: &[&str]| Plan::new(class, classes, wanted);
+        let plan = |wanted: &[&str]| ReadPlan::new(class, classes, wanted);
         match class.name.as_str() {
             "java.lang.String" => Self::Strings,
             "jdk.types.Symbol" => Self::Symbols(plan(&["string"])),
@@ -220,7 +220,7 @@ impl<'a> Constants<'a> {
                     Some(Kind::Inline(id)) => classes.0.get(&id),
                     _ => None,
                 };
-                let frame = frame.map(|frame| Plan::new(frame, classes, &["method", "lineNumber"]));
+                let frame = frame.map(|frame| ReadPlan::new(frame, classes, &["method", "lineNumber"]));
                 Self::Traces(plan(&["frames"]), frame)
             }
             _ => Self::Others(plan(&[])),

@@ -1,4 +1,4 @@
-//! Samples of a recording by kind of profile, merged a chunk at a time.
+//! Collects the samples of a recording into one profile per kind, merging them chunk by chunk.
 
 use std::collections::BTreeMap;
 
@@ -13,38 +13,46 @@ use crate::jfr::labels_snapshot::{Context, LabelsSnapshot};
 use crate::jfr::metadata::Map;
 use crate::jfr::pools::{Frame, Pools};
 use crate::jfr::settings::Settings;
-use crate::jfr::tally::{Rates, Seen, Tally};
+use crate::jfr::tally::{Tally, TallyPresence, Weights};
 use crate::{DecodeLimits, PushSeries, Refused, Source};
 
-/// Names of a kind that room is made for at once.
+/// Maximum number of frame names to reserve at once for one kind.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
 
-/// See the module.
+/// The profiles under construction, and the pending samples of the current chunk.
 #[derive(Debug)]
 pub(crate) struct Profiles<'a> {
     source: &'a Source,
     labels: &'a LabelsSnapshot,
     limits: DecodeLimits,
     pub(crate) settings: Settings,
-    /// Of the chunk that is being read, by stack trace and span.
+    /// Sums for the current chunk, by tally, stack trace and context.
     chunk: HashMap<(Tally, i64, Context), [i64; 2], foldhash::fast::RandomState>,
-    seen: Seen,
+    present: TallyPresence,
     writers: BTreeMap<Kind, Writer>,
 }
 
 #[derive(Debug)]
 struct Writer {
     tables: TablesBuilder,
-    /// Numbers of samples by stack and labels: a long recording has the same in each chunk.
+    /// Sample indexes by the hash of stack and labels. A long recording repeats the same stacks in every chunk.
     known: HashMap<u128, usize, foldhash::fast::RandomState>,
-    /// As in the last chunk.
+    /// The sampling period of the latest chunk.
     period: i64,
 }
 
 impl<'a> Profiles<'a> {
     pub(crate) fn new(source: &'a Source, labels: &'a LabelsSnapshot, limits: DecodeLimits) -> Self {
         let (chunk, writers) = (HashMap::default(), BTreeMap::new());
-        Self { source, labels, limits, settings: Settings::default(), chunk, seen: Seen::default(), writers }
+        Self {
+            source,
+            labels,
+            limits,
+            settings: Settings::default(),
+            chunk,
+            present: TallyPresence::default(),
+            writers,
+        }
     }
 
     #[inline]
@@ -55,7 +63,7 @@ impl<'a> Profiles<'a> {
             *sum = sum.saturating_add(value.max(0));
         }
         if self.chunk.len() > count {
-            self.seen.add(tally);
+            self.present.add(tally);
             if count >= self.limits.samples_max.saturating_mul(Kind::COUNT) {
                 return Err(too_many(count + 1, self.limits));
             }
@@ -63,23 +71,23 @@ impl<'a> Profiles<'a> {
         Ok(())
     }
 
-    /// Forgets what came of a chunk that broke off.
+    /// Discards the samples of a chunk that could not be read to its end.
     pub(crate) fn drop_chunk(&mut self) {
         self.chunk.clear();
-        self.seen = Seen::default();
+        self.present = TallyPresence::default();
     }
 
-    /// Writes the samples of a chunk while its constants are known.
+    /// Moves the chunk's samples into the profiles. This cannot wait, because constant ids are valid only within their chunk.
     pub(crate) fn end_chunk(&mut self, pools: &Pools<'_>) -> Result<(), Refused> {
-        let seen = std::mem::take(&mut self.seen);
-        let rates = Rates::new(&self.settings, seen, pools.has_unknown_state(), self.source.period_ns());
+        let present = std::mem::take(&mut self.present);
+        let weights = Weights::new(&self.settings, present, pools.has_unknown_state(), self.source.period_ns());
         let mut samples = Vec::with_capacity(self.chunk.len());
         for ((tally, trace, context), [first, second]) in self.chunk.drain() {
-            for (kind, factor) in rates.shares(tally) {
+            for (kind, factor) in weights.shares(tally) {
                 samples.push(((kind, trace, context), [first.saturating_mul(factor), second]));
             }
         }
-        // In a fixed order, so that equal recordings make equal profiles.
+        // Sort, so that equal recordings yield equal profiles.
         samples.sort_unstable();
         samples.dedup_by(|next, sample| {
             let is_same = next.0 == sample.0;
@@ -88,7 +96,7 @@ impl<'a> Profiles<'a> {
             }
             is_same
         });
-        // Of one kind. Names are long: they must not be written and compared for each frame.
+        // Caches for the current kind. Names are long, so formatting and comparing one for every frame would be slow.
         let mut names: Map<u32> = Map::default();
         let mut known: HashMap<Frame, u64, foldhash::fast::RandomState> = HashMap::default();
         let room = pools.methods.len().min(NAMES_RESERVED_MAX);
@@ -102,14 +110,14 @@ impl<'a> Profiles<'a> {
                 tables.reserve(room, 0);
                 Writer { tables, known: HashMap::default(), period: 0 }
             });
-            writer.period = rates.period(kind);
+            writer.period = weights.period(kind);
             let (writer, samples) = (&mut writer.tables, &mut writer.known);
             if last.replace(kind) != Some(kind) {
                 names.clear();
                 known.clear();
             }
             locations.clear();
-            // An event without a stack has its cost all the same.
+            // An event without a stack still counts.
             for frame @ (method, line) in pools.trace(trace).unwrap_or_default() {
                 let location = match known.get(frame) {
                     Some(location) => *location,
@@ -137,7 +145,7 @@ impl<'a> Profiles<'a> {
             }
             let values = &values[..kind.columns()];
             bytes.clear();
-            // No location is 0, which ends them.
+            // A trailing 0 separates the locations from the labels. Location ids are never 0.
             bytes.resize(8 * (locations.len() + 1), 0);
             let places = locations.iter().zip(bytes.as_chunks_mut().0);
             places.for_each(|(location, place): (&u64, &mut [u8; 8])| *place = location.to_le_bytes());
@@ -156,7 +164,7 @@ impl<'a> Profiles<'a> {
         Ok(())
     }
 
-    /// `time_ns` is when the recording was made: start and end.
+    /// Finishes the profiles. `time_ns` is the start and end of the recording.
     pub(crate) fn into_series(self, time_ns: (i64, i64)) -> Result<Vec<PushSeries>, Refused> {
         let Self { source, settings, writers, limits, .. } = self;
         let (time_nanos, duration_nanos) = source.time_of(time_ns, limits);

@@ -1,20 +1,20 @@
-//! Primitive values of a recording.
+//! Reads the primitive values of a JFR recording.
 
 use std::borrow::Cow;
 
 use crate::Refused;
 
-/// What is left of a chunk, an event or a pool, and how much work may still be done on it.
+/// A cursor over a chunk, event or pool, with a budget for the work spent on it.
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
-    /// Values that take no bytes must not be read without end.
+    /// Remaining number of values that may be read. Without it, values that occupy no bytes could be read forever.
     work: usize,
-    /// Of the constant or event that is being read: those of a stack trace are held in memory together.
+    /// Number of values in the current constant or event. It is bounded because a stack trace is held in memory as a whole.
     values: usize,
 }
 
-/// More than any stack trace holds.
+/// Maximum number of values in one constant or event. No real stack trace reaches it.
 const VALUES_MAX: usize = 1 << 18;
 
 pub(crate) fn broken<T>(what: &str) -> Result<T, Refused> {
@@ -30,17 +30,17 @@ impl<'a> Reader<'a> {
         self.rest.len()
     }
 
-    /// A constant or an event starts.
+    /// Marks the start of a constant or event.
     pub(crate) fn begin(&mut self) {
         self.values = 0;
     }
 
-    /// Counts a value.
+    /// Charges one value against the limits.
     pub(crate) fn step(&mut self) -> Result<(), Refused> {
         self.steps(1)
     }
 
-    /// Counts values.
+    /// Charges several values against the limits.
     #[inline]
     pub(crate) fn steps(&mut self, values: usize) -> Result<(), Refused> {
         self.values += values;
@@ -66,7 +66,7 @@ impl<'a> Reader<'a> {
         self.take(1).map(|bytes| bytes[0])
     }
 
-    /// Seven bits a byte, low ones first; of a ninth byte all eight.
+    /// Reads a JFR varint: seven bits per byte, lowest first. A ninth byte contributes all eight bits.
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<i64, Refused> {
         match *self.rest {
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
                 self.rest = rest;
                 Ok(i64::from(first))
             }
-            // Most numbers of methods and lines.
+            // Most method ids and line numbers take two bytes.
             [first, second, ref rest @ ..] if second < 0x80 => {
                 self.rest = rest;
                 Ok(i64::from(first & 0x7f) | i64::from(second) << 7)
@@ -96,38 +96,38 @@ impl<'a> Reader<'a> {
         broken("it is cut short")
     }
 
-    /// How many elements follow: no more than there are bytes.
+    /// Reads an element count, which must not exceed the number of remaining bytes.
     pub(crate) fn count(&mut self) -> Result<usize, Refused> {
         let count = usize::try_from(self.varint()?).unwrap_or(usize::MAX);
         if count > self.left() { broken("a count runs past the end") } else { Ok(count) }
     }
 
-    /// A text; [`Text::Pooled`] stands in the pool of strings.
+    /// Reads a string, or a reference into the string pool ([`Text::Pooled`]).
     pub(crate) fn text(&mut self) -> Result<Text<'a>, Refused> {
         Ok(match self.byte()? {
-            0 | 1 => Text::Own(Cow::Borrowed("")),
+            0 | 1 => Text::Inline(Cow::Borrowed("")),
             2 => Text::Pooled(self.varint()?),
             3 => {
                 let bytes = self.count()?;
-                Text::Own(lossy(self.take(bytes)?))
+                Text::Inline(lossy(self.take(bytes)?))
             }
             4 => {
                 let units = self.count()?;
                 let units: Vec<u16> = (0..units).map(|_| Ok(self.varint()? as u16)).collect::<Result<_, Refused>>()?;
-                Text::Own(String::from_utf16_lossy(&units).into())
+                Text::Inline(String::from_utf16_lossy(&units).into())
             }
             5 => {
                 let bytes = self.count()?;
                 let bytes = self.take(bytes)?;
-                // Latin-1, of which ASCII is UTF-8 too.
+                // Latin-1. If it is all ASCII, it is valid UTF-8 and needs no copy.
                 let latin = || bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
-                Text::Own(if bytes.is_ascii() { lossy(bytes) } else { latin().into() })
+                Text::Inline(if bytes.is_ascii() { lossy(bytes) } else { latin().into() })
             }
             _ => return broken("a text has an unknown encoding"),
         })
     }
 
-    /// Passes over a text.
+    /// Skips a string.
     pub(crate) fn skip_text(&mut self) -> Result<(), Refused> {
         match self.byte()? {
             0 | 1 => {}
@@ -147,14 +147,14 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Several times faster than the lossy way alone, which goes character by character.
+/// Tries `from_utf8` first, which is several times faster than the character-by-character lossy conversion.
 fn lossy(bytes: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
-/// See [`Reader::text`].
+/// An inline string, or an id in the string pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Text<'a> {
-    Own(Cow<'a, str>),
+    Inline(Cow<'a, str>),
     Pooled(i64),
 }

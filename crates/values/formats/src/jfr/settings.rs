@@ -1,31 +1,31 @@
-//! How often a profiler looked: a recording says it in events of its own, one for each setting of each type of event.
+//! Tracks the sampling intervals. A recording states them in events, one per setting of each event type.
 //!
-//! These events may stand behind the samples that they are about, and a chunk may leave out what a chunk before it said. So a chunk is
-//! weighed when all of it is read, by what was said last.
+//! These events may come after the samples that they apply to, and a chunk may omit settings from earlier chunks. Samples are therefore
+//! weighted only when their whole chunk has been read, using the latest settings.
 
-/// What async-profiler and its descendants take where nobody sets an interval.
+/// The default intervals of async-profiler and its forks.
 const CPU_INTERVAL_NS: i64 = 10_000_000;
 const WALL_INTERVAL_NS: i64 = 50_000_000;
 
-/// See the module.
+/// The latest value of each setting that affects the weight of samples.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Settings {
-    /// What async-profiler was told to sample.
+    /// The event that async-profiler samples, such as `cpu`.
     event: String,
-    /// Between two samples of `event`, or of CPU time: nanoseconds, or events of a counter. 0 = the profiler's default.
+    /// Interval between samples of `event` or CPU time, in nanoseconds or counter events. 0 = the profiler's default.
     interval: Option<i64>,
-    /// Between two samples of wall-clock time beside those of `event`: as `interval`.
+    /// Interval of the wall-clock samples that are taken in addition to `event`, in nanoseconds. 0 = the profiler's default.
     wall: Option<i64>,
 }
 
 impl Settings {
-    /// Takes a setting of a type of event; the type is empty if the recording does not say it.
+    /// Applies a setting of the event type `class`, which is empty if the recording does not name it.
     pub(crate) fn set(&mut self, class: &str, name: &str, value: &str) {
         match (class, name) {
             ("" | "jdk.ActiveRecording" | "jdk.ExecutionSample", "event") => value.clone_into(&mut self.event),
             ("" | "jdk.ExecutionSample" | "datadog.ExecutionSample", "interval" | "period") => {
                 let stated =
-                    interval(value).map(|stated| if name == "period" { between_rounds(stated) } else { stated });
+                    interval(value).map(|stated| if name == "period" { effective_period(stated) } else { stated });
                 self.interval = stated.or(self.interval);
             }
             ("" | "jdk.ExecutionSample" | "profiler.WallClockSample", "wall")
@@ -40,23 +40,23 @@ impl Settings {
         &self.event
     }
 
-    /// Are all samples of the clock on the wall?
+    /// Whether wall-clock time is the main event.
     pub(crate) fn is_wall(&self) -> bool {
         self.event == "wall"
     }
 
-    /// Are there samples of wall-clock time beside others?
+    /// Whether wall-clock samples are taken in addition to the main event.
     pub(crate) fn has_wall(&self) -> bool {
         self.wall.is_some()
     }
 
-    /// Nanoseconds of CPU time that a sample stands for.
+    /// Nanoseconds of CPU time per sample.
     pub(crate) fn cpu_ns(&self) -> Option<i64> {
         let default = if self.is_wall() { WALL_INTERVAL_NS } else { CPU_INTERVAL_NS };
         self.interval.map(|interval| if interval == 0 { default } else { interval })
     }
 
-    /// Nanoseconds of wall-clock time that a sample stands for.
+    /// Nanoseconds of wall-clock time per sample.
     pub(crate) fn wall_ns(&self) -> Option<i64> {
         if self.is_wall() {
             return self.cpu_ns();
@@ -64,7 +64,7 @@ impl Settings {
         self.wall.map(|interval| if interval == 0 { WALL_INTERVAL_NS } else { interval })
     }
 
-    /// Events that a sample stands for, if `event` is not time but something that is counted.
+    /// Events per sample, if `event` is a counter rather than a clock.
     pub(crate) fn counted(&self) -> Option<i64> {
         let default = match self.event.as_str() {
             "" | "cpu" | "itimer" | "ctimer" | "wall" | "noop" | "cpu-clock" | "task-clock" => return None,
@@ -76,19 +76,20 @@ impl Settings {
             | "bus-cycles"
             | "L1-dcache-load-misses" => 1_000_000,
             "cache-misses" | "branch-misses" | "LLC-load-misses" | "dTLB-load-misses" => 1000,
-            // Page faults, switches, tracepoints, breakpoints, methods.
+            // Page faults, context switches, tracepoints, breakpoints and methods.
             _ => 1,
         };
         Some(self.interval.filter(|interval| *interval > 0).unwrap_or(default))
     }
 }
 
-/// DataDog's agent asks the JDK for 9 ms; the rounds of its sampler are 10 ms apart or more.
-fn between_rounds(period_ns: i64) -> i64 {
+/// The period that the JDK really samples at. Datadog's agent requests 9 ms, but the sampler's rounds are at least 10 ms apart.
+fn effective_period(period_ns: i64) -> i64 {
     if (9_000_000..10_000_000).contains(&period_ns) { 10_000_000 } else { period_ns }
 }
 
-/// A number (of nanoseconds), or a time as the JDK writes it: `20 ms`. It also has moments of a chunk there (`everyChunk`).
+/// Parses plain nanoseconds, or a duration in the JDK's format such as `20 ms`. `None` for other values of the setting, such as
+/// `everyChunk`.
 fn interval(text: &str) -> Option<i64> {
     let text = text.trim();
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
@@ -128,7 +129,7 @@ mod tests {
         }
     }
 
-    /// Settings as class, name and value; what a sample of CPU and of wall-clock time is worth then, and one of a counter.
+    /// Each case has settings (class, name, value) and the expected weight of a CPU, wall-clock and counter sample.
     #[test]
     fn what_a_sample_stands_for() {
         const MS: i64 = 1_000_000;

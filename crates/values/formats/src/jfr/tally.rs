@@ -1,39 +1,39 @@
-//! What the events of a chunk are counted under while it is read, and what becomes of it when its settings are known.
+//! Buckets events while a chunk is read, and maps the buckets to kinds of profile once the chunk's settings are known.
 
 use crate::jfr::kind::Kind;
 use crate::jfr::settings::Settings;
 
-/// See the module.
+/// The bucket that an event is counted in until the end of its chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Tally {
-    /// Samples of `jdk.ExecutionSample`, by the state of their thread: unknown, running, asleep.
+    /// This and the next two hold `jdk.ExecutionSample` events, by thread state.
     Unknown,
     Running,
     Asleep,
-    /// Samples of wall-clock time alone.
+    /// This and the next hold dedicated wall-clock samples, by thread state.
     WallRunning,
     WallOther,
-    /// CPU time that events measure themselves, in nanoseconds.
+    /// Events that carry their own CPU time, in nanoseconds.
     CpuTime,
-    /// Samples of DataDog's profiler.
+    /// This and the next two hold samples of Datadog's profiler.
     DatadogCpu,
     DatadogWall,
     DatadogAlloc,
-    /// Errors, which are exceptions too: a recording with those has them twice.
+    /// Thrown errors. A recording with exception events lists each error there as well.
     Error,
     Plain(Kind),
 }
 
-/// Which tallies a chunk has of those that measure the same as others.
+/// Which tallies a chunk contains, among those that duplicate the measurements of others.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct TallyPresence {
     cpu_time: bool,
     datadog_cpu: bool,
     datadog_alloc: bool,
     exception: bool,
 }
 
-impl Seen {
+impl TallyPresence {
     pub(crate) fn add(&mut self, tally: Tally) {
         match tally {
             Tally::CpuTime => self.cpu_time = true,
@@ -45,40 +45,45 @@ impl Seen {
     }
 }
 
-/// What a tally is worth in a kind of profile: its first value is multiplied.
+/// The kind of profile that a tally contributes to, and the factor for its first value.
 pub(crate) type Share = (Kind, i64);
 
-/// What one of each tally is worth in a chunk.
+/// The weights of the tallies in one chunk.
 #[derive(Clone, Debug)]
-pub(crate) struct Rates {
-    /// Of a sample of the main event: CPU time, or a counter.
+pub(crate) struct Weights {
+    /// Kind and weight of a sample of the main event, which is CPU time or a counter.
     main: Share,
     cpu_ns: i64,
     wall_ns: i64,
     is_wall: bool,
-    /// Are samples of running threads such of the clock on the wall, beside others whose threads nobody looked at?
+    /// If true, samples of running threads are wall-clock samples, because the CPU samples have an unknown thread state.
     runs_on_wall: bool,
-    seen: Seen,
+    present: TallyPresence,
 }
 
-impl Rates {
-    /// `period_ns` is what the sender says of samples whose interval the recording does not tell.
-    pub(crate) fn new(settings: &Settings, seen: Seen, has_unknown_state: bool, period_ns: Option<i64>) -> Self {
-        let or_said = |own: Option<i64>| own.or(period_ns).unwrap_or(1);
-        let (cpu_ns, wall_ns) = (or_said(settings.cpu_ns()), or_said(settings.wall_ns()));
+impl Weights {
+    /// `period_ns` comes from the request, and applies where the recording states no interval.
+    pub(crate) fn new(
+        settings: &Settings,
+        present: TallyPresence,
+        has_unknown_state: bool,
+        period_ns: Option<i64>,
+    ) -> Self {
+        let or_requested = |own: Option<i64>| own.or(period_ns).unwrap_or(1);
+        let (cpu_ns, wall_ns) = (or_requested(settings.cpu_ns()), or_requested(settings.wall_ns()));
         let main = settings.counted().map_or((Kind::Cpu, cpu_ns), |count| (Kind::Counter, count));
         let runs_on_wall = settings.has_wall() && has_unknown_state;
-        Self { main, cpu_ns, wall_ns, is_wall: settings.is_wall(), runs_on_wall, seen }
+        Self { main, cpu_ns, wall_ns, is_wall: settings.is_wall(), runs_on_wall, present }
     }
 
-    /// The kinds of profiles that a tally counts in.
+    /// The kinds of profile that a tally contributes to, with their factors.
     pub(crate) fn shares(&self, tally: Tally) -> impl Iterator<Item = Share> + use<> {
-        let Seen { cpu_time, datadog_cpu, datadog_alloc, exception } = self.seen;
+        let TallyPresence { cpu_time, datadog_cpu, datadog_alloc, exception } = self.present;
         let (cpu, wall) = ((Kind::Cpu, self.cpu_ns), (Kind::Wall, self.wall_ns));
-        // CPU time that is measured twice counts once, by the better measure.
+        // If several sources measure CPU time, count only the best one.
         let main = Some(self.main).filter(|(kind, _)| *kind != Kind::Cpu || !(cpu_time || datadog_cpu));
         let shares = match tally {
-            // Threads that run use CPU time too: all that is known of it where only the wall clock was sampled.
+            // If only the wall clock was sampled, the samples of running threads are the best available estimate of CPU time.
             Tally::Unknown | Tally::Running if self.is_wall => [Some(wall), main],
             Tally::WallRunning if self.is_wall => [Some(wall), main],
             Tally::Running if self.runs_on_wall => [Some(wall), None],
@@ -94,7 +99,7 @@ impl Rates {
         shares.into_iter().flatten()
     }
 
-    /// What the head of a profile says of the time between two samples; 0 = unknown.
+    /// The sampling period to store in a profile of this kind; 0 = unknown.
     pub(crate) fn period(&self, kind: Kind) -> i64 {
         let known = |ns: i64| if ns > 1 { ns } else { 0 };
         match kind {

@@ -1,4 +1,4 @@
-//! Recordings as profilers write them → the totals that their own tools show.
+//! Tests that recordings decode to the totals that their profilers' own tools report.
 
 use super::fixture::{Chunk, DURATION_NS, LABELS, STACK, START_NS, Summary, Value, recording, summary};
 use super::*;
@@ -16,7 +16,7 @@ fn series(
     super::series(recording, labels, source, limits).map(|decoded| decoded.series)
 }
 
-/// All totals of a recording, as `name:type:unit=value`.
+/// Checks all totals of a recording, keyed by `name:type:unit`.
 #[track_caller]
 fn check(recording: &[u8], expected: &[(&str, i64)]) {
     let series = series(recording, None, &source("a"), limits()).unwrap();
@@ -67,13 +67,13 @@ fn equal_samples_of_two_recordings_are_no_retry() {
 #[test]
 fn the_recording_states_its_interval() {
     let samples = |chunk: Chunk| chunk.samples(100, "STATE_RUNNABLE");
-    // OpenJDK; other events have periods too.
+    // OpenJDK. The periods of other events must be ignored.
     let jdk = samples(Chunk::default()).setting(EXECUTION, "period", "20 ms").setting("jdk.CPULoad", "period", "1 s");
     check(&jdk.bytes(), &[(CPU, 2000 * MS)]);
-    // async-profiler; 0 is its own default.
+    // async-profiler, where 0 selects the default.
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "1000000")).bytes(), &[(CPU, 100 * MS)]);
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "0")).bytes(), &[(CPU, 1000 * MS)]);
-    // Without a setting, the sender's rate counts.
+    // The request's sample rate applies only if the recording has no setting.
     let at_50_hz = Source { sample_rate: 50, ..source("a") };
     let plain = only(&samples(Chunk::default()).bytes(), &at_50_hz);
     assert_eq!((plain.totals[CPU], plain.period), (2000 * MS, 20 * MS));
@@ -99,10 +99,10 @@ fn cpu_and_wall_clock_are_two_profiles() {
     // asprof -e cpu --wall 200ms, version 2.
     let both = states(settings("cpu", "0").setting(EXECUTION, "wall", "200000000"));
     check(&both.bytes(), &[(CPU, 50 * MS), (WALL, 20_000 * MS)]);
-    // Since version 3, samples of CPU time have no state.
+    // Since version 3, CPU samples have no thread state.
     let both = states(settings("cpu", "0").setting(EXECUTION, "wall", "0").samples(7, "STATE_DEFAULT"));
     check(&both.bytes(), &[(CPU, 70 * MS), (WALL, 105 * 50 * MS)]);
-    // asprof -e wall: CPU time is that of threads that run.
+    // With `asprof -e wall`, running threads provide the CPU time.
     check(&states(settings("wall", "0")).bytes(), &[(CPU, 250 * MS), (WALL, 105 * 50 * MS)]);
     check(&states(settings("wall", "10000000")).bytes(), &[(CPU, 50 * MS), (WALL, 1050 * MS)]);
 }
@@ -132,7 +132,7 @@ fn counters_are_counted_and_not_timed() {
     check(&counted("itimer", "0"), &[(CPU, 30 * MS)]);
 }
 
-/// An event with a stack and other fields, alone in a recording whose clock has 2.5 ticks per nanosecond.
+/// Checks a recording with four copies of one event, on a clock with 2.5 ticks per nanosecond.
 #[track_caller]
 fn check_event(name: &str, fields: &[(&str, Value<'_>)], expected: &[(&str, i64)]) {
     let fields = [&[("stackTrace", STACK)][..], fields].concat();
@@ -197,7 +197,7 @@ fn every_event_with_a_cost_has_its_place() {
         &memory("malloc_objects", 4, "malloc_bytes", 400),
     );
 
-    // DataDog's weights say how many objects or moments a sample stands for.
+    // Datadog's weight is the number of objects or samples that an event represents.
     let weighted = |weight| [("size", Long(100)), ("weight", weight)];
     check_event("datadog.ObjectSample", &weighted(Float(2.25)), &sampled(9, 900));
     check_event("datadog.ObjectSample", &weighted(Double(1.5)), &sampled(6, 600));
@@ -217,7 +217,7 @@ fn each_sample_of_cpu_time_has_its_own_period() {
     let chunk = chunk.event("jdk.CPUTimeSample", 10, &sample(20 * MS)).event("jdk.CPUTimeSample", 1, &sample(60 * MS));
     let failed = [("stackTrace", Value::Stack(&[])), ("samplingPeriod", Value::Time(20 * MS, "TICKS"))];
     check(&chunk.clone().event("jdk.CPUTimeSample", 2, &failed).bytes(), &[(CPU, 150 * MS)]);
-    // Both samplers were on: the time does not count twice.
+    // With both samplers enabled, the time must not be counted twice.
     check(&chunk.samples(12, "STATE_RUNNABLE").bytes(), &[(CPU, 130 * MS)]);
 }
 
@@ -265,10 +265,10 @@ fn a_recording_is_filed_when_it_was_made() {
         (time_ns, duration_ns)
     };
     assert_eq!(time(&now(START_NS + HOUR / 2)), (START_NS, DURATION_NS));
-    // Too old to be taken, or from a clock that is ahead.
+    // A recording that is too old or in the future gets the current time.
     assert_eq!(time(&now(START_NS + 2 * HOUR)), (START_NS + 2 * HOUR, DURATION_NS));
     assert_eq!(time(&now(START_NS - 2 * HOUR)), (START_NS - 2 * HOUR, DURATION_NS));
-    // It has just ended.
+    // If only the end is recent enough, the end is used.
     assert_eq!(time(&now(START_NS + HOUR / 60 * 59 + DURATION_NS / 2)), (START_NS + DURATION_NS, DURATION_NS));
     let said = Source { from_ns: 7, until_ns: 9, ..source("a") };
     assert_eq!(time(&said), (7, 2));
@@ -287,7 +287,7 @@ fn complete_chunks_count_where_the_last_is_not() {
         check(&recording, &expected);
         assert_eq!(told(&recording), left_out(cut));
     }
-    // A JVM that goes on: what its header counts is there, what stands behind is not finished.
+    // The JVM is still recording. The data that the header covers is complete, and the bytes after it are not.
     let open = Chunk::default().samples(2, "STATE_RUNNABLE").open();
     let going_on = [&whole[..], &open, b"\x05events"].concat();
     check(&going_on, &[(CPU, 50 * MS)]);
@@ -295,7 +295,7 @@ fn complete_chunks_count_where_the_last_is_not() {
     let torn = [&open[..68], &[0xff; 8], &open[76..]].concat();
     check(&[whole.clone(), torn.clone()].concat(), &expected);
     assert_eq!(told(&[whole.clone(), torn.clone()].concat()), left_out(torn.len()));
-    // async-profiler promises a chunk of 1 GiB until it knows better.
+    // async-profiler declares a chunk size of 1 GiB until it finishes the chunk.
     let mut promised = whole.clone();
     promised[8..16].copy_from_slice(&(1_u64 << 30).to_be_bytes());
     check(&[whole, promised].concat(), &expected);
@@ -328,7 +328,8 @@ fn an_empty_recording_is_an_answer_to_agents_alone() {
     assert!(error.starts_with("the recording has no samples"), "{error}");
 }
 
-/// Recordings of real programs, where they are at hand: totals as `jfr print` shows them, or as settings and numbers of samples make them.
+/// Uses recordings of real programs, if they are available. The expected totals come from `jfr print`, or from the settings and sample
+/// counts.
 #[test]
 fn real_recordings_say_what_the_tools_of_their_profilers_say() {
     const TOLERANCE: u64 = 1000;

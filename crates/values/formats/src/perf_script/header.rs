@@ -1,24 +1,24 @@
-//! The line that starts an event: `program pid/tid [cpu] time: period event: …`. Which of these fields stand there is up to the user
-//! (`-F`), so that the event and its colon are the only ones that always do.
+//! Parses the line that starts an event: `program pid/tid [cpu] time: period event: …`. The user selects the fields with `-F`, so only the
+//! event name and its colon are always present.
 
 use super::{Frame, frame};
 
-/// A period is written into so many columns, an id into fewer.
+/// Width that perf pads a period to. Process ids are padded to fewer columns.
 const PERIOD_COLUMNS: usize = 10;
-/// What narrows an event down: user or kernel, precise, pinned and others.
+/// The letters of event modifiers, such as user, kernel, precise and pinned.
 const MODIFIERS: &str = "ukhpPHGSDIWeb";
 
-/// One event.
+/// The parsed header line of an event.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Event<'a> {
-    /// Empty if it is left out.
+    /// The program name. Empty if the output omits it.
     pub(super) program: &'a str,
-    /// Without modifiers.
+    /// The event name without modifiers.
     pub(super) kind: &'a str,
-    /// How many nanoseconds, cycles or others the event stands for.
+    /// The number of nanoseconds, cycles or other units that the event represents.
     pub(super) period: Option<i64>,
     pub(super) has_time: bool,
-    /// Where stacks were not recorded, the place stands in the same line.
+    /// If no stacks were recorded, the only frame is on the header line.
     pub(super) frame: Option<Frame<'a>>,
 }
 
@@ -42,17 +42,17 @@ impl<'a> Event<'a> {
         };
         let end = event_end(after).filter(|_| after.starts_with(|c: char| c.is_ascii_alphabetic()))?;
         let (event, rest) = (&after[..end], after[end + 1..].trim());
-        // With a program alone before it, the event ends its line, and the line is no frame.
+        // With only a program name before the event, accept the line only if it is not indented and ends after the event.
         if time.is_none() && !has_id && period.is_none() && (is_indented || !rest.is_empty()) {
             return None;
         }
         let kind = without_modifiers(event);
-        // Behind a tracepoint stand its fields.
+        // A tracepoint's name is followed by its fields, not by a frame.
         let place = Some(rest).filter(|rest| !rest.is_empty() && !kind.contains(':')).and_then(frame);
         Some(Self { program, kind, period, has_time: time.is_some(), frame: place })
     }
 
-    /// Parts a line before the period or the event.
+    /// Splits a line without a timestamp before the period, or before the event name if it has no period.
     fn without_time(line: &str) -> Option<(&str, &str)> {
         let (event, _) = words(line).find(|(at, word)| *at > 0 && word.ends_with(':') && word.len() > 1)?;
         let before = line[..event].trim_end();
@@ -60,7 +60,7 @@ impl<'a> Event<'a> {
         if !is_number(&before[number..]) || number == 0 {
             return Some((before, &line[event..]));
         }
-        // The last number is a period if there is an id before it, or if it fills the columns of one.
+        // The last number is a period if an id precedes it, or if it is padded to the width of a period.
         let rest = before[..number].trim_end();
         let has_id = rest.rsplit([' ', '\t']).next().is_some_and(is_id) && rest.contains([' ', '\t']);
         let is_period = has_id || before.len() - rest.len() > PERIOD_COLUMNS;
@@ -68,13 +68,14 @@ impl<'a> Event<'a> {
     }
 }
 
-/// Words with their places.
+/// The words of a line with their byte offsets.
 fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     let words = line.split([' ', '\t']).filter(|word| !word.is_empty());
     words.map(move |word| (word.as_ptr() as usize - line.as_ptr() as usize, word))
 }
 
-/// Names of programs may hold spaces and numbers: ids, CPU and flags are taken from the end. Is there an id?
+/// Returns the program name and whether an id follows it. Names may contain spaces and digits, so ids, CPU and flags are stripped from the
+/// end.
 fn program(before: &str) -> (&str, bool) {
     let mut rest = before.trim();
     let mut has_id = false;
@@ -86,7 +87,7 @@ fn program(before: &str) -> (&str, bool) {
         }
         rest = program.trim_end();
     }
-    // Without a program, the id stands alone.
+    // If the output omits the program, only the id remains.
     if !has_id && is_id(rest) { ("", true) } else { (rest, has_id) }
 }
 
@@ -94,7 +95,7 @@ fn is_number(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// `4711` or `4711/4712`; the kernel's own threads may have -1.
+/// Matches `4711` or `4711/4712`. Kernel threads may have -1.
 fn is_id(word: &str) -> bool {
     let (pid, tid) = word.split_once('/').unwrap_or((word, "0"));
     [pid, tid].iter().all(|id| is_number(id.strip_prefix('-').unwrap_or(id)))
@@ -104,27 +105,27 @@ fn is_cpu(word: &str) -> bool {
     word.strip_prefix('[').and_then(|word| word.strip_suffix(']')).is_some_and(is_number)
 }
 
-/// Of the scheduler and interrupts, `d..2.` and the like.
+/// Matches the scheduler and interrupt flags, such as `d..2.`.
 fn is_flags(word: &str) -> bool {
     (4..=6).contains(&word.len())
         && word.contains('.')
         && word.bytes().all(|byte| b".dnNXBpPhHsz0123456789".contains(&byte))
 }
 
-/// `12345.678901:`.
+/// Matches a timestamp such as `12345.678901:`.
 fn is_time(word: &str) -> bool {
     let parts = word.strip_suffix(':').and_then(|time| time.split_once('.'));
     parts.is_some_and(|(seconds, fraction)| is_number(seconds) && is_number(fraction))
 }
 
-/// Where the colon behind an event's name stands: the last of its word.
+/// Offset of the colon that ends the event name, which must be the last character of the first word.
 fn event_end(text: &str) -> Option<usize> {
     let end = text.find([' ', '\t']).unwrap_or(text.len());
     let word = text[..end].strip_suffix(':').filter(|word| !word.is_empty())?;
     Some(word.len())
 }
 
-/// Processors with two kinds of cores have two of each event, `cpu_core/cycles/P`.
+/// Strips modifiers after `:` or `/`. The slash occurs on hybrid CPUs, which have each event per core type, as in `cpu_core/cycles/P`.
 fn without_modifiers(event: &str) -> &str {
     match event.rsplit_once([':', '/']) {
         Some((name, last)) if !name.is_empty() && last.chars().all(|c| MODIFIERS.contains(c)) => name,
@@ -132,7 +133,7 @@ fn without_modifiers(event: &str) -> &str {
     }
 }
 
-/// Time between two samples, from what `perf script --header` writes above the events; `None` where it varies or is not said.
+/// The sampling period from the header that `perf script --header` prints. `None` if it varies or is not stated.
 pub(super) fn sampling_period_ns(text: &str) -> Option<i64> {
     let mut header = text.lines().take_while(|line| line.starts_with('#') || line.trim().is_empty());
     let event = header.find(|line| line.contains("sample_freq"))?;

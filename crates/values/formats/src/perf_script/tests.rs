@@ -1,12 +1,12 @@
-//! Output of `perf script` with fields as people choose them.
+//! Tests of `perf script` output with various choices of fields.
 
 use super::*;
-use crate::shown::shown;
+use crate::shown::render;
 use crate::tests::{limits, source};
 
 fn seen(text: &str) -> String {
-    assert!(is_it(text), "{text}");
-    shown(&series(text, &source("s"), limits()).unwrap().series)
+    assert!(is_recognised(text), "{text}");
+    render(&series(text, &source("s"), limits()).unwrap().series)
 }
 
 #[test]
@@ -41,13 +41,13 @@ fn other_texts_are_not_taken() {
         "cpu: 5\nmain: 3\n",
         "note 5: main\n  dead end\n",
     ] {
-        assert!(!is_it(text), "{text}");
+        assert!(!is_recognised(text), "{text}");
     }
 }
 
 const CYCLES: &str = "perf:samples:count\n  shop;main;work 1\ns perf:cycles:count\n  shop;main;work 250000\n";
 
-/// Each is one event of the program `shop` in `main` and `work`.
+/// Each case is one event of the program `shop`, with the stack `main;work`.
 #[test]
 fn any_fields_may_be_left_out() {
     let stack = "\t          401136 work+0x10 (/usr/bin/shop)\n\t          401200 main+0x1a (/usr/bin/shop)\n\n";
@@ -126,7 +126,7 @@ fn the_header_says_how_often_was_sampled() {
 fn records_of_tasks_are_no_samples_and_odd_lines_are_told() {
     let text = "a 1 1.4: PERF_RECORD_FORK(2:2):(1:1)\na 1 1.5: 9 task-clock: \n\t1f work (a)\n\nWarning: 3 lost\n";
     let decoded = series(text, &source("s"), limits()).unwrap();
-    assert_eq!(shown(&decoded.series), "s process_cpu:cpu:nanoseconds\n  a;work 9\n");
+    assert_eq!(render(&decoded.series), "s process_cpu:cpu:nanoseconds\n  a;work 9\n");
     assert_eq!(decoded.skipped.len(), 1, "{:?}", decoded.skipped);
 }
 
@@ -134,5 +134,5 @@ fn records_of_tasks_are_no_samples_and_odd_lines_are_told() {
 fn warnings_may_come_first_and_paths_may_have_brackets() {
     let event = "a 1 1.5: 9 task-clock: \n\t1f work(int)+0x1 (/lib/x.so (deleted))\n\t2f main (/opt/a (1)/a)\n\n";
     assert_eq!(seen(event), seen("a 1 1.5: 9 task-clock: \n\t1f work(int)+0x1 (x.so)\n\t2f main (a)\n\n"));
-    assert!(is_it(&format!("Warning:\nProcessed 9 events and lost 1 chunks!\n\n{event}")));
+    assert!(is_recognised(&format!("Warning:\nProcessed 9 events and lost 1 chunks!\n\n{event}")));
 }

@@ -1,25 +1,25 @@
-//! Evented profiles: time between two events belongs to the stack that is open between them.
+//! Decodes evented profiles. The time between two events is attributed to the stack that is open between them.
 //!
-//! Profilers that make events of samples close frames in any order, and now and then a moment before or after the frames above them.
-//! So a frame that closes leaves the stack wherever it stands in it; those above stay open.
+//! Profilers that synthesise events from samples close frames in any order, sometimes slightly before or after their callees. A closing
+//! frame is therefore removed from wherever it is in the stack, and its callees stay open.
 
 use super::{Frames, Profile, ROOT, Refused, Stacks};
 
-/// Steps over frames that are closed out of order: ordinary files take a few for some of their events.
+/// Limits the work spent on frames that close out of order. Normal files need only a few steps for some of their events.
 const STEPS_MAX: usize = 1 << 26;
 
-/// Frames that are open, root first.
+/// The stack of open frames, root first.
 #[derive(Debug, Default)]
-struct Open {
-    /// Each with its node, which is right for the first `known` of them.
+struct OpenFrames {
+    /// Each frame with its node in the stacks. Only the first `known` nodes are up to date.
     frames: Vec<(u32, u32)>,
     known: usize,
     steps: usize,
-    /// Closed at this moment and not opened yet: frames of no length, told in the wrong order.
+    /// Frames that closed at the current time but have not opened yet. They have zero length, and their events are swapped.
     early: Vec<u32>,
 }
 
-impl Open {
+impl OpenFrames {
     fn open(&mut self, frame: u32) -> Result<(), Refused> {
         self.step(self.early.len())?;
         match self.early.iter().position(|early| *early == frame) {
@@ -58,7 +58,7 @@ impl Open {
         if self.steps > STEPS_MAX { Err(Refused::malformed(text)) } else { Ok(()) }
     }
 
-    /// The stack, when time has passed in it.
+    /// The node of the current stack. Call it only when time advances, because the stack may be inconsistent between simultaneous events.
     fn node(&mut self, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<u32, Refused> {
         if let Some(frame) = self.early.first() {
             return Err(Refused::malformed(format!("frame {frame} is closed and was not open")));
@@ -80,8 +80,8 @@ pub(super) fn read(
     frames: &mut Frames<'_>,
     stacks: &mut Stacks,
 ) -> Result<(), Refused> {
-    let mut open = Open::default();
-    // Moments are rounded, not lengths: what rounding takes from one, its neighbour gets.
+    let mut open = OpenFrames::default();
+    // Round the times rather than the durations, so that rounding errors do not add up.
     let moment = |at: f64| ((at - profile.start()) * factor).round() as i64;
     let mut last = i64::MIN;
     for event in &profile.events {
@@ -100,7 +100,7 @@ pub(super) fn read(
             _ => return Err(Refused::malformed("an event is neither O nor C")),
         }
     }
-    // Frames that never close are open until the profile ends.
+    // Frames that never close stay open until the profile ends.
     let node = open.node(frames, stacks)?;
     let end = profile.end.map_or(last, |end| moment(end.0));
     Ok(stacks.add(node, end.saturating_sub(last))?)

@@ -1,4 +1,4 @@
-//! The samples of a speedscope profile: lists of frames in one list, since most are short, and there are many.
+//! Stores the samples of a speedscope profile in one flat vector, because there are many and most are short.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use crate::json::Integer;
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     frames: Vec<u32>,
-    /// Where each sample ends in it.
+    /// The end offset of each sample in `frames`.
     ends: Vec<usize>,
 }
 

@@ -1,7 +1,7 @@
-//! Files as profilers write them → what is stored.
+//! Tests of speedscope files as various profilers write them.
 
 use super::*;
-use crate::shown::shown;
+use crate::shown::render;
 use crate::tests::{limits, source};
 
 fn file(profiles: &str) -> String {
@@ -26,7 +26,7 @@ fn evented_of(events: &[(char, f64, u32)]) -> String {
 
 fn read(name: &str, profiles: &str) -> Result<String, String> {
     series(file(profiles).as_bytes(), &source(name), limits())
-        .map(|series| shown(&series))
+        .map(|series| render(&series))
         .map_err(|refused| refused.to_string())
 }
 
@@ -47,10 +47,10 @@ fn weights_are_exact_in_the_unit_of_the_file() {
         let mut fast = source("s");
         fast.sample_rate = 1000;
         let file = file(&sampled_in(unit, "[[0],[0]]", weights));
-        assert_eq!(shown(&series(file.as_bytes(), &fast, limits()).unwrap()), expected, "{unit}");
+        assert_eq!(render(&series(file.as_bytes(), &fast, limits()).unwrap()), expected, "{unit}");
     }
     check("s", &sampled_in("bytes", "[[0],[0,1]]", "[2048,1024]"), "s memory:samples:bytes t\n  a 2048\n  a;b 1024\n");
-    // Samples without a unit are counted, and the request says how long one is.
+    // Weights without a unit are sample counts, and the request gives the period.
     check("s", &sampled_in("none", "[[0],[0]]", "[2,0.5]"), "s process_cpu:cpu:nanoseconds t\n  a 25000000\n");
     assert!(read("s", &sampled_in("horses", "[[0]]", "[1]")).unwrap_err().contains("seconds, bytes"));
 }
@@ -97,7 +97,7 @@ fn threads_have_the_type_that_one_alone_would_have() {
             assert_eq!(seen.matches("s process_cpu:cpu:nanoseconds").count(), threads, "{seen}");
         }
     }
-    // Threads of one name are one series; units may differ.
+    // Threads with the same name become one series, even if their units differ.
     let same = [thread("t", "seconds"), thread("t", "milliseconds")].join(",");
     check("s", &same, "s wall:wall:nanoseconds t\n  a 1001000000\n");
 }
@@ -123,10 +123,10 @@ fn frames_close_in_any_order() {
     let mut swapped = ordered;
     swapped.swap(3, 4);
     check("s", &evented_of(&swapped), &expected);
-    // A moment later: the others stay open until then.
+    // A caller closes slightly before its callee, which stays open until its own event.
     let late = [('O', 0.0, 0), ('O', 1.0, 1), ('C', 2.0, 0), ('C', 2.5, 1)];
     check("s", &evented_of(&late), &stacks("  a 1000000\n  a;b 1000000\n  b 500000\n"));
-    // No length, in the wrong order; and one that never closes.
+    // A frame of zero length with swapped events, and frames that never close.
     let odd = [('O', 0.0, 0), ('C', 1.0, 1), ('O', 1.0, 1), ('O', 8.0, 1)];
     check("s", &evented_of(&odd), &stacks("  a 8000000\n  a;b 1000000\n"));
     let unopened = [('O', 0.0, 0), ('C', 1.0, 1), ('C', 2.0, 0)];
@@ -140,7 +140,7 @@ fn old_and_odd_files_are_read() {
         .replace(r#""startValue":0,"endValue":1"#, r#""startValue":"2.596964","endValue":"35,596964""#);
     check("s", &quoted, expected);
     let plain = file(&quoted);
-    let bytes = |text: &str| series(text.as_bytes(), &source("s"), limits()).map(|series| shown(&series));
+    let bytes = |text: &str| series(text.as_bytes(), &source("s"), limits()).map(|series| render(&series));
     assert_eq!(bytes(&format!("\u{feff}{plain}")).unwrap(), expected);
     assert_eq!(bytes(&plain.replace(&format!("\"$schema\":{SCHEMA:?},"), "")).unwrap(), expected);
     assert!(bytes(&plain.replace("speedscope", "other")).is_err());
@@ -164,7 +164,7 @@ fn the_file_says_when_and_how_often() {
     let at = |time_ns| (time_ns, 5_000_000_000, 2_000_000);
     assert_eq!(head(0.0, &silent), at(asked));
     assert_eq!(head(now - 7.0, &silent), at(asked - 7_000_000_000));
-    // Just within the hour that the tenant allows, and beyond it.
+    // Just within the tenant's one-hour ingestion window, and then outside it.
     assert_eq!(head(now - 3500.0, &silent), at(asked - 3_500_000_000_000));
     assert_eq!(head(now - 7200.0, &silent), at(asked));
     assert_eq!(head(now - 7.0, &source("s")), at(asked), "the request says when");

@@ -1,7 +1,7 @@
-//! Files of stackprof → what is stored.
+//! Tests of stackprof files.
 
 use super::*;
-use crate::shown::shown;
+use crate::shown::render;
 use crate::tests::{limits, source};
 
 const FRAMES: &str = r#""frames":{"1":{"name":"main","file":"/shop.rb","line":3,"total_samples":4,"samples":1,"edges":{"2":3,"1":1}},
@@ -11,7 +11,7 @@ const RAW: &str = r#""raw":[1,1,1,2,1,2,3,1,18446744073709551615,1]"#;
 
 fn read(file: &str) -> Result<String, String> {
     let series = series(file.as_bytes(), &source("s.cpu"), limits());
-    series.map(|series| shown(&series)).map_err(|refused| refused.to_string())
+    series.map(|series| render(&series)).map_err(|refused| refused.to_string())
 }
 
 #[test]
