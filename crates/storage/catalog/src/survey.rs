@@ -95,7 +95,7 @@ impl CatalogStore {
         }
         let mut reads = unlisted;
         if !is_whole {
-            // The sources of a merge can stand in for a result that is missing.
+            // The sources of a merge can replace its result if that is missing.
             let was_merged = |block: &Ulid| matches!(state.reason_of(*block), Removal::Merged | Removal::Unknown);
             reads.extend(inventory.blocks().filter(|block| state.removed.contains_key(block)).filter(was_merged));
         }

@@ -1,5 +1,6 @@
-//! Bucket in the path or in the host name: S3-compatible stores accept one of the two, or both, and their settings do not say which. The first
-//! request finds out, by reading an object that does not exist: only where the address is right does a store miss the object and not the bucket.
+//! Detects whether an S3-compatible store expects the bucket in the path or in the host name. A store accepts one or both, and the
+//! configuration does not say which. The first request finds out by reading an object that does not exist. Only with the right style does
+//! the store report a missing object instead of a missing bucket.
 
 use std::fmt;
 use std::ops::Range;
@@ -17,40 +18,40 @@ use object_store::{
 };
 use tokio::sync::OnceCell;
 
-/// Nothing writes it.
+/// The key that is read for the detection. It is never written.
 const NO_OBJECT: &str = "flamelake-address-style";
 
-/// Where the address has the bucket.
+/// Where the URL names the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AddressStyle {
     Path,
     Host,
 }
 
-/// What was found, for all clients of one store.
-pub(crate) type Found = Arc<OnceCell<AddressStyle>>;
+/// The detected style, shared by all clients of one store.
+pub(crate) type DetectedStyle = Arc<OnceCell<AddressStyle>>;
 
-/// A client for either style.
+/// An S3 client that detects the address style on first use.
 #[derive(Clone, Debug)]
-pub(crate) struct EitherStyle {
+pub(crate) struct AutoStyleStore {
     in_path: AmazonS3,
     in_host: AmazonS3,
-    found: Found,
+    found: DetectedStyle,
 }
 
-/// Is an address that of the bucket?
+/// Whether an address style reaches the bucket.
 #[derive(Debug, PartialEq, Eq)]
-enum Answer {
+enum ProbeResult {
     Yes,
-    /// These credentials may not know.
-    Perhaps,
+    /// Access was denied, so these credentials cannot tell.
+    Denied,
     No(String),
-    /// The store did not answer, or could not.
-    Silence(String),
+    /// The store did not respond, or responded with another error.
+    Failed(String),
 }
 
-impl EitherStyle {
-    pub(crate) fn new(in_path: AmazonS3, in_host: AmazonS3, found: Found) -> Self {
+impl AutoStyleStore {
+    pub(crate) fn new(in_path: AmazonS3, in_host: AmazonS3, found: DetectedStyle) -> Self {
         Self { in_path, in_host, found }
     }
 
@@ -62,18 +63,21 @@ impl EitherStyle {
     }
 
     async fn find(&self) -> Result<AddressStyle> {
-        let in_path = ask(&self.in_path).await;
+        let in_path = probe(&self.in_path).await;
         let style = match in_path {
-            Answer::Yes => AddressStyle::Path,
-            in_path => match (in_path, ask(&self.in_host).await) {
-                (_, Answer::Yes) | (Answer::No(_), Answer::Perhaps) => AddressStyle::Host,
-                (Answer::Yes | Answer::Perhaps, _) => AddressStyle::Path,
-                (Answer::No(path) | Answer::Silence(path), Answer::No(host) | Answer::Silence(host)) => {
+            ProbeResult::Yes => AddressStyle::Path,
+            in_path => match (in_path, probe(&self.in_host).await) {
+                (_, ProbeResult::Yes) | (ProbeResult::No(_), ProbeResult::Denied) => AddressStyle::Host,
+                (ProbeResult::Yes | ProbeResult::Denied, _) => AddressStyle::Path,
+                (
+                    ProbeResult::No(path) | ProbeResult::Failed(path),
+                    ProbeResult::No(host) | ProbeResult::Failed(host),
+                ) => {
                     return Err(failure(format!(
                         "the bucket was found neither in the path of the endpoint ({path}) nor in its host name ({host})"
                     )));
                 }
-                (Answer::Silence(why), Answer::Perhaps) => return Err(failure(why)),
+                (ProbeResult::Failed(why), ProbeResult::Denied) => return Err(failure(why)),
             },
         };
         tracing::info!(?style, "found where the address of this object store has the bucket");
@@ -85,38 +89,38 @@ fn failure(why: String) -> Error {
     Error::Generic { store: "S3", source: why.into() }
 }
 
-async fn ask(store: &AmazonS3) -> Answer {
+async fn probe(store: &AmazonS3) -> ProbeResult {
     match store.get(&Path::from(NO_OBJECT)).await {
-        Ok(_) => Answer::Yes,
-        Err(error) => judge(&error),
+        Ok(_) => ProbeResult::Yes,
+        Err(error) => classify(&error),
     }
 }
 
-/// By the codes of <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>; the last two are those of stores that want the bucket in
-/// the host name.
-fn judge(error: &Error) -> Answer {
+/// Interprets the error codes of <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>. The two `…DomainForbidden` codes
+/// come from stores that require the bucket in the host name.
+fn classify(error: &Error) -> ProbeResult {
     let text = with_causes(error);
     let has = |code: &str| text.contains(code);
     match error {
-        Error::NotFound { .. } if has("NoSuchKey") => Answer::Yes,
-        Error::NotFound { .. } if has("NoSuchBucket") => Answer::No("NoSuchBucket".to_owned()),
+        Error::NotFound { .. } if has("NoSuchKey") => ProbeResult::Yes,
+        Error::NotFound { .. } if has("NoSuchBucket") => ProbeResult::No("NoSuchBucket".to_owned()),
         Error::PermissionDenied { .. } if has("SecondLevelDomainForbidden") || has("PathStyleDomainForbidden") => {
-            Answer::No("path-style addresses are forbidden".to_owned())
+            ProbeResult::No("path-style addresses are forbidden".to_owned())
         }
-        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => Answer::Perhaps,
-        Error::NotFound { .. } => Answer::No(text),
-        _ => Answer::Silence(text),
+        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => ProbeResult::Denied,
+        Error::NotFound { .. } => ProbeResult::No(text),
+        _ => ProbeResult::Failed(text),
     }
 }
 
-impl fmt::Display for EitherStyle {
+impl fmt::Display for AutoStyleStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.in_path.fmt(f)
     }
 }
 
 #[async_trait::async_trait]
-impl ObjectStore for EitherStyle {
+impl ObjectStore for AutoStyleStore {
     async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
         self.store().await?.put_opts(location, payload, opts).await
     }
@@ -153,7 +157,7 @@ impl ObjectStore for EitherStyle {
 }
 
 #[async_trait::async_trait]
-impl PaginatedListStore for EitherStyle {
+impl PaginatedListStore for AutoStyleStore {
     async fn list_paginated(&self, prefix: Option<&str>, opts: PaginatedListOptions) -> Result<PaginatedListResult> {
         self.store().await?.list_paginated(prefix, opts).await
     }
@@ -170,14 +174,14 @@ mod tests {
 
     use super::*;
 
-    /// The end of an answer of a store to every request.
+    /// Canned responses: the status and the body, separated by `|`.
     const MISSING_KEY: &str = "404 Not Found|<Error><Code>NoSuchKey</Code></Error>";
     const MISSING_BUCKET: &str = "404 Not Found|<Error><Code>NoSuchBucket</Code></Error>";
     const DENIED: &str = "403 Forbidden|<Error><Code>AccessDenied</Code></Error>";
     const WRONG_STYLE: &str = "403 Forbidden|<Error><Code>SecondLevelDomainForbidden</Code></Error>";
     const BUSY: &str = "503 Slow Down|<Error><Code>SlowDown</Code></Error>";
 
-    /// A client of a store that always answers so.
+    /// Returns a client of a mock store that always sends this response.
     async fn client(answer: &'static str) -> AmazonS3 {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -200,7 +204,7 @@ mod tests {
     }
 
     async fn found(in_path: &'static str, in_host: &'static str) -> Option<AddressStyle> {
-        let store = EitherStyle::new(client(in_path).await, client(in_host).await, Found::default());
+        let store = AutoStyleStore::new(client(in_path).await, client(in_host).await, DetectedStyle::default());
         let found = store.find().await;
         if let Err(error) = &found {
             assert!(store.store().await.is_err() && store.found.get().is_none(), "it is asked again: {error}");
@@ -216,12 +220,12 @@ mod tests {
             (MISSING_KEY, MISSING_BUCKET, Some(Path)),
             (WRONG_STYLE, MISSING_KEY, Some(Host)),
             (MISSING_BUCKET, MISSING_KEY, Some(Host)),
-            // Keys that may not list cannot tell a missing object from a forbidden one.
+            // Credentials without list permission cannot distinguish a missing object from a forbidden one.
             (DENIED, MISSING_BUCKET, Some(Path)),
             (DENIED, DENIED, Some(Path)),
             (WRONG_STYLE, DENIED, Some(Host)),
             (MISSING_BUCKET, MISSING_BUCKET, None),
-            // It may know better in a moment.
+            // A busy store decides nothing, because a later attempt may get a clear answer.
             (BUSY, DENIED, None),
             (BUSY, BUSY, None),
             (BUSY, MISSING_KEY, Some(Host)),
@@ -232,7 +236,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_bucket_that_is_nowhere_is_said_to_be_so() {
-        let store = EitherStyle::new(client(MISSING_BUCKET).await, client(MISSING_BUCKET).await, Found::default());
+        let store =
+            AutoStyleStore::new(client(MISSING_BUCKET).await, client(MISSING_BUCKET).await, DetectedStyle::default());
         let error = with_causes(&store.head(&Path::from("x")).await.unwrap_err());
         assert!(
             error.contains("found neither in the path of the endpoint (NoSuchBucket) nor in its host name"),

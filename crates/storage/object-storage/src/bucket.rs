@@ -1,4 +1,4 @@
-//! One bucket (or folder), with the few operations that the storage layer is built on.
+//! A bucket or local folder, with the few operations that the storage layer needs.
 
 pub(crate) mod arbiter;
 pub(crate) mod local_cache;
@@ -29,28 +29,29 @@ use crate::metrics::Metrics;
 use crate::ranges;
 use crate::retry::{RetryPolicy, is_transient, with_timeout};
 
-/// Objects in one listing; more is an error, so that memory stays bounded.
+/// Maximum number of objects in one listing. More is an error, which keeps memory bounded.
 const LIST_OBJECTS_MAX: usize = 2_000_000;
-/// Requests that one `get_ranges` can always have in flight.
+/// Number of concurrent requests that one `get_ranges` call can always use.
 const REQUESTS_IN_FLIGHT_MAX: usize = 16;
-/// Further requests that all calls share, which limits the number of connections. A call takes up to half of them, and never waits for one.
+/// Additional concurrent requests that all calls share, which limits the number of connections. A call takes up to half of them, and never
+/// waits for one.
 const SPARE_REQUESTS: usize = 96;
-/// Parts of one upload in flight.
+/// Maximum number of parts of one upload in flight.
 const PARTS_IN_FLIGHT_MAX: usize = 4;
-/// As many as S3 takes in one request.
+/// The most keys that S3 accepts in one delete request.
 const DELETE_KEYS_MAX: usize = 1000;
 const SOFT_DELETE: &str = "Google Cloud Storage keeps deleted objects for seven days, unless the soft delete policy of the bucket says otherwise; \
     until then its administrators can restore them";
-/// Larger objects are uploaded in parts of this size.
+/// Objects of more than twice this size are uploaded in parts of this size.
 const UPLOAD_PART_BYTES: usize = 16 * 1024 * 1024;
 
-/// What a put-if-absent found.
+/// The result of a put-if-absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PutOutcome {
-    /// The name was free; the bytes are durable under it.
+    /// The name was free, and the bytes are now durable under it.
     Created,
-    /// The name was taken; nothing was written by this attempt. It may be taken by an earlier attempt of the same call whose
-    /// answer was lost, and a store may answer so in a race that nobody won: read the object to know.
+    /// The name was taken, and this attempt wrote nothing. An earlier attempt of the same call may have taken it, if its response was lost.
+    /// A store may also report this for a race that no writer won. Read the object to find out.
     AlreadyExists,
 }
 
@@ -59,36 +60,36 @@ pub enum PutOutcome {
 pub struct ObjectEntry {
     /// Full key.
     pub key: String,
-    /// Size.
+    /// Size of the object.
     pub bytes: u64,
-    /// Milliseconds since the epoch, by the store's clock.
+    /// Time of the last modification in Unix milliseconds, according to the store's clock.
     pub last_modified_ms: i64,
 }
 
-/// What a bucket needs from outside.
+/// The dependencies of a bucket.
 #[derive(Clone, Debug)]
 pub struct BucketDeps {
-    /// For timeouts and pauses.
+    /// The clock for timeouts and pauses.
     pub clock: SharedClock,
-    /// Where request metrics go.
+    /// The registry for request metrics.
     pub registry: Registry,
 }
 
 impl BucketDeps {
-    /// Both by hand.
+    /// Uses the given clock and registry.
     pub fn new(clock: SharedClock, registry: &Registry) -> Self {
         Self { clock, registry: registry.clone() }
     }
 }
 
 impl Default for BucketDeps {
-    /// The machine's clock and a registry that nobody reads.
+    /// Uses the system clock and a registry that is not exported.
     fn default() -> Self {
         Self { clock: SystemClock::shared(), registry: Registry::new() }
     }
 }
 
-/// A handle that is cheap to clone. Keys are relative to the bucket's prefix, `/`-separated.
+/// A handle to a bucket, which is cheap to clone. Keys are relative to the bucket's prefix and use `/` as the separator.
 #[derive(Clone)]
 pub struct Bucket {
     inner: Arc<Inner>,
@@ -96,22 +97,22 @@ pub struct Bucket {
 
 struct Inner {
     store: Arc<dyn ObjectStore>,
-    /// The same for objects that come in parts, with more patience: a part that fails costs all that went before it.
+    /// A client for multipart uploads. It retries for longer, because one failed part loses all earlier ones.
     uploads: Option<Arc<dyn ObjectStore>>,
-    /// The same for listings, where the store gives them in pages.
+    /// A client for paginated listings, if the store supports them.
     pages: Option<Arc<dyn PaginatedListStore>>,
     /// Empty, or ends in `/`.
     prefix: String,
-    /// The store keeps what is deleted for some time.
+    /// Whether the store keeps deleted objects for some time.
     has_soft_delete: bool,
-    /// A local disk reads ranges better itself.
+    /// Whether the store is a local folder, where ranges are read directly instead of being merged.
     local: bool,
     retry: RetryPolicy,
     clock: SharedClock,
     metrics: Metrics,
     hedges: Arc<HedgeBudget>,
     spare_requests: Arc<Semaphore>,
-    /// For a store that overwrites.
+    /// Set for a store without conditional creates.
     arbiter: Option<Arc<dyn Arbiter>>,
     local_cache: Option<LocalCache>,
     disk: Option<Arc<Disk>>,
@@ -124,13 +125,13 @@ impl fmt::Debug for Bucket {
 }
 
 impl Bucket {
-    /// An empty bucket in memory, for tests and `storage.backend=in-memory`.
+    /// Creates an empty bucket in memory, for tests and `storage.backend=in-memory`.
     pub fn in_memory() -> Self {
         let store = Arc::new(object_store::memory::InMemory::new());
         Self::from_store(store, RetryPolicy::once(), BucketDeps::default())
     }
 
-    /// A bucket over any store, e.g. a [faulty](crate::faulty) one.
+    /// Wraps any store, such as a [faulty](crate::faulty) one.
     pub fn from_store(store: Arc<dyn ObjectStore>, retry: RetryPolicy, deps: BucketDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
         Self {
@@ -153,39 +154,39 @@ impl Bucket {
         }
     }
 
-    /// The same store; keys start below `prefix` (of the store, not of this bucket's prefix).
+    /// Places all keys below `prefix`, which replaces any earlier prefix. `local` marks the store as a local folder.
     pub(crate) fn with_layout(self, prefix: &str, local: bool) -> Self {
         let trimmed = prefix.trim_matches('/');
         let prefix = if trimmed.is_empty() { String::new() } else { format!("{trimmed}/") };
-        Self { inner: Arc::new(Inner { prefix, local, ..self.parts() }) }
+        Self { inner: Arc::new(Inner { prefix, local, ..self.clone_inner() }) }
     }
 
-    /// The same bucket; objects in parts are sent by this client of the same store.
+    /// Uses a separate client of the same store for multipart uploads.
     pub(crate) fn with_uploads(self, uploads: Option<Arc<dyn ObjectStore>>) -> Self {
-        Self { inner: Arc::new(Inner { uploads, ..self.parts() }) }
+        Self { inner: Arc::new(Inner { uploads, ..self.clone_inner() }) }
     }
 
-    /// The same bucket; listings come from this client of the same store, page by page.
+    /// Uses a separate client of the same store to list page by page.
     pub(crate) fn with_pages(self, pages: Option<Arc<dyn PaginatedListStore>>) -> Self {
-        Self { inner: Arc::new(Inner { pages, ..self.parts() }) }
+        Self { inner: Arc::new(Inner { pages, ..self.clone_inner() }) }
     }
 
-    /// The same bucket; who wins a put-if-absent is decided by the arbiter, not by the store.
+    /// Lets `arbiter` decide who wins a put-if-absent, instead of the store.
     pub fn with_arbiter(self, arbiter: Arc<dyn Arbiter>) -> Self {
-        Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.parts() }) }
+        Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.clone_inner() }) }
     }
 
-    /// The same bucket; the store itself decides.
+    /// Lets the store itself decide who wins a put-if-absent.
     pub(crate) fn without_arbiter(self) -> Self {
-        Self { inner: Arc::new(Inner { arbiter: None, ..self.parts() }) }
+        Self { inner: Arc::new(Inner { arbiter: None, ..self.clone_inner() }) }
     }
 
-    /// The same bucket; what is read by [`get_immutable_ranges`](Self::get_immutable_ranges) is kept on this machine's disk.
+    /// Caches what [`get_immutable_ranges`](Self::get_immutable_ranges) reads on a local disk.
     pub fn with_local_cache(self, cache: LocalCache) -> Self {
-        Self { inner: Arc::new(Inner { local_cache: Some(cache), ..self.parts() }) }
+        Self { inner: Arc::new(Inner { local_cache: Some(cache), ..self.clone_inner() }) }
     }
 
-    fn parts(&self) -> Inner {
+    fn clone_inner(&self) -> Inner {
         let Inner { store, uploads, pages, prefix, has_soft_delete, local, retry, .. } = &*self.inner;
         let Inner { clock, metrics, hedges, spare_requests, arbiter, local_cache, disk, .. } = &*self.inner;
         Inner {
@@ -206,27 +207,27 @@ impl Bucket {
         }
     }
 
-    /// The same bucket, of a store that keeps deleted objects for some time, as Google Cloud Storage does.
+    /// Marks the store as one that keeps deleted objects for some time, as Google Cloud Storage does.
     pub fn with_soft_delete(self) -> Self {
-        Self { inner: Arc::new(Inner { has_soft_delete: true, ..self.parts() }) }
+        Self { inner: Arc::new(Inner { has_soft_delete: true, ..self.clone_inner() }) }
     }
 
-    /// What to tell whoever wants to know that something is gone for good; `None`: nothing.
+    /// Returns a notice for users who need data to be deleted for good, if the store keeps deleted objects for some time.
     pub fn keeps_deleted(&self) -> Option<&'static str> {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
     }
 
-    /// The same bucket, which keeps a reserve on this disk.
+    /// Keeps a reserve of free space on this disk.
     pub(crate) fn with_disk(self, disk: Disk) -> Self {
-        Self { inner: Arc::new(Inner { disk: Some(Arc::new(disk)), ..self.parts() }) }
+        Self { inner: Arc::new(Inner { disk: Some(Arc::new(disk)), ..self.clone_inner() }) }
     }
 
-    /// How much room the disk has, if the bucket is a folder.
+    /// Returns how much free space the disk has. A bucket that is not a folder always has enough.
     pub fn room(&self) -> Room {
         self.inner.disk.as_ref().map_or(Room::Enough, |disk| disk.room(&self.inner.clock))
     }
 
-    /// Call it before accepting new data. The reserve is for flushes, deletes and commits.
+    /// Fails if only the reserve is left, which is for flushes, deletes and commits. Call this before accepting new data.
     pub fn check_room(&self) -> Result<(), StorageError> {
         if self.room() == Room::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
@@ -239,17 +240,17 @@ impl Bucket {
         self.inner.clock.sleep(pause).await;
     }
 
-    /// By the machine's clock.
+    /// Returns the local wall-clock time in Unix milliseconds.
     pub(crate) fn now_ms(&self) -> i64 {
         self.inner.clock.unix_nanos() / 1_000_000
     }
 
-    /// Is it a folder of this machine?
+    /// Whether the bucket is a local folder.
     pub(crate) fn is_local(&self) -> bool {
         self.inner.local
     }
 
-    /// The whole object.
+    /// Reads a whole object.
     pub async fn get(&self, key: &str) -> Result<Bytes, StorageError> {
         let path = self.path("get", key)?;
         let bytes = self.read("get", key, 0, || async { self.inner.store.get(&path).await?.bytes().await }).await?;
@@ -257,7 +258,8 @@ impl Bucket {
         Ok(bytes)
     }
 
-    /// Several byte ranges of one object, in the order asked; close ranges are fetched as one. A range beyond the end is an error.
+    /// Reads several byte ranges of one object, and returns them in the requested order. Nearby ranges are fetched with one request. A
+    /// range beyond the end is an error.
     pub async fn get_ranges(&self, key: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, StorageError> {
         let path = self.path("get_ranges", key)?;
         if self.inner.local {
@@ -274,14 +276,14 @@ impl Bucket {
         Ok(ranges::cut(ranges, &requests, &fetched))
     }
 
-    /// The bytes that [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between close ranges.
+    /// Returns how many bytes [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between nearby ranges.
     pub fn bytes_to_get(&self, ranges: &[Range<u64>]) -> u64 {
         let sum = |ranges: &[Range<u64>]| ranges.iter().map(|range| range.end.saturating_sub(range.start)).sum();
         if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }
 
-    /// [`get_ranges`](Self::get_ranges) of an object of this size whose name is never written again, from the local cache where there is one.
-    /// The caller checks what he gets.
+    /// Like [`get_ranges`](Self::get_ranges), but uses the local cache if there is one. The object must never be overwritten, and
+    /// `object_bytes` is its size. The caller must verify the bytes.
     pub async fn get_immutable_ranges(
         &self,
         key: &str,
@@ -294,7 +296,7 @@ impl Bucket {
         }
     }
 
-    /// Drops what the local cache has of an object, because it is not what was written. False if there is no such cache.
+    /// Evicts an object from the local cache, after the caller found its bytes to be wrong. Returns false if there is no local cache.
     pub async fn forget_cached(&self, key: &str, object_bytes: u64) -> bool {
         let Some(cache) = &self.inner.local_cache else { return false };
         cache.forget(key, object_bytes).await;
@@ -309,7 +311,7 @@ impl Bucket {
         Ok(bytes)
     }
 
-    /// One open file, one read a range: on a disk, bytes in between would only cost.
+    /// Opens the file once and reads each range separately. On a disk, reading the gaps would only add cost.
     async fn get_ranges_local(
         &self,
         key: &str,
@@ -330,7 +332,7 @@ impl Bucket {
         Ok(ranges.iter().map(fill).collect())
     }
 
-    /// Size and time of an object, `None` if it is absent. One cheap request (a stat on a disk, a HEAD on a store).
+    /// Returns the size and modification time of an object, or `None` if it does not exist. This is one cheap request: a stat or a HEAD.
     pub async fn head(&self, key: &str) -> Result<Option<ObjectEntry>, StorageError> {
         let path = self.path("head", key)?;
         match self.request("head", key, 0, || self.inner.store.head(&path)).await {
@@ -340,7 +342,7 @@ impl Bucket {
         }
     }
 
-    /// Writes an object, replacing any. Only for names that nobody else writes.
+    /// Writes an object, replacing any existing one. Use it only for names that no other writer uses.
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
         let path = self.path("put", key)?;
         let size = bytes.len();
@@ -354,7 +356,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// Writes an object as [`put`](Self::put) does, and tells which version of it the store made, if it counts them.
+    /// Like [`put`](Self::put), but returns the version id that the store assigned, if any.
     pub(crate) async fn put_version(&self, key: &str, bytes: Bytes) -> Result<Option<String>, StorageError> {
         let path = self.path("put", key)?;
         let put = || self.inner.store.put(&path, PutPayload::from_bytes(bytes.clone()));
@@ -373,7 +375,8 @@ impl Bucket {
         Ok(())
     }
 
-    /// Begins an object that comes in parts, replacing any; nobody sees it before [`Upload::finish`]. Only for names that nobody else writes.
+    /// Starts a multipart upload, which replaces any existing object. It is invisible until [`Upload::finish`]. Use it only for names that
+    /// no other writer uses.
     pub async fn upload(&self, key: &str) -> Result<Upload, StorageError> {
         let path = self.path("upload", key)?;
         let store = self.inner.uploads.as_ref().unwrap_or(&self.inner.store);
@@ -381,7 +384,7 @@ impl Bucket {
         Ok(Upload::new(self.clone(), key, upload))
     }
 
-    /// Writes an object unless the name is taken. An error leaves open whether it was written.
+    /// Writes an object unless the name is taken. After an error, the object may or may not have been written.
     pub async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<PutOutcome, StorageError> {
         if let Some(arbiter) = self.arbiter() {
             return self.create_by_arbiter(&*arbiter, key, bytes).await;
@@ -403,13 +406,13 @@ impl Bucket {
         Ok(outcome)
     }
 
-    /// Copies an object inside of the store, replacing any.
+    /// Copies an object within the store, replacing any existing target.
     pub(crate) async fn copy(&self, from: &str, to: &str) -> Result<(), StorageError> {
         let (source, target) = (self.path("copy", from)?, self.path("copy", to)?);
         self.request("copy", from, 0, || self.inner.store.copy(&source, &target)).await
     }
 
-    /// Deletes an object; an absent one is no error.
+    /// Deletes an object. Succeeds if it does not exist.
     pub async fn delete(&self, key: &str) -> Result<(), StorageError> {
         let path = self.path("delete", key)?;
         match self.request("delete", key, 0, || self.inner.store.delete(&path)).await {
@@ -418,12 +421,12 @@ impl Bucket {
         }
     }
 
-    /// Deletes many objects, a thousand a request where the store can, in no particular order; absent ones are no error. An error leaves open
-    /// which of them are gone.
+    /// Deletes many objects in no particular order, up to 1,000 per request if the store supports that. Missing objects are ignored. After
+    /// an error, any subset may have been deleted.
     pub async fn delete_all(&self, keys: &[String]) -> Result<(), StorageError> {
         for some in keys.chunks(DELETE_KEYS_MAX) {
             let paths = some.iter().map(|key| self.path("delete_all", key)).collect::<Result<Vec<_>, _>>()?;
-            // A store that takes them one by one needs longer for many.
+            // Extend the timeout with the number of keys, because some stores delete them one by one.
             let allowance = (some.len() as u64) << 16;
             self.request("delete_all", &some[0], allowance, || self.delete_paths(paths.clone())).await?;
         }
@@ -441,7 +444,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// All objects below `prefix` (a folder, ending in `/`; empty for everything), sorted by key.
+    /// Lists all objects below `prefix`, sorted by key. The prefix is a folder that ends in `/`, or empty for the whole bucket.
     pub async fn list(&self, prefix: &str) -> Result<Vec<ObjectEntry>, StorageError> {
         let path = self.path("list", prefix.trim_end_matches('/'))?;
         let list = || async {
@@ -461,7 +464,7 @@ impl Bucket {
         Ok(entries)
     }
 
-    /// Names of the folders directly below `prefix`, sorted.
+    /// Lists the names of the folders directly below `prefix`, sorted.
     pub async fn list_folders(&self, prefix: &str) -> Result<Vec<String>, StorageError> {
         let path = self.path("list_folders", prefix.trim_end_matches('/'))?;
         let list = || self.inner.store.list_with_delimiter(Some(&path));
@@ -490,7 +493,7 @@ impl Bucket {
         self.inner.metrics.bytes.with_label_values(&[direction]).inc_by(bytes as u64);
     }
 
-    /// A request that may be made twice at once.
+    /// Runs a read request, which is hedged if it is slow.
     async fn read<T, F: Future<Output = Result<T, object_store::Error>>>(
         &self,
         operation: &'static str,
@@ -502,13 +505,13 @@ impl Bucket {
         if retry.hedge_after.is_zero() {
             return self.request(operation, key, bytes, attempt).await;
         }
-        // Large reads take longer by themselves.
+        // Large reads naturally take longer, so add one second per 16 MiB.
         let after = retry.hedge_after + Duration::from_secs(bytes >> 24);
         let count = || metrics.hedges.inc();
         self.request(operation, key, bytes, || hedged(clock, after, hedges, count, &attempt)).await
     }
 
-    /// A request that cannot be made again.
+    /// Runs a request that cannot be retried.
     pub(crate) async fn request_once<T>(
         &self,
         operation: &'static str,
@@ -525,7 +528,7 @@ impl Bucket {
         result
     }
 
-    /// One operation: attempts with timeouts and pauses, measured as a whole.
+    /// Runs one operation with timeouts, retries and pauses, and measures it as a whole.
     pub(crate) async fn request<T, F: Future<Output = Result<T, object_store::Error>>>(
         &self,
         operation: &'static str,
@@ -542,7 +545,7 @@ impl Bucket {
             let result = request.instrument(span.clone()).await;
             match result {
                 Err(error) if number < retry.attempts_max && is_transient(&error) => {
-                    tell_of_retry(operation, key, number, &error);
+                    log_retry(operation, key, number, &error);
                     metrics.retries.with_label_values(&[operation]).inc();
                     clock.sleep(retry.pause(number, clock)).await;
                     number += 1;
@@ -556,9 +559,9 @@ impl Bucket {
     }
 }
 
-fn tell_of_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
+fn log_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
     let cause = error as &dyn std::error::Error;
-    // Half a minute of silence explains what a person is waiting for.
+    // A timeout is a warning, because it explains a long wait that users notice.
     if matches!(error, StorageError::TimedOut { .. }) {
         tracing::warn!(operation, key, number, error = cause, "the object store keeps silent; trying again");
     } else {
@@ -566,7 +569,7 @@ fn tell_of_retry(operation: &str, key: &str, number: u32, error: &StorageError) 
     }
 }
 
-/// A span of own traces (`flamelake_telemetry::SPAN`); its attempts are not told apart.
+/// Creates the span of one operation for Flamelake's own traces (`flamelake_telemetry::SPAN`). All attempts share it.
 fn span_of(operation: &'static str, key: &str) -> Span {
     tracing::trace_span!(target: "flamelake::span", "bucket", otel.name = format!("bucket {operation}"), key)
 }

@@ -20,15 +20,15 @@ flamelake_config::section! {
         /// is repeated. Does not apply to the `filesystem` backend. 0 = never.
         "storage.hedge-after" => pub hedge_after: Duration = Duration::from_millis(500),
         nested {
-            /// A folder of this machine.
+            /// A local folder.
             pub filesystem: FilesystemConfig,
-            /// AWS S3 and what speaks its protocol.
+            /// AWS S3 and compatible object stores.
             pub s3: S3Config,
             /// Google Cloud Storage.
             pub gcs: GcsConfig,
             /// Azure Blob Storage.
             pub azure: AzureConfig,
-            /// Faults on purpose.
+            /// Injected faults, for tests.
             pub testing: TestingConfig,
         }
     }

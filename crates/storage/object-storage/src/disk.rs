@@ -1,4 +1,5 @@
-//! The room on the disk of a bucket that is a folder. A reserve stays free, so that a disk that refuses pushes can still be cleaned up.
+//! Tracks free disk space for a bucket that is a local folder. A reserve stays free, so that a disk that refuses pushes can still be
+//! cleaned up.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,12 +8,12 @@ use flamelake_runtime::clock::SharedClock;
 
 /// The reserve is at most this share of the disk, so that a small volume stays usable.
 const RESERVE_SHARE: u64 = 20;
-/// With this much beyond the reserve, the disk cannot fill before the next measurement.
+/// With this much space beyond twice the reserve, the disk cannot fill up before the next measurement.
 const PLENTY_BYTES: u64 = 4 << 30;
-/// How long a measurement with plenty of room is trusted. Every push asks.
+/// How long a measurement with plenty of space is reused. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;
 
-/// How much room a bucket has.
+/// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
     /// Only the reserve is left, or less. New data is refused.
@@ -23,12 +24,12 @@ pub enum Room {
     Enough,
 }
 
-/// The disk of a folder.
+/// The disk that holds the bucket's folder.
 #[derive(Debug)]
 pub(crate) struct Disk {
     folder: PathBuf,
     reserve_bytes_max: u64,
-    /// Monotonic milliseconds.
+    /// Until when, in monotonic milliseconds, the last measurement is reused.
     has_plenty_until_ms: AtomicU64,
 }
 
@@ -42,7 +43,7 @@ impl Disk {
         if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
             return Room::Enough;
         }
-        // Missing information must not end a grace period.
+        // Assume enough space on an error, because missing information must not end a grace period.
         let Ok(stats) = fs4::statvfs(&self.folder) else { return Room::Enough };
         let (available, size) = (stats.available_space(), stats.total_space());
         if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
@@ -52,7 +53,7 @@ impl Disk {
     }
 }
 
-/// A file system that reports no size, as some network file systems do, has no reserve.
+/// Classifies the free space. A file system that reports no size, as some network file systems do, has no reserve.
 fn room(available: u64, size: u64, reserve_bytes_max: u64) -> Room {
     match reserve_bytes_max.min(size / RESERVE_SHARE) {
         reserve if available < reserve => Room::Reserve,

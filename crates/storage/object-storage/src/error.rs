@@ -1,57 +1,57 @@
-//! What can go wrong with an object.
+//! Errors of the object store.
 
 use flamelake_model::{Coded, ErrorCode};
 use flamelake_runtime::with_causes;
 
-/// A failed operation on an object; `key` is the object's full key.
+/// A failed operation on an object. `key` is the object's full key.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// There is no such object.
     #[error("object {key} does not exist")]
     NotFound {
-        /// The object.
+        /// Key of the object.
         key: String,
     },
-    /// The disk or the quota is full.
+    /// The disk is full or the quota is exhausted.
     #[error("no space left for object {key}: free some space, writing goes on by itself")]
     OutOfSpace {
-        /// The object.
+        /// Key of the object.
         key: String,
     },
     /// The disk has only its reserve left.
     #[error("the disk is full except for storage.filesystem.reserve-bytes: free some space, writing goes on by itself")]
     OnlyReserveLeft,
-    /// The store cannot be used: its configuration is wrong, or it failed the probe at start.
+    /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
     #[error("storage cannot be used: {reason}")]
     Unusable {
         /// What is wrong and what to do.
         reason: String,
     },
-    /// The answer did not come in time; a write may or may not have been done.
+    /// The request timed out. A write may or may not have taken effect.
     #[error("{operation} object {key}: no answer within {timeout_ms} ms")]
     TimedOut {
-        /// e.g. `get`.
+        /// The operation, such as `get`.
         operation: &'static str,
-        /// The object.
+        /// Key of the object.
         key: String,
-        /// How long was waited.
+        /// The timeout that expired.
         timeout_ms: u64,
     },
-    /// The arbiter did not say whose the name is; a write may or may not have been done.
+    /// The arbiter failed to decide who gets the name. The write may or may not have taken effect.
     #[error("{key}: the arbiter of names did not decide")]
     Undecided {
-        /// The object.
+        /// Key of the object.
         key: String,
         /// The cause.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// Anything else; worth a retry unless the cause says otherwise. A write may or may not have been done.
+    /// Any other failure. It is worth a retry unless the cause says otherwise. A write may or may not have taken effect.
     #[error("{operation} object {key}")]
     Other {
-        /// e.g. `get`.
+        /// The operation, such as `get`.
         operation: &'static str,
-        /// The object.
+        /// Key of the object.
         key: String,
         /// The cause.
         #[source]
@@ -60,7 +60,7 @@ pub enum StorageError {
 }
 
 impl StorageError {
-    /// Sorts an error of the store by what a caller can do about it.
+    /// Classifies an error of the store by what a caller can do about it.
     pub(crate) fn from_store(operation: &'static str, key: &str, source: object_store::Error) -> Self {
         if let Some(remedy) = remedy(operation, &source) {
             return Self::Unusable { reason: format!("{remedy} ({})", with_causes(&source)) };
@@ -74,14 +74,14 @@ impl StorageError {
     }
 }
 
-/// What to do where a store does not have the request at all: S3-compatible ones leave some out.
+/// Returns advice if the error means that the store does not support the request. Some S3-compatible stores omit parts of the API.
 fn remedy(operation: &str, error: &object_store::Error) -> Option<&'static str> {
     use object_store::Error::{Generic, NotImplemented, PermissionDenied};
     if !matches!(error, Generic { .. } | NotImplemented { .. } | PermissionDenied { .. }) {
         return None;
     }
     let text = with_causes(error);
-    // The last is what Google Cloud Storage says to a DeleteObjects in path style: <https://github.com/s3tools/s3cmd/issues/1222>.
+    // The last text is Google Cloud Storage's response to a path-style DeleteObjects: <https://github.com/s3tools/s3cmd/issues/1222>.
     let is_missing =
         ["NotImplemented", "501 Not Implemented", "MethodNotAllowed", "Cannot create buckets using a POST"]
             .into_iter()
@@ -98,7 +98,7 @@ fn remedy(operation: &str, error: &object_store::Error) -> Option<&'static str> 
     }
 }
 
-/// Looks for ENOSPC and EDQUOT down the chain of causes.
+/// Searches the chain of causes for ENOSPC and EDQUOT.
 fn is_out_of_space(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {
@@ -130,11 +130,11 @@ mod tests {
 
     #[test]
     fn requests_that_a_store_does_not_have_come_with_a_remedy() {
-        let told = |operation: &'static str, answer: &str| {
+        let message = |operation: &'static str, answer: &str| {
             let source = object_store::Error::Generic { store: "S3", source: answer.into() };
             StorageError::from_store(operation, "a/b", source).to_string()
         };
-        // As Google Cloud Storage words it: <https://github.com/minio/mc/issues/4778>.
+        // The wording of Google Cloud Storage: <https://github.com/minio/mc/issues/4778>.
         let google = "<Code>NotImplemented</Code><Details>POST ?delete is not implemented for objects.</Details>";
         for (operation, answer, remedy) in [
             ("delete", google, "AWS_DISABLE_BULK_DELETE=true"),
@@ -145,10 +145,10 @@ mod tests {
             ),
             ("put_if_absent", "501 Not Implemented: <Code>NotImplemented</Code>", "log.arbiter: etcd"),
         ] {
-            let told = told(operation, answer);
-            assert!(told.contains(remedy) && told.contains(answer), "{told}");
+            let message = message(operation, answer);
+            assert!(message.contains(remedy) && message.contains(answer), "{message}");
         }
-        assert_eq!(told("put", "501 Not Implemented"), "put object a/b");
-        assert_eq!(told("delete", "503 Slow Down"), "delete object a/b");
+        assert_eq!(message("put", "501 Not Implemented"), "put object a/b");
+        assert_eq!(message("delete", "503 Slow Down"), "delete object a/b");
     }
 }

@@ -1,4 +1,4 @@
-//! A store that fails on purpose: the same trait as any store, so that every layer above can be tested by breaking it.
+//! An object store that injects faults. It implements the same trait as any store, so every layer above it can be tested against failures.
 
 mod schedule;
 
@@ -17,40 +17,40 @@ use object_store::{
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// Names in one request to delete, as S3 has it.
+/// Maximum number of keys in one delete request, as on S3.
 const DELETES_PER_REQUEST: usize = 1000;
 
-/// What happens to a request.
+/// A fault to inject into a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Refused before anything was done.
+    /// The request fails without any effect.
     Fail,
-    /// Done, but the answer is an error.
+    /// The request takes effect, but returns an error.
     LoseAnswer,
-    /// A create is answered with "already exists" though nothing was written (S3's 409 in a race).
+    /// A create returns "already exists" although nothing was written, like S3's 409 in a race.
     Conflict,
-    /// No space is left.
+    /// The request fails because the disk is full.
     OutOfSpace,
-    /// Done after this time.
+    /// The request runs after this delay.
     Delay(Duration),
-    /// Never answered; nothing is done.
+    /// The request never returns and has no effect.
     Hang,
-    /// The code that asked panics; nothing is done.
+    /// The request panics and has no effect.
     Panic,
-    /// The process dies; nothing is done.
+    /// The process aborts before the request takes effect.
     AbortBefore,
-    /// Done, and the process dies.
+    /// The process aborts after the request has taken effect.
     AbortAfter,
 }
 
-/// Which requests a fault meets.
+/// The kind of request that a fault applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Reads of any kind, HEAD included.
     Get,
-    /// Writes that replace.
+    /// Writes that may overwrite.
     Put,
-    /// Writes that must not replace.
+    /// Conditional creates.
     Create,
     /// Deletes.
     Delete,
@@ -65,8 +65,8 @@ struct Plan {
     key_part: String,
     fault: Fault,
     when: When,
-    /// Requests that it could have met.
-    met: usize,
+    /// Number of matching requests so far.
+    matched: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -78,26 +78,26 @@ enum When {
 }
 
 impl Plan {
-    /// Is it this request's turn? Each request that fits is to be asked about once.
-    fn hits(&mut self, rng: &mut StdRng) -> bool {
-        self.met += 1;
+    /// Whether the fault fires for this request. Call it exactly once for each matching request.
+    fn fires(&mut self, rng: &mut StdRng) -> bool {
+        self.matched += 1;
         match self.when {
             When::Always => true,
-            When::Between { skip, times } => (skip..skip + times).contains(&(self.met - 1)),
-            When::Every(n) => self.met.is_multiple_of(n),
+            When::Between { skip, times } => (skip..skip + times).contains(&(self.matched - 1)),
+            When::Every(n) => self.matched.is_multiple_of(n),
             When::Chance(share) => rng.random_bool(share),
         }
     }
 }
 
-/// The switchboard of a [`FaultyStore`]; clones share it.
+/// The planned faults of a [`FaultyStore`]. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Faults {
-    board: Arc<Mutex<Board>>,
+    schedule: Arc<Mutex<Schedule>>,
 }
 
 #[derive(Debug)]
-struct Board {
+struct Schedule {
     plans: Vec<Plan>,
     rng: StdRng,
 }
@@ -110,36 +110,36 @@ impl Default for Faults {
 
 impl Faults {
     fn with_seed(seed: u64) -> Self {
-        Self { board: Arc::new(Mutex::new(Board { plans: Vec::new(), rng: StdRng::seed_from_u64(seed) })) }
+        Self { schedule: Arc::new(Mutex::new(Schedule { plans: Vec::new(), rng: StdRng::seed_from_u64(seed) })) }
     }
 
     fn add(&self, plan: Plan) {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner).plans.push(plan);
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner).plans.push(plan);
     }
 
-    /// The next `times` operations of this kind meet the fault.
+    /// Injects the fault into the next `times` operations of this kind.
     pub fn next(&self, operation: Operation, times: usize, fault: Fault) {
         self.plan(operation, "", 0, times, fault);
     }
 
-    /// After `skip` such operations on keys that contain `key_part`, `times` of them meet the fault.
+    /// Injects the fault into `times` operations of this kind on keys that contain `key_part`, after skipping the first `skip`.
     pub fn plan(&self, operation: Operation, key_part: &str, skip: usize, times: usize, fault: Fault) {
         let when = When::Between { skip, times };
-        self.add(Plan { operations: vec![operation], key_part: key_part.to_owned(), fault, when, met: 0 });
+        self.add(Plan { operations: vec![operation], key_part: key_part.to_owned(), fault, when, matched: 0 });
     }
 
-    /// Forgets all that is planned.
+    /// Removes all planned faults.
     pub fn clear(&self) {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner).plans.clear();
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner).plans.clear();
     }
 
-    /// The sum of the delays that a request meets, and the first other fault.
+    /// Returns the total delay for a request, and the first other fault that fires.
     fn take(&self, operation: Operation, key: &str) -> (Duration, Option<Fault>) {
-        let mut board = self.board.lock().unwrap_or_else(PoisonError::into_inner);
-        let Board { plans, rng } = &mut *board;
+        let mut schedule = self.schedule.lock().unwrap_or_else(PoisonError::into_inner);
+        let Schedule { plans, rng } = &mut *schedule;
         let mut delay = Duration::ZERO;
         for plan in plans {
-            if !plan.operations.contains(&operation) || !key.contains(&plan.key_part) || !plan.hits(rng) {
+            if !plan.operations.contains(&operation) || !key.contains(&plan.key_part) || !plan.fires(rng) {
                 continue;
             }
             match &plan.fault {
@@ -151,15 +151,15 @@ impl Faults {
     }
 
     /// Runs a request under the faults planned for it.
-    async fn meet<T>(&self, operation: Operation, key: &str, request: impl Future<Output = Result<T>>) -> Result<T> {
+    async fn run<T>(&self, operation: Operation, key: &str, request: impl Future<Output = Result<T>>) -> Result<T> {
         let (delay, fault) = self.take(operation, key);
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
-        Self::suffer(fault, operation, key, request).await
+        Self::inject(fault, operation, key, request).await
     }
 
-    async fn suffer<T>(
+    async fn inject<T>(
         fault: Option<Fault>,
         operation: Operation,
         key: &str,
@@ -188,39 +188,39 @@ impl Faults {
     }
 }
 
-/// As a kill would: nothing is closed, nothing is flushed.
+/// Ends the process like a kill, without closing or flushing anything.
 fn abort(operation: Operation, key: &str) -> ! {
     tracing::warn!(?operation, key, "the process ends on purpose");
     std::process::abort()
 }
 
-/// See the module.
+/// Wraps an object store and injects the planned [`Faults`] into its requests.
 pub struct FaultyStore {
     inner: Arc<dyn ObjectStore>,
     faults: Faults,
 }
 
 impl FaultyStore {
-    /// Wraps a store; what fails is told through `faults`.
+    /// Wraps a store. Plan failures through a clone of `faults`.
     pub fn new(inner: Arc<dyn ObjectStore>, faults: Faults) -> Self {
         Self { inner, faults }
     }
 }
 
 async fn delete_some(inner: Arc<dyn ObjectStore>, faults: Faults, some: Vec<Path>) -> Result<Vec<Result<Path>>> {
-    let met: Vec<_> = some.iter().map(|location| faults.take(Operation::Delete, location.as_ref())).collect();
-    let delay = met.iter().map(|(delay, _)| *delay).max().unwrap_or_default();
+    let matched: Vec<_> = some.iter().map(|location| faults.take(Operation::Delete, location.as_ref())).collect();
+    let delay = matched.iter().map(|(delay, _)| *delay).max().unwrap_or_default();
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;
     }
-    if met.iter().all(|(_, fault)| fault.is_none()) {
+    if matched.iter().all(|(_, fault)| fault.is_none()) {
         return Ok(inner.delete_stream(stream::iter(some.into_iter().map(Ok)).boxed()).collect().await);
     }
     let mut outcomes = Vec::with_capacity(some.len());
-    for (location, (_, fault)) in some.into_iter().zip(met) {
+    for (location, (_, fault)) in some.into_iter().zip(matched) {
         let mut deleted = inner.delete_stream(stream::iter([Ok(location.clone())]).boxed());
         let request = async { deleted.next().await.unwrap_or_else(|| Ok(location.clone())) };
-        outcomes.push(Faults::suffer(fault, Operation::Delete, location.as_ref(), request).await);
+        outcomes.push(Faults::inject(fault, Operation::Delete, location.as_ref(), request).await);
     }
     Ok(outcomes)
 }
@@ -245,22 +245,22 @@ impl fmt::Display for FaultyStore {
 impl ObjectStore for FaultyStore {
     async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
         let operation = if opts.mode == PutMode::Create { Operation::Create } else { Operation::Put };
-        self.faults.meet(operation, location.as_ref(), self.inner.put_opts(location, payload, opts)).await
+        self.faults.run(operation, location.as_ref(), self.inner.put_opts(location, payload, opts)).await
     }
 
     async fn put_multipart_opts(&self, location: &Path, opts: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        self.faults.meet(Operation::Put, location.as_ref(), self.inner.put_multipart_opts(location, opts)).await
+        self.faults.run(Operation::Put, location.as_ref(), self.inner.put_multipart_opts(location, opts)).await
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        self.faults.meet(Operation::Get, location.as_ref(), self.inner.get_opts(location, options)).await
+        self.faults.run(Operation::Get, location.as_ref(), self.inner.get_opts(location, options)).await
     }
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.faults.meet(Operation::Get, location.as_ref(), self.inner.get_ranges(location, ranges)).await
+        self.faults.run(Operation::Get, location.as_ref(), self.inner.get_ranges(location, ranges)).await
     }
 
-    /// A request of many names takes as long as its slowest one; other faults meet them one by one.
+    /// A bulk delete is delayed by the longest delay among its keys. Other faults apply to each key separately.
     fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
         let (inner, faults) = (Arc::clone(&self.inner), self.faults.clone());
         locations
@@ -275,16 +275,16 @@ impl ObjectStore for FaultyStore {
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         let (listing, faults) = (self.inner.list(prefix), self.faults.clone());
         let key = prefix.map(|path| path.as_ref().to_owned()).unwrap_or_default();
-        let listing = async move { faults.meet(Operation::List, &key, async { Ok(listing) }).await };
+        let listing = async move { faults.run(Operation::List, &key, async { Ok(listing) }).await };
         stream::once(listing).try_flatten().boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         let key = prefix.map(|path| path.as_ref().to_owned()).unwrap_or_default();
-        self.faults.meet(Operation::List, &key, self.inner.list_with_delimiter(prefix)).await
+        self.faults.run(Operation::List, &key, self.inner.list_with_delimiter(prefix)).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.faults.meet(Operation::Put, to.as_ref(), self.inner.copy_opts(from, to, options)).await
+        self.faults.run(Operation::Put, to.as_ref(), self.inner.copy_opts(from, to, options)).await
     }
 }

@@ -1,7 +1,8 @@
-//! A read that takes long is asked for a second time, and the first answer counts: most slow reads of an object store are slow by chance.
+//! Hedged reads: a slow read is sent a second time, and the first response wins. This helps because most slow reads of an object store are
+//! slow by chance.
 //!
-//! Bounded twice: at most one more request for a read, and at most one read in twenty, so that a store that is slow for all is not asked twice
-//! as much.
+//! A read is hedged at most once, and at most one read in twenty is hedged. A store that is slow for all reads therefore does not get twice
+//! the load.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -9,12 +10,12 @@ use std::time::Duration;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 
-/// Reads that earn one hedge.
+/// Number of reads that earn one hedge.
 const READS_PER_HEDGE: u32 = 20;
-/// Hedges that may be saved up.
+/// Maximum number of unused hedges that can accumulate.
 const SAVED_MAX: u32 = 10;
 
-/// What may be spent on hedges. Shared by all reads of a bucket.
+/// A token bucket for hedges, shared by all reads of a bucket.
 #[derive(Debug)]
 pub(crate) struct HedgeBudget(AtomicU32);
 
@@ -35,7 +36,7 @@ impl HedgeBudget {
     }
 }
 
-/// Runs a read, and a second time beside it if it has not answered after `after`. `hedged` is called then.
+/// Runs a read. If it has not finished after `after` and the budget allows it, calls `hedged` and starts a second read concurrently.
 pub(crate) async fn hedged<T, E, F: Future<Output = Result<T, E>>>(
     clock: &SharedClock,
     after: Duration,
@@ -54,7 +55,7 @@ pub(crate) async fn hedged<T, E, F: Future<Output = Result<T, E>>>(
     }
     hedged();
     let second = std::pin::pin!(read());
-    // A failure is not an answer as long as the other one may still come.
+    // If one read fails, wait for the other.
     match select(first, second).await {
         Either::Left((Err(_), second)) => second.await,
         Either::Right((Err(_), first)) => first.await,
@@ -72,7 +73,7 @@ mod tests {
 
     const AFTER: Duration = Duration::from_millis(100);
 
-    /// Reads take these milliseconds and end with this; tells the answer, the milliseconds and the number of reads.
+    /// Simulates reads with these latencies and results. Returns the result, the elapsed milliseconds and the number of reads.
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
     async fn check(reads: &[(u64, Result<u8, u8>)]) -> (Result<u8, u8>, u128, usize) {
         let (clock, budget, count) = (SystemClock::shared(), HedgeBudget::default(), AtomicUsize::new(0));

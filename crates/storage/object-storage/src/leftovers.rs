@@ -1,17 +1,19 @@
-//! What a kill leaves in a bucket that is a folder: the client writes `NAME#1` and renames it to `NAME` when it is whole. The unfinished file
-//! is in no listing, so nobody would ever delete it, and its folder would look like a block that cannot be swept.
+//! Removes the temporary files that a killed process leaves in a local bucket. The client writes `NAME#1` and renames it to `NAME` when it
+//! is complete. Listings do not show the unfinished file, so it would never be deleted, and its folder would look like a block that cannot
+//! be swept.
 
 use std::fs::{read_dir, remove_dir, remove_file};
 use std::io;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// A folder with this file is a log on a disk, which is no part of the bucket.
+/// A folder with this file holds a write-ahead log on a disk, which is not part of the bucket.
 const LOCK: &str = "lock";
-/// Keys are not as deep as this.
+/// Limits the recursion. Real keys are never nested this deeply.
 const DEPTH_MAX: usize = 32;
 
-/// Deletes unfinished files below a folder that were last written before `before`, and folders that hold nothing; tells how many files. Call it before this process writes, with a time before any other process that may write there.
+/// Deletes the unfinished files below `folder` that were last written before `before`, and empty folders. Returns the number of deleted
+/// files. Call it before this process writes. `before` must be earlier than the start of any other process that may be writing there.
 pub fn remove_leftovers(folder: &Path, before: SystemTime) -> io::Result<u64> {
     Ok(clean(folder, before, 0)?.removed)
 }
@@ -19,7 +21,7 @@ pub fn remove_leftovers(folder: &Path, before: SystemTime) -> io::Result<u64> {
 #[derive(Default)]
 struct Cleaned {
     removed: u64,
-    /// Something is left in the folder.
+    /// Whether anything is left in the folder.
     is_used: bool,
 }
 
@@ -30,7 +32,7 @@ fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<Cleaned>
     }
     let entries = match read_dir(folder) {
         Ok(entries) => entries,
-        // Another process has tidied up, or nothing was ever stored.
+        // Another process has removed the folder, or nothing was ever stored.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(cleaned),
         Err(error) => return Err(error),
     };
@@ -42,7 +44,7 @@ fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<Cleaned>
             let made = entry.metadata()?.modified()?;
             let below = clean(&path, before, depth + 1)?;
             cleaned.removed += below.removed;
-            // A folder that another process has just made is about to be written to.
+            // Keep a new empty folder, because another process may be about to write to it.
             let goes = !below.is_used && (below.removed > 0 || made < before) && remove_dir(&path).is_ok();
             cleaned.is_used |= !goes;
         } else if entry.file_name().to_str().is_some_and(is_unfinished) && entry.metadata()?.modified()? < before {
@@ -55,7 +57,7 @@ fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<Cleaned>
     Ok(cleaned)
 }
 
-/// As the client tells them from objects.
+/// Recognises temporary files by the same rule as the `object_store` client.
 fn is_unfinished(name: &str) -> bool {
     name.split_once('#')
         .is_some_and(|(_, number)| !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()))

@@ -1,8 +1,10 @@
-//! The bucket: where everything durable lies. Backends, retries, metrics, the start-up probe, injected faults, and a conformance suite.
+//! The bucket, which holds all durable data: backends, retries, metrics, the startup probe, fault injection, and a conformance suite.
 //!
-//! Knows nothing of blocks, logs or catalogs: only keys and bytes, and [`Numbered`] documents of a tenant. Everything above rests on two properties
-//! of a store, which [`Bucket::probe_put_if_absent`] checks at start: of several creates of one name exactly one wins, and LIST shows every finished
-//! put.
+//! The crate knows only keys and bytes, and the [`Numbered`] documents of a tenant. It knows nothing about blocks, logs or catalogs. Those
+//! rely on two properties of a store, which [`Bucket::probe_put_if_absent`] checks at startup:
+//!
+//! - If several writers create the same name, exactly one wins.
+//! - A listing shows every finished put.
 
 mod bucket;
 mod ranges;

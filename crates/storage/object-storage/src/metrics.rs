@@ -1,4 +1,4 @@
-//! What a store was asked and how it answered.
+//! Metrics of the requests to the object store.
 
 use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry};
 
@@ -12,7 +12,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Registers the metrics. A second bucket on the same registry counts for itself, unseen.
+    /// Creates and registers the metrics. If the registry already has them, the new ones work but are not exported.
     pub(crate) fn register(registry: &Registry) -> Self {
         let buckets = vec![0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0];
         let requests = HistogramVec::new(

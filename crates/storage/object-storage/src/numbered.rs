@@ -1,4 +1,5 @@
-//! A small state of a tenant in the bucket, numbered: put-if-absent decides who makes the next one (`docs/formats/settings.md`).
+//! A small document per tenant, stored as a sequence of numbered states. Put-if-absent decides which writer creates the next state
+//! (`docs/formats/settings.md`).
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -11,27 +12,27 @@ use serde::{Deserialize, Serialize};
 use crate::{Bucket, ObjectEntry, StorageError};
 
 const FORMAT: u32 = 1;
-/// Races lost in a row after which a change is given up.
+/// A change fails after losing this many races in a row.
 const ATTEMPTS_MAX: usize = 16;
-/// A state is kept for so long after the next one.
+/// How long a state is kept after its successor was written.
 const KEEP: Duration = Duration::from_secs(600);
-/// States deleted by one change at most.
+/// Maximum number of old states that one change deletes.
 const SWEEP_MAX: usize = 1000;
 
-/// Fields of the content stand beside these.
+/// A state as it is written. The fields of the content are flattened into the same JSON object.
 #[derive(Debug, Serialize)]
-struct Written<'a, T> {
+struct NewState<'a, T> {
     format: u32,
-    /// Drawn for each change.
+    /// A random id, generated for each change.
     writer: &'a str,
-    /// The writer of the state before.
+    /// The `writer` of the previous state.
     previous: &'a str,
     #[serde(flatten)]
     content: &'a T,
 }
 
 #[derive(Debug, Deserialize)]
-struct Read<T> {
+struct StoredState<T> {
     format: u32,
     writer: String,
     #[serde(default)]
@@ -40,7 +41,7 @@ struct Read<T> {
     content: T,
 }
 
-/// Which state it is. The default is before the first.
+/// Identifies one state of a document. The default value comes before the first state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// Starts at 1. 0 means that no state exists yet.
@@ -48,14 +49,14 @@ pub struct Place {
     writer: String,
 }
 
-/// See the module.
+/// Reads and changes one kind of per-tenant document, with optimistic concurrency control.
 #[derive(Debug)]
 pub struct Numbered<T> {
     bucket: Bucket,
     clock: SharedClock,
-    /// Below the tenant's.
+    /// The document's folder, relative to the tenant's folder.
     folder: &'static str,
-    /// In errors, after "the".
+    /// The document's name in error messages, where it follows "the".
     what: &'static str,
     content: PhantomData<fn() -> T>,
 }
@@ -69,21 +70,21 @@ impl<T> Clone for Numbered<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Numbered<T> {
-    /// States in `tenants/<tenant>/<folder>/`; `what` names them in errors.
+    /// Stores the states in `tenants/<tenant>/<folder>/`. `what` names the document in error messages.
     pub fn new(bucket: Bucket, clock: SharedClock, folder: &'static str, what: &'static str) -> Self {
         Self { bucket, clock, folder, what, content: PhantomData }
     }
 
-    /// The bucket that holds the states.
+    /// Returns the bucket that holds the states.
     pub fn bucket(&self) -> &Bucket {
         &self.bucket
     }
 
-    /// The newest state; `None`: there was never one.
+    /// Returns the newest state, or `None` if the document has never been written.
     pub async fn newest(&self, tenant: &TenantId) -> Result<Option<(Place, T)>, StatusError> {
         for _ in 0..ATTEMPTS_MAX {
             let Some((number, _)) = self.list(tenant).await?.pop() else { return Ok(None) };
-            // Else it was swept between the two requests: there is a newer one.
+            // If the state was deleted between the two requests, a newer one exists, so list again.
             if let Some(state) = self.read(&self.key(tenant, number)).await? {
                 return Ok(Some((Place { number, writer: state.writer }, state.content)));
             }
@@ -91,7 +92,8 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
         Err(StatusError::unavailable(format!("the {} cannot be read: what is listed is not there", self.what)))
     }
 
-    /// Makes a change on the newest state, again on a newer one if somebody else was first. Durable when it returns.
+    /// Applies a change to the newest state, and repeats it on a newer state if another writer was faster. The change is durable when this
+    /// returns.
     pub async fn change(
         &self,
         tenant: &TenantId,
@@ -110,7 +112,8 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
         Err(StatusError::unavailable(format!("the {} are being changed by others all the time: try again", self.what)))
     }
 
-    /// Puts the state after this one. `None`: somebody else was first. An error leaves open whose it is.
+    /// Writes the successor of `before`. Returns `None` if another writer was faster. After an error, the state may or may not have been
+    /// written.
     pub async fn put_after(
         &self,
         before: &Place,
@@ -118,22 +121,22 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
         content: &T,
     ) -> Result<Option<Place>, StatusError> {
         let own = Place { number: before.number.saturating_add(1), writer: format!("{:032x}", self.clock.random()) };
-        let state = Written { format: FORMAT, writer: &own.writer, previous: &before.writer, content };
+        let state = NewState { format: FORMAT, writer: &own.writer, previous: &before.writer, content };
         let bytes = serde_json::to_vec(&state).map_err(|error| StatusError::internal(error.to_string()))?;
         let key = self.key(tenant, own.number);
         self.bucket.put_if_absent(&key, bytes.into()).await.map_err(|error| StatusError::from_coded(&error))?;
-        // Not by the answer alone: it may have been lost, and the attempt after it refused.
+        // Read the state back, because the put's result is not reliable: after a lost response, a retry reports that the name is taken.
         if self.read(&key).await?.is_none_or(|state| state.writer != own.writer) {
             return Ok(None);
         }
-        self.settle(tenant, &own).await?;
+        self.confirm_and_sweep(tenant, &own).await?;
         Ok(Some(own))
     }
 
-    /// Checks that the put is part of what everybody reads, and deletes what is old.
-    async fn settle(&self, tenant: &TenantId, own: &Place) -> Result<(), StatusError> {
+    /// Checks that readers will see the new state, and deletes old states.
+    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &Place) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
-        // Below newer ones it may lie in a name that was deleted: then the next does not build on it.
+        // If newer states exist, ours may have reused a deleted number. In that case the next state does not build on it.
         if listed.last().is_none_or(|(newest, _)| *newest != own.number) {
             let next = self.read(&self.key(tenant, own.number.saturating_add(1))).await?;
             if next.is_none_or(|next| next.previous != own.writer) {
@@ -152,7 +155,7 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
         Ok(())
     }
 
-    /// By number.
+    /// Lists the states, sorted by number.
     async fn list(&self, tenant: &TenantId) -> Result<Vec<(u64, ObjectEntry)>, StatusError> {
         let folder = self.folder(tenant);
         let entries = self.bucket.list(&folder).await.map_err(|error| StatusError::from_coded(&error))?;
@@ -162,15 +165,15 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
         Ok(listed)
     }
 
-    /// `None`: it is not there.
-    async fn read(&self, key: &str) -> Result<Option<Read<T>>, StatusError> {
+    /// Reads a state. Returns `None` if it does not exist.
+    async fn read(&self, key: &str) -> Result<Option<StoredState<T>>, StatusError> {
         let bytes = match self.bucket.get(key).await {
             Ok(bytes) => bytes,
             Err(StorageError::NotFound { .. }) => return Ok(None),
             Err(error) => return Err(StatusError::from_coded(&error)),
         };
         let damaged = |why: String| StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"));
-        let state: Read<T> = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
+        let state: StoredState<T> = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
         if state.format != FORMAT {
             return Err(damaged(format!("format {} is not known: a newer version wrote it", state.format)));
         }

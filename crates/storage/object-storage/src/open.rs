@@ -1,4 +1,4 @@
-//! From the configuration to a bucket.
+//! Opens the bucket that the configuration names.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -14,7 +14,7 @@ use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::{BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig};
 
-use crate::address_style::{EitherStyle, Found};
+use crate::address_style::{AutoStyleStore, DetectedStyle};
 use crate::config::FilesystemConfig;
 use crate::disk::Disk;
 use crate::faulty::{Faults, FaultyStore};
@@ -22,16 +22,17 @@ use crate::{
     AzureConfig, Bucket, BucketDeps, GcsConfig, RetryPolicy, S3Config, StorageConfig, StorageError, TestingConfig,
 };
 
-/// The client's name of the header that asks for encryption.
+/// The `object_store` configuration key that requests server-side encryption.
 const SERVER_SIDE_ENCRYPTION: &str = "aws_server_side_encryption";
 
-/// A store that is not on this machine.
+/// A remote object store.
 trait Remote: ObjectStore + PaginatedListStore {}
 
 impl<T: ObjectStore + PaginatedListStore> Remote for T {}
 
 impl Bucket {
-    /// The bucket that the configuration names. No request is made: call [`probe_put_if_absent`](Self::probe_put_if_absent) next.
+    /// Opens the bucket that the configuration names. This sends no request, so call [`probe_put_if_absent`](Self::probe_put_if_absent)
+    /// next.
     pub fn open(config: &StorageConfig, deps: BucketDeps) -> Result<Self, StorageError> {
         let retry = RetryPolicy {
             attempts_max: u32::try_from(config.attempts_max).unwrap_or(u32::MAX).max(1),
@@ -41,18 +42,18 @@ impl Bucket {
         };
         let timeout = config.request_timeout;
         let local = config.backend == "filesystem";
-        let found = Found::default();
-        let remote = |patience: RetryConfig| -> Result<Option<Arc<dyn Remote>>, StorageError> {
+        let found = DetectedStyle::default();
+        let remote = |retry_config: RetryConfig| -> Result<Option<Arc<dyn Remote>>, StorageError> {
             Ok(match config.backend.as_str() {
-                "s3" if has_open_style(&config.s3) => {
+                "s3" if needs_style_detection(&config.s3) => {
                     let client = |force_path_style| {
-                        s3(&S3Config { force_path_style, ..config.s3.clone() }, timeout, patience.clone())
+                        s3(&S3Config { force_path_style, ..config.s3.clone() }, timeout, retry_config.clone())
                     };
-                    Some(Arc::new(EitherStyle::new(client(true)?, client(false)?, Arc::clone(&found))))
+                    Some(Arc::new(AutoStyleStore::new(client(true)?, client(false)?, Arc::clone(&found))))
                 }
-                "s3" => Some(Arc::new(s3(&config.s3, timeout, patience)?)),
-                "gcs" => Some(Arc::new(gcs(&config.gcs, timeout, patience)?)),
-                "azure" => Some(Arc::new(azure(&config.azure, timeout, patience)?)),
+                "s3" => Some(Arc::new(s3(&config.s3, timeout, retry_config)?)),
+                "gcs" => Some(Arc::new(gcs(&config.gcs, timeout, retry_config)?)),
+                "azure" => Some(Arc::new(azure(&config.azure, timeout, retry_config)?)),
                 _ => None,
             })
         };
@@ -68,7 +69,7 @@ impl Bucket {
             }
         };
         let (store, uploads, pages, retry) = match faulty(&store, &config.testing)? {
-            // Tried again like a store that is far away.
+            // With injected faults, even a local folder is retried like a remote store.
             Some(faulty) => (faulty, None, None, retry),
             None if local => (store, None, None, local_retry()),
             None => (store, remote(upload_retry())?, client, retry),
@@ -82,7 +83,7 @@ impl Bucket {
         Ok(bucket.with_layout(&config.prefix, local))
     }
 
-    /// Refuses what [`open`](Self::open) would refuse, without a request and without creating a folder.
+    /// Validates the configuration as [`open`](Self::open) does, without sending a request or creating a folder.
     pub fn check(config: &StorageConfig) -> Result<(), StorageError> {
         let prefix = config.prefix.trim_matches('/');
         object_store::path::Path::parse(prefix).map_err(|error| unusable(format!("storage.prefix: {error}")))?;
@@ -101,7 +102,8 @@ impl Bucket {
         }
     }
 
-    /// A folder of this machine, made if it is absent. Objects are written under a temporary name, synced, and linked to the final one.
+    /// Opens a local folder as a bucket, and creates it if necessary. Objects are written under a temporary name, synced, and linked to the
+    /// final name.
     pub fn filesystem(dir: &Path, prefix: &str, deps: BucketDeps) -> Result<Self, StorageError> {
         Ok(Self::from_store(folder(dir)?, local_retry(), deps).with_layout(prefix, true))
     }
@@ -115,12 +117,12 @@ fn folder(dir: &Path) -> Result<Arc<dyn ObjectStore>, StorageError> {
     Ok(Arc::new(store.with_fsync(true).with_automatic_cleanup(true)))
 }
 
-/// A failed sync must not be taken for done by trying again.
+/// A local folder is never retried, because a retry could make a failed sync look successful.
 fn local_retry() -> RetryPolicy {
     RetryPolicy { attempt_timeout: Duration::from_secs(300), ..RetryPolicy::once() }
 }
 
-/// The store behind the faults that a test asks for; `None` in every other server.
+/// Wraps the store with the faults of `testing.storage-faults`. Returns `None` if that key is empty.
 fn faulty(store: &Arc<dyn ObjectStore>, config: &TestingConfig) -> Result<Option<Arc<dyn ObjectStore>>, StorageError> {
     if config.storage_faults.is_empty() {
         return Ok(None);
@@ -131,8 +133,8 @@ fn faulty(store: &Arc<dyn ObjectStore>, config: &TestingConfig) -> Result<Option
     Ok(Some(Arc::new(FaultyStore::new(Arc::clone(store), faults))))
 }
 
-/// Must the store be asked where its address has the bucket? AWS takes it in the host name.
-fn has_open_style(config: &S3Config) -> bool {
+/// Whether the address style must be detected. AWS itself is known to accept the bucket in the host name.
+fn needs_style_detection(config: &S3Config) -> bool {
     let (_, endpoint) = from_environment(config, std::env::vars_os());
     !config.force_path_style && is_of_unknown_store(&endpoint, &config.bucket_name)
 }
@@ -144,9 +146,9 @@ fn is_of_unknown_store(endpoint: &str, bucket: &str) -> bool {
     !name.is_empty() && !is_aws && !host.starts_with(&format!("{bucket}."))
 }
 
-fn s3(config: &S3Config, timeout: Duration, patience: RetryConfig) -> Result<AmazonS3, StorageError> {
+fn s3(config: &S3Config, timeout: Duration, retry_config: RetryConfig) -> Result<AmazonS3, StorageError> {
     let builder = s3_builder(config, timeout, std::env::vars_os())?;
-    builder.with_retry(patience).build().map_err(|error| unusable(with_causes(&error)))
+    builder.with_retry(retry_config).build().map_err(|error| unusable(with_causes(&error)))
 }
 
 fn s3_builder(
@@ -159,9 +161,10 @@ fn s3_builder(
     let config = &S3Config { endpoint, ..config.clone() };
     let endpoint = s3_endpoint(config);
     let allows_http = config.insecure || (!config.endpoint.is_empty() && endpoint.starts_with("http://"));
-    // Nothing but the store is asked then, and a machine need not know any authority.
+    // With plain HTTP and explicit credentials, no request uses TLS, so the machine does not need CA certificates.
     let is_plain = endpoint.starts_with("http://") && !config.access_key_id.is_empty();
-    let options = trusting(client_options(timeout), &config.tls_ca_path)?.with_no_system_certificates(is_plain);
+    let options =
+        with_ca_certificates(client_options(timeout), &config.tls_ca_path)?.with_no_system_certificates(is_plain);
     builder = builder
         .with_bucket_name(&config.bucket_name)
         .with_allow_http(allows_http)
@@ -181,8 +184,9 @@ fn s3_builder(
     with_encryption(builder, config)
 }
 
-/// What the variables `AWS_…` say of that which the configuration leaves open, and the endpoint. The client would let them win or mix them with
-/// ours: data would go to another store, and the session token of another key would make ours invalid.
+/// Applies the `AWS_…` environment variables that the configuration does not override, and returns the effective endpoint. The client's own
+/// `from_env` would let them win or mix them with ours. Data could then go to another store, and the session token of another key would
+/// invalidate ours.
 fn from_environment(
     config: &S3Config,
     environment: impl Iterator<Item = (OsString, OsString)>,
@@ -203,7 +207,7 @@ fn from_environment(
     (builder, endpoint.or(of_s3).or(general).unwrap_or_default())
 }
 
-/// The headers that ask for encryption go with every put.
+/// Configures the server-side encryption headers, which are sent with every put.
 fn with_encryption(builder: AmazonS3Builder, config: &S3Config) -> Result<AmazonS3Builder, StorageError> {
     let S3Config { sse_type, sse_kms_key_id: key, .. } = config;
     let algorithm = match (sse_type.as_str(), key.as_str()) {
@@ -223,7 +227,7 @@ fn with_encryption(builder: AmazonS3Builder, config: &S3Config) -> Result<Amazon
     Ok(builder.with_config(key, algorithm))
 }
 
-/// The endpoint as a URL; with virtual-hosted style the client wants the bucket in its host.
+/// Returns the endpoint as a URL. For virtual-hosted style, the client requires the bucket to be in the host name already.
 fn s3_endpoint(config: &S3Config) -> String {
     let scheme = if config.insecure { "http" } else { "https" };
     let (scheme, host) = match config.endpoint.split_once("://") {
@@ -237,24 +241,28 @@ fn s3_endpoint(config: &S3Config) -> String {
     format!("{scheme}://{}.{host}", config.bucket_name)
 }
 
-fn gcs(config: &GcsConfig, timeout: Duration, patience: RetryConfig) -> Result<impl Remote + use<>, StorageError> {
+fn gcs(config: &GcsConfig, timeout: Duration, retry_config: RetryConfig) -> Result<impl Remote + use<>, StorageError> {
     require("storage.gcs.bucket-name", &config.bucket_name)?;
     let mut builder = GoogleCloudStorageBuilder::from_env()
         .with_bucket_name(&config.bucket_name)
         .with_client_options(client_options(timeout))
-        .with_retry(patience);
+        .with_retry(retry_config);
     if !config.service_account.is_empty() {
         builder = builder.with_service_account_key(config.service_account.expose());
     }
     builder.build().map_err(|error| unusable(with_causes(&error)))
 }
 
-fn azure(config: &AzureConfig, timeout: Duration, patience: RetryConfig) -> Result<impl Remote + use<>, StorageError> {
+fn azure(
+    config: &AzureConfig,
+    timeout: Duration,
+    retry_config: RetryConfig,
+) -> Result<impl Remote + use<>, StorageError> {
     require("storage.azure.container-name", &config.container_name)?;
     let mut builder = MicrosoftAzureBuilder::from_env()
         .with_container_name(&config.container_name)
         .with_client_options(client_options(timeout))
-        .with_retry(patience);
+        .with_retry(retry_config);
     if !config.account_name.is_empty() {
         builder = builder.with_account(&config.account_name);
     }
@@ -268,8 +276,8 @@ fn azure(config: &AzureConfig, timeout: Duration, patience: RetryConfig) -> Resu
     builder.build().map_err(|error| unusable(with_causes(&error)))
 }
 
-/// The authorities of a file besides those of the machine.
-fn trusting(options: ClientOptions, file: &str) -> Result<ClientOptions, StorageError> {
+/// Trusts the CA certificates in `file`, in addition to the system's.
+fn with_ca_certificates(options: ClientOptions, file: &str) -> Result<ClientOptions, StorageError> {
     if file.is_empty() {
         return Ok(options);
     }
@@ -288,12 +296,13 @@ fn client_options(timeout: Duration) -> ClientOptions {
         .with_connect_timeout(Duration::from_secs(5).min(timeout))
 }
 
-/// A little patience inside the client (a race answered with 409 above all); the rest is this crate's.
+/// A few retries inside the client, mainly for a race that gets status 409. This crate does the remaining retries.
 fn client_retry() -> RetryConfig {
     RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() }
 }
 
-/// For parts of an object: a store that asks to slow down for seconds must not cost a merge of hours. Within the time of one request.
+/// Retries for the parts of an upload. Throttling that lasts a few seconds must not fail a merge that took hours. The retries fit within
+/// the timeout of one request.
 fn upload_retry() -> RetryConfig {
     let backoff = BackoffConfig { max_backoff: Duration::from_secs(5), ..BackoffConfig::default() };
     RetryConfig { max_retries: 20, retry_timeout: Duration::from_secs(25), backoff }
@@ -407,7 +416,8 @@ mod tests {
         assert!(error.to_string().contains("testing.storage-faults"), "{error}");
     }
 
-    /// An S3 server that asks to slow down at the first `refusals` parts. Tells what it was asked, method and path with query.
+    /// Starts a mock S3 server that responds with "slow down" to the first `refusals` parts. Returns its address and the request lines that
+    /// it receives.
     #[expect(clippy::disallowed_methods, reason = "a server beside the test")]
     fn busy_s3(refusals: usize) -> (String, std::sync::mpsc::Receiver<String>) {
         use std::io::{BufRead as _, BufReader, Read as _, Write as _};

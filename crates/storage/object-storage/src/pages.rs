@@ -1,5 +1,5 @@
-//! Listings page by page, each with the time and the attempts of one request: a bucket that keeps old versions may need minutes for a folder in
-//! which much was deleted, and a listing that begins again after each time-out never ends.
+//! Lists page by page, with a separate timeout and retries for each page. A versioned bucket may need minutes to list a folder with many
+//! deleted objects, and a listing that restarts after each timeout would never finish.
 
 use object_store::ObjectMeta;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
@@ -7,11 +7,11 @@ use object_store::path::Path;
 
 use crate::{Bucket, StorageError};
 
-/// A page of a thousand objects may take longer than a small object: stores go through all that was deleted before them.
+/// A page gets the timeout of an object of this size, because the store has to skip over deleted versions to fill it.
 const PAGE_ALLOWANCE_BYTES: u64 = 64 << 20;
 
 impl Bucket {
-    /// At least `objects_max` objects below the folder, or all.
+    /// Lists the objects below the folder, and stops once it has at least `objects_max`.
     pub(crate) async fn list_pages(
         &self,
         pages: &dyn PaginatedListStore,
@@ -50,14 +50,14 @@ mod tests {
     use super::*;
     use crate::{BucketDeps, RetryPolicy};
 
-    /// Ten pages, every other one empty, each after a minute; the fourth does not come at first.
+    /// A store with ten pages that take a minute each. Every other page is empty, and the first request for the fourth page hangs.
     #[derive(Default)]
-    struct Slow {
+    struct SlowStore {
         asked: AtomicUsize,
     }
 
     #[async_trait::async_trait]
-    impl PaginatedListStore for Slow {
+    impl PaginatedListStore for SlowStore {
         async fn list_paginated(
             &self,
             prefix: Option<&str>,
@@ -82,7 +82,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_listing_goes_on_where_it_was() {
-        let pages = Arc::new(Slow::default());
+        let pages = Arc::new(SlowStore::default());
         let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1), ..RetryPolicy::default() };
         let bucket = Bucket::from_store(Arc::new(InMemory::new()), policy, BucketDeps::default())
             .with_layout("deep", false)

@@ -1,4 +1,5 @@
-//! The check at start that a store keeps the two properties that log and catalog rest on, and a longer one for who chooses a store.
+//! The startup probe, which checks the two properties that the log and the catalog rely on. A longer check helps operators to evaluate a
+//! store.
 
 use std::collections::BTreeSet;
 
@@ -8,29 +9,30 @@ use futures::future::try_join_all;
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// Names raced for.
+/// Number of names that the probe races for.
 const ROUNDS: usize = 4;
-/// Racers a name.
+/// Number of concurrent creates per name.
 const RACERS: usize = 8;
-/// The smallest part that S3 takes, and a little more in a second one.
+/// The smallest part that S3 accepts, and a small second part.
 const PARTS_BYTES: [usize; 2] = [5 << 20, 1 << 10];
-/// What stores without versions, or with suspended ones, call the version of an object.
+/// The version id that stores report if versioning is off or suspended.
 const NO_VERSION: &str = "null";
 
-/// What one check found.
+/// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What was tried.
+    /// The feature that was checked.
     pub what: &'static str,
-    /// What came out. An error says what to do.
+    /// A description of the result. An error says what to do.
     pub outcome: Result<String, String>,
 }
 
 impl Bucket {
-    /// Races several creates of one name, several times: exactly one must win, the object must hold the winner's bytes, and LIST
-    /// must show it. A store that fails is refused with an error that names the remedy. Costs some 50 small requests.
+    /// Races several creates of the same name, in several rounds. Exactly one must win, the object must hold the winner's bytes, and a
+    /// listing must show it. Otherwise the error names the remedy. This takes about 50 small requests.
     ///
-    /// A full disk is let through: what lies there can be read, and a folder that cannot link names cannot create anything either.
+    /// A local folder on a full disk passes without being checked. Its data can still be read, and a folder that does not support hard
+    /// links could not create anything anyway.
     pub async fn probe_put_if_absent(&self) -> Result<(), StorageError> {
         let folder = format!("probe/{:032x}", rand::random::<u128>());
         let result = self.probe_in(&folder).await;
@@ -46,8 +48,8 @@ impl Bucket {
         }
     }
 
-    /// Tries everything that a server asks of a store, without the arbiter, which this tells whether it is needed. Writes 5 MiB, and leaves nothing.
-    /// `counts_versions`: a version of an object means that old ones are kept, which is so on S3 and Azure.
+    /// Tests every feature that a server needs from a store. It bypasses the arbiter, so the result shows whether an arbiter is needed.
+    /// Writes 5 MiB and deletes them again. Set `counts_versions` if a version id implies that old versions are kept, as on S3 and Azure.
     pub async fn examine(&self, counts_versions: bool) -> Vec<Finding> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
@@ -101,8 +103,8 @@ impl Bucket {
         Err(StorageError::Unusable { reason: format!("LIST still shows deleted objects: {}", left.join(" ")) })
     }
 
-    /// Does the bucket keep what is deleted? Then it needs a lifecycle rule. Of no use on Google Cloud Storage, which numbers the versions of every
-    /// object.
+    /// Whether the bucket keeps old versions, in which case it needs a lifecycle rule. The result is meaningless on Google Cloud Storage,
+    /// which gives every object a version.
     pub async fn keeps_versions(&self) -> Result<bool, StorageError> {
         let key = format!("probe/{:032x}/version", rand::random::<u128>());
         let version = self.put_version(&key, Bytes::new()).await?;
@@ -135,7 +137,7 @@ impl Bucket {
                 }
                 refuse("an object does not hold the bytes of the create that won")
             }
-            // A lost answer can make a race without a winner; the object then must be there and stay.
+            // After a lost response, no create may report success. The object must then exist all the same.
             [] if late == PutOutcome::AlreadyExists => Ok(()),
             _ => refuse(
                 "it does not honour conditional creates (If-None-Match: *): of several creates of one name more than one won",
@@ -144,7 +146,7 @@ impl Bucket {
     }
 }
 
-/// For a bucket that keeps versions.
+/// The warning for a bucket that keeps old versions.
 pub const KEEPS_VERSIONS: &str = "the bucket keeps old versions: without the lifecycle rules of docs/operations/storage.md, everything that is \
     deleted stays and costs, and listings get slower until ingesters cannot start";
 

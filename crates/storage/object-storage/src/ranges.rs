@@ -1,4 +1,5 @@
-//! Which requests fetch a set of byte ranges: close ones together, none too large (docs/design/queries.md#reading-from-the-bucket).
+//! Plans the requests for a set of byte ranges: merges nearby ranges and splits large ones
+//! (docs/design/queries.md#reading-from-the-bucket).
 
 use std::ops::Range;
 
@@ -6,10 +7,10 @@ use bytes::{Bytes, BytesMut};
 
 /// Ranges closer than this are fetched as one.
 pub(crate) const GAP_BYTES_MAX: u64 = 512 * 1024;
-/// No request asks for more.
+/// Maximum size of one request.
 pub(crate) const REQUEST_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// The requests, sorted and disjoint. A range larger than a request is cut into several that touch.
+/// Returns the requests, sorted and disjoint. A range that is too large for one request is split into adjacent ones.
 pub(crate) fn plan(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     let mut sorted: Vec<Range<u64>> = ranges.iter().filter(|range| range.start < range.end).cloned().collect();
     sorted.sort_by_key(|range| (range.start, range.end));
@@ -33,7 +34,7 @@ pub(crate) fn plan(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     requests
 }
 
-/// Cuts the asked ranges out of the fetched requests; copies only those that lie in several.
+/// Slices the wanted ranges out of the fetched requests. Only ranges that span several requests are copied.
 pub(crate) fn cut(ranges: &[Range<u64>], requests: &[Range<u64>], fetched: &[Bytes]) -> Vec<Bytes> {
     ranges.iter().map(|range| cut_one(range, requests, fetched)).collect()
 }

@@ -11,15 +11,15 @@ use crate::StorageError;
 /// How often and how long an operation is tried.
 #[derive(Clone, Debug)]
 pub struct RetryPolicy {
-    /// Attempts in all; at least one is made.
+    /// Maximum number of attempts. At least one is always made.
     pub attempts_max: u32,
-    /// The first pause; doubles each time, and is cut to a random part of itself.
+    /// The first pause. It doubles after each attempt, and jitter shortens it by up to half.
     pub backoff: Duration,
-    /// Longest pause.
+    /// Maximum pause.
     pub backoff_max: Duration,
-    /// Time for one attempt on a small object; big ones get a second more for each MiB.
+    /// Timeout of one attempt for a small object. Large objects get one more second per MiB.
     pub attempt_timeout: Duration,
-    /// A read that has not answered after so long is asked for once more. Zero = never.
+    /// How long to wait for a read before sending it a second time. Zero means never.
     pub hedge_after: Duration,
 }
 
@@ -36,25 +36,25 @@ impl Default for RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// A single attempt: for a local disk, where the same error comes at once again.
+    /// Makes a single attempt. This suits a local disk, where a retry would get the same error.
     pub fn once() -> Self {
         Self { attempts_max: 1, ..Self::default() }
     }
 
-    /// The pause after attempt number `attempt` (1, 2 …).
+    /// Returns the pause after an attempt, counted from 1.
     pub(crate) fn pause(&self, attempt: u32, clock: &SharedClock) -> Duration {
         let full = Backoff::new(self.backoff, self.backoff_max).pause_after(attempt.saturating_sub(1));
         let drawn = (clock.random() & 0xffff) as f64 / f64::from(0xffff);
         full.mul_f64(0.5 + drawn / 2.0)
     }
 
-    /// Time for an attempt that moves so many bytes.
+    /// Returns the timeout of an attempt that transfers `bytes`.
     pub(crate) fn timeout_for(&self, bytes: u64) -> Duration {
         self.attempt_timeout + Duration::from_secs(bytes >> 20)
     }
 }
 
-/// Runs one attempt against the clock.
+/// Runs one attempt with a timeout.
 pub(crate) async fn with_timeout<T>(
     clock: &SharedClock,
     timeout: Duration,
@@ -73,7 +73,7 @@ pub(crate) async fn with_timeout<T>(
     }
 }
 
-/// Can the same request succeed a moment later?
+/// Whether the same request can succeed if it is retried.
 pub(crate) fn is_transient(error: &StorageError) -> bool {
     match error {
         StorageError::TimedOut { .. } => true,

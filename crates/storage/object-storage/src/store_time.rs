@@ -1,6 +1,6 @@
-//! The age of objects, in a way that a wrong wall clock cannot exaggerate.
+//! Measures the age of objects so that a wrong wall clock cannot overstate it.
 //!
-//! Logs and catalogs rely on names that stay taken for a stated time. A process whose clock is ahead would free them too early.
+//! Logs and catalogs rely on names that stay taken for a stated time. A process whose clock is ahead would delete them too early.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -13,24 +13,24 @@ use crate::ObjectEntry;
 #[derive(Debug)]
 pub struct StoreTime {
     clock: SharedClock,
-    /// What the store's clock showed at least, when the monotonic one showed 0.
+    /// A lower bound of the store's time at the moment when the monotonic clock was 0.
     origin_ms: AtomicI64,
 }
 
 impl StoreTime {
-    /// Without a listing, no object is old.
+    /// Until the first listing is observed, no object counts as old.
     pub fn new(clock: SharedClock) -> Self {
         Self { clock, origin_ms: AtomicI64::new(i64::MIN) }
     }
 
-    /// Learns from a listing that has just been answered.
+    /// Raises the lower bound with a listing that has just returned.
     pub fn observe(&self, entries: &[ObjectEntry]) {
         if let Some(newest_ms) = entries.iter().map(|entry| entry.last_modified_ms).max() {
             self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
         }
     }
 
-    /// Has the object existed for this long, by the store's clock and by the wall clock?
+    /// Whether the object is at least `age` old, according to both the store's clock and the wall clock.
     pub fn is_older(&self, entry: &ObjectEntry, age: Duration) -> bool {
         let store_ms = self.origin_ms.load(Ordering::Relaxed).saturating_add(millis(self.clock.monotonic()));
         let now_ms = store_ms.min(self.clock.unix_nanos() / 1_000_000);

@@ -1,4 +1,4 @@
-//! What every store must do: one suite, run on each backend.
+//! The conformance suite that every backend must pass.
 
 mod overwriting;
 
@@ -9,7 +9,7 @@ pub use overwriting::Overwriting;
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// Runs all of it on an empty bucket. Panics at the first difference.
+/// Runs the whole suite on an empty bucket. Panics at the first failure.
 pub async fn run(bucket: &Bucket) {
     reads_what_was_written(bucket).await;
     creates_once(bucket).await;
@@ -84,7 +84,7 @@ async fn takes_large_objects(bucket: &Bucket) {
     assert_eq!(bucket.get_ranges("big/1", std::slice::from_ref(&(1..20_000_001))).await.unwrap()[0].len(), 20_000_000);
 }
 
-/// What is uploaded in parts is seen whole or not at all.
+/// A multipart upload becomes visible atomically.
 async fn takes_parts(bucket: &Bucket) {
     let part = |byte: u8, bytes: usize| Bytes::from(vec![byte; bytes]);
     bucket.put("parts/1", part(0, 3)).await.unwrap();

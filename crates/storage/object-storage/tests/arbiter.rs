@@ -1,4 +1,4 @@
-//! Put-if-absent over stores that overwrite: the suite that every store passes, a crash or a sleep at every step, races on a real store.
+//! Tests put-if-absent on stores that overwrite: the conformance suite, a crash or suspension at every step, and races on a real store.
 #![allow(missing_docs)]
 
 use std::collections::BTreeMap;
@@ -25,12 +25,12 @@ use parking_lot::Mutex;
 
 const NAME: &str = "log/a/1";
 
-/// Bindings in memory.
+/// An in-memory arbiter.
 #[derive(Debug, Default)]
-struct Names(Mutex<BTreeMap<String, String>>);
+struct MemoryArbiter(Mutex<BTreeMap<String, String>>);
 
 #[async_trait]
-impl Arbiter for Names {
+impl Arbiter for MemoryArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
         Ok(self.0.lock().entry(name.to_owned()).or_insert_with(|| holder.to_owned()).clone())
     }
@@ -48,36 +48,36 @@ impl Arbiter for Names {
     }
 }
 
-/// What happens to one process at its n-th question to the arbiter or request to the store.
+/// Where a process stalls: at its n-th call to the arbiter, or its n-th request to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
-    /// It is never heard of again, and nothing was done.
+enum Stall {
+    /// Before its n-th request to the store takes effect.
     Store(usize),
-    /// The same at the arbiter.
+    /// Before its n-th call to the arbiter takes effect.
     Before(usize),
-    /// The arbiter did it, then it is never heard of again.
+    /// After its n-th call to the arbiter has taken effect.
     After(usize),
-    /// Nothing.
+    /// The process does not stall.
     None,
 }
 
 #[derive(Debug)]
-struct Troubled {
-    names: Arc<Names>,
-    trouble: Trouble,
-    asked: AtomicUsize,
-    /// How long the trouble lasts.
+struct StallingArbiter {
+    names: Arc<MemoryArbiter>,
+    stall: Stall,
+    calls: AtomicUsize,
+    /// How long the process stalls. A very long stall simulates a crash.
     pause: Duration,
 }
 
-impl Troubled {
+impl StallingArbiter {
     async fn around<T>(&self, work: impl Future<Output = T>) -> T {
-        let asked = self.asked.fetch_add(1, Ordering::Relaxed) + 1;
-        if self.trouble == Trouble::Before(asked) {
+        let calls = self.calls.fetch_add(1, Ordering::Relaxed) + 1;
+        if self.stall == Stall::Before(calls) {
             tokio::time::sleep(self.pause).await;
         }
         let done = work.await;
-        if self.trouble == Trouble::After(asked) {
+        if self.stall == Stall::After(calls) {
             tokio::time::sleep(self.pause).await;
         }
         done
@@ -85,7 +85,7 @@ impl Troubled {
 }
 
 #[async_trait]
-impl Arbiter for Troubled {
+impl Arbiter for StallingArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
         self.around(self.names.bind(name, holder)).await
     }
@@ -99,44 +99,44 @@ impl Arbiter for Troubled {
     }
 }
 
-/// One store and one arbiter, and processes over them.
+/// One store and one arbiter, shared by simulated processes.
 #[derive(Default)]
 struct World {
     store: Arc<Overwriting>,
-    names: Arc<Names>,
+    names: Arc<MemoryArbiter>,
 }
 
 impl World {
-    fn process(&self, trouble: Trouble, pause: Duration) -> Bucket {
+    fn process(&self, stall: Stall, pause: Duration) -> Bucket {
         let faults = Faults::default();
         let store = Arc::clone(&self.store) as Arc<dyn object_store::ObjectStore>;
-        let store: Arc<dyn object_store::ObjectStore> = match trouble {
-            Trouble::Store(nth) => {
+        let store: Arc<dyn object_store::ObjectStore> = match stall {
+            Stall::Store(nth) => {
                 let rule = format!("any * delay:{}s nth:{nth}", pause.as_secs());
                 Arc::new(FaultyStore::new(store, Faults::parse(&rule, 0).unwrap()))
             }
             _ => Arc::new(FaultyStore::new(store, faults)),
         };
         let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1_000_000), ..RetryPolicy::once() };
-        let names = Troubled { names: Arc::clone(&self.names), trouble, asked: AtomicUsize::new(0), pause };
+        let names = StallingArbiter { names: Arc::clone(&self.names), stall, calls: AtomicUsize::new(0), pause };
         Bucket::from_store(store, policy, BucketDeps::default()).with_arbiter(Arc::new(names))
     }
 
-    /// The outcome, or `None` if the process died on the way.
-    async fn create(&self, trouble: Trouble, bytes: &'static str) -> Option<PutOutcome> {
-        let bucket = self.process(trouble, Duration::from_secs(10_000));
+    /// Returns the outcome of a put-if-absent, or `None` if the process crashed during it.
+    async fn create(&self, stall: Stall, bytes: &'static str) -> Option<PutOutcome> {
+        let bucket = self.process(stall, Duration::from_secs(10_000));
         let put = bucket.put_if_absent(NAME, Bytes::from_static(bytes.as_bytes()));
         tokio::time::timeout(Duration::from_secs(100), put).await.ok().map(Result::unwrap)
     }
 
     async fn read(&self) -> Bytes {
-        self.process(Trouble::None, Duration::ZERO).get(NAME).await.unwrap()
+        self.process(Stall::None, Duration::ZERO).get(NAME).await.unwrap()
     }
 
-    /// What is left when all rubbish is swept: one object and no name.
+    /// Checks that a sweep leaves only the one object, and no bindings.
     async fn expect_clean(&self, context: &impl Debug) {
-        let bucket = self.process(Trouble::None, Duration::ZERO);
-        // Times of objects are in milliseconds of the machine's clock: all are older then.
+        let bucket = self.process(Stall::None, Duration::ZERO);
+        // Object timestamps are in milliseconds of the system clock. After this pause, all objects are older than now.
         std::thread::sleep(Duration::from_millis(2));
         bucket.sweep_arbiter(Duration::ZERO).await.unwrap();
         let left: Vec<String> = bucket.list("").await.unwrap().into_iter().map(|entry| entry.key).collect();
@@ -145,9 +145,9 @@ impl World {
     }
 }
 
-/// Every step at which a process can die; far more than there are.
-fn troubles() -> Vec<Trouble> {
-    (1..=7).flat_map(|n| [Trouble::Store(n), Trouble::Before(n), Trouble::After(n)]).collect()
+/// Returns every step at which a process can crash. The list has far more steps than a put really takes.
+fn stalls() -> Vec<Stall> {
+    (1..=7).flat_map(|n| [Stall::Store(n), Stall::Before(n), Stall::After(n)]).collect()
 }
 
 fn won(outcome: Option<PutOutcome>) -> bool {
@@ -159,14 +159,14 @@ async fn memory_passes_the_suite_by_an_arbiter_and_is_refused_without() {
     let store = Arc::new(Overwriting::default());
     let bucket = Bucket::from_store(store, RetryPolicy::once(), BucketDeps::default());
     assert!(bucket.probe_put_if_absent().await.unwrap_err().to_string().contains("set log.arbiter: etcd"));
-    suite::run(&bucket.with_arbiter(Arc::new(Names::default()))).await;
+    suite::run(&bucket.with_arbiter(Arc::new(MemoryArbiter::default()))).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn two_that_die_anywhere_leave_one_object_that_stays() {
     let mut died = [0, 0];
-    for first in troubles() {
-        for second in troubles() {
+    for first in stalls() {
+        for second in stalls() {
             let (world, context) = (World::default(), (first, second));
             let one = world.create(first, "one").await;
             let two = world.create(second, "two").await;
@@ -174,7 +174,7 @@ async fn two_that_die_anywhere_leave_one_object_that_stays() {
                 (None, None) => None,
                 _ => Some(world.read().await),
             };
-            let three = world.create(Trouble::None, "three").await;
+            let three = world.create(Stall::None, "three").await;
             let found = world.read().await;
             assert!(three.is_some(), "{context:?}");
             assert!(early.is_none_or(|early| early == found), "{context:?}: what was told once stays");
@@ -185,27 +185,27 @@ async fn two_that_die_anywhere_leave_one_object_that_stays() {
             died = [died[0] + usize::from(one.is_none()), died[1] + usize::from(two.is_none())];
         }
     }
-    // So that a change of the steps does not turn this test into one of nothing.
+    // Ensure that crashes really happened, so that a change of the protocol cannot make this test vacuous.
     assert!(died.iter().all(|died| *died >= 100), "{died:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn who_sleeps_at_any_step_and_wakes_when_all_is_done_harms_nothing() {
-    for trouble in troubles() {
+    for stall in stalls() {
         let world = World::default();
-        let sleeper = world.process(trouble, Duration::from_secs(50));
+        let sleeper = world.process(stall, Duration::from_secs(50));
         let slow = async { sleeper.put_if_absent(NAME, Bytes::from_static(b"slow")).await.unwrap() };
         let quick = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
-            let outcome = world.create(Trouble::None, "quick").await;
+            let outcome = world.create(Stall::None, "quick").await;
             (outcome, world.read().await)
         };
         let (slow, (quick, found)) = tokio::join!(slow, quick);
-        assert_eq!(world.read().await, found, "{trouble:?}: it changed when the sleeper woke");
-        assert!(!(won(Some(slow)) && won(quick)), "{trouble:?}");
-        assert!(!won(Some(slow)) || found == "slow", "{trouble:?}");
-        assert!(!won(quick) || found == "quick", "{trouble:?}");
-        world.expect_clean(&trouble).await;
+        assert_eq!(world.read().await, found, "{stall:?}: it changed when the sleeper woke");
+        assert!(!(won(Some(slow)) && won(quick)), "{stall:?}");
+        assert!(!won(Some(slow)) || found == "slow", "{stall:?}");
+        assert!(!won(quick) || found == "quick", "{stall:?}");
+        world.expect_clean(&stall).await;
     }
 }
 
@@ -213,17 +213,17 @@ async fn who_sleeps_at_any_step_and_wakes_when_all_is_done_harms_nothing() {
 async fn a_name_bound_to_bytes_that_are_gone_is_free() {
     let world = World::default();
     world.names.bind(NAME, "arbiter/gone").await.unwrap();
-    assert_eq!(world.create(Trouble::None, "new").await, Some(PutOutcome::Created));
+    assert_eq!(world.create(Stall::None, "new").await, Some(PutOutcome::Created));
     assert_eq!(world.read().await, "new");
     world.expect_clean(&"gone").await;
 }
 
-/// As the server has it.
+/// The etcd arbiter, as the server uses it.
 #[derive(Debug)]
-struct Etcds(EtcdNames);
+struct EtcdArbiter(EtcdNames);
 
 #[async_trait]
-impl Arbiter for Etcds {
+impl Arbiter for EtcdArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
         Ok(self.0.bind(name, holder).await?)
     }
@@ -240,7 +240,7 @@ impl Arbiter for Etcds {
 fn names(etcd: &Etcd) -> Arc<dyn Arbiter> {
     let etcd = EtcdConfig { endpoints: vec![etcd.endpoint()], ..EtcdConfig::default() };
     let config = RingConfig { etcd, ..RingConfig::default() };
-    Arc::new(Etcds(EtcdNames::new(&config, SystemClock::shared()).unwrap()))
+    Arc::new(EtcdArbiter(EtcdNames::new(&config, SystemClock::shared()).unwrap()))
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {
@@ -267,7 +267,7 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
     assert!(refused.contains("more than one won") && refused.contains("set log.arbiter: etcd"), "{refused}");
     suite::run(&bucket(proxy.endpoint(), "deep").with_arbiter(names(&etcd))).await;
 
-    // Clients of their own, as processes are.
+    // Use separate clients, as separate processes would.
     let processes: Vec<Bucket> = (0..6).map(|_| bucket(proxy.endpoint(), "race").with_arbiter(names(&etcd))).collect();
     for round in 0..10 {
         let name = format!("{round}");

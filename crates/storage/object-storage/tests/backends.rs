@@ -1,4 +1,4 @@
-//! Every backend that runs on this machine passes the suite; a store with faults behaves as the bucket promises.
+//! Runs the conformance suite on the local backends, and tests the bucket's guarantees under injected faults.
 #![allow(missing_docs)]
 
 use std::sync::Arc;

@@ -33,7 +33,7 @@ async fn passes_the_suite() {
 async fn one_of_many_creates_wins() {
     let folder = tempfile::tempdir().unwrap();
     let Some(server) = S3Server::start("s3 one_of_many_creates_wins", folder.path()).unwrap() else { return };
-    // Clients of their own, as processes are.
+    // Use separate clients, as separate processes would.
     let buckets: Vec<Bucket> = (0..8).map(|_| bucket(&server, "race")).collect();
     for round in 0..20 {
         let name = format!("{round}");
@@ -45,7 +45,7 @@ async fn one_of_many_creates_wins() {
         let outcomes = join_all(creates).await;
         let winners: Vec<u8> = (0..8).filter(|at| outcomes[usize::from(*at)] == PutOutcome::Created).collect();
         let stored = buckets[0].get(&name).await.unwrap();
-        // None may know of its success (an answer was lost, or the store answered the race with a conflict), two never.
+        // There may be no winner, if a response was lost or the store reported a conflict. There must never be two.
         assert!(
             winners.is_empty() || winners == [stored[0]],
             "round {round}: {winners:?} won, {} is stored",

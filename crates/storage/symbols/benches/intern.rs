@@ -1,4 +1,4 @@
-//! What does it cost to intern a profile whose stacks are known, and one whose stacks are new?
+//! Benchmarks interning a profile whose stacks are known, and one whose stacks are new.
 
 use std::hint::black_box;
 
@@ -9,7 +9,7 @@ use flamelake_testkit::FrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// So many stacks, about 20 frames each, of 600 functions.
+/// Builds a profile frame with this number of stacks, about 20 calls deep, from 600 functions.
 fn frame(stacks: usize) -> Frame {
     let mut random = StdRng::seed_from_u64(1);
     let mut builder = FrameBuilder::cpu("bench").group(&[]);
@@ -40,7 +40,7 @@ fn intern(criterion: &mut Criterion) {
     criterion.bench_function("intern/snapshot", |bencher| bencher.iter(|| black_box(table.snapshot())));
 }
 
-/// New stacks at n and 2n.
+/// Checks that interning scales linearly, with `n` and `2n` new stacks.
 fn growth(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("growth-intern");
     for (size, stacks) in [("n", 4_000), ("2n", 8_000)] {

@@ -1,16 +1,16 @@
-//! Growing arrays in shared chunks: a clone costs one reference count a chunk and never changes, whatever is appended later.
+//! Append-only arrays in shared chunks. A clone costs one reference count per chunk, and does not see later appends.
 //!
-//! Only the last chunk is ever written. If a clone shares it, the writer copies it first (at most one chunk), so that neither waits
-//! for the other. Nothing is removed or overwritten.
+//! Only the last chunk is ever written. If a clone shares it, the writer copies that one chunk first, so readers and the writer never wait
+//! for each other. Items are never removed or overwritten.
 
 use std::sync::Arc;
 
-/// Items of one chunk; a power of two, so that indexing is a shift and a mask.
+/// Items per chunk. It is a power of two, so that indexing is a shift and a mask.
 const CHUNK_ITEMS: usize = 4096;
-/// Texts are packed into chunks of this size; a longer text has a chunk of its own.
+/// Strings are packed into chunks of this size. A longer string gets a chunk of its own.
 const CHUNK_TEXT_BYTES: usize = 32 * 1024;
 
-/// Items by dense index.
+/// An append-only vector that is cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct AppendVec<T> {
     chunks: Vec<Arc<Vec<T>>>,
@@ -32,16 +32,16 @@ impl<T: Copy> AppendVec<T> {
         &self.chunks[at as usize / CHUNK_ITEMS][at as usize % CHUNK_ITEMS]
     }
 
-    /// Appends and tells the index.
+    /// Appends an item and returns its index.
     ///
     /// # Panics
-    /// At 2³² items: a head is cut by its bytes long before.
+    /// Panics at 2³² items. A head reaches its size limit and is flushed long before that.
     pub(crate) fn push(&mut self, item: T) -> u32 {
         let at = u32::try_from(self.len).expect("fewer than 2^32 items: heads are bounded by bytes");
         if self.len.is_multiple_of(CHUNK_ITEMS) {
             self.chunks.push(Arc::default());
         }
-        own_tail(&mut self.chunks, 1, CHUNK_ITEMS).push(item);
+        writable_tail(&mut self.chunks, 1, CHUNK_ITEMS).push(item);
         self.len += 1;
         at
     }
@@ -53,11 +53,11 @@ impl<T: Copy> AppendVec<T> {
     }
 }
 
-/// The last chunk, with room for `more`, shared with nobody.
-fn own_tail<T: Copy>(chunks: &mut [Arc<Vec<T>>], more: usize, items_max: usize) -> &mut Vec<T> {
+/// Returns the last chunk for writing. If it is shared, it is first copied, with capacity for `more` items.
+fn writable_tail<T: Copy>(chunks: &mut [Arc<Vec<T>>], more: usize, items_max: usize) -> &mut Vec<T> {
     let tail = chunks.last_mut().expect("the caller has pushed a chunk");
     if Arc::get_mut(tail).is_none() {
-        // A plain clone would have no spare capacity and be moved again by the first push.
+        // A plain clone would have no spare capacity, so the first push would reallocate it again.
         let capacity = (tail.len() * 2).clamp(16, items_max).max(tail.len() + more);
         let mut copy = Vec::with_capacity(capacity);
         copy.extend_from_slice(tail);
@@ -66,7 +66,7 @@ fn own_tail<T: Copy>(chunks: &mut [Arc<Vec<T>>], more: usize, items_max: usize) 
     Arc::get_mut(tail).expect("copied above if shared")
 }
 
-/// Where a slice lies in [`AppendSlices`] or a text in [`AppendText`].
+/// The position of a slice in [`AppendSlices`], or of a string in [`AppendText`].
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Span {
     chunk: u32,
@@ -74,11 +74,11 @@ pub(crate) struct Span {
     len: u32,
 }
 
-/// Short slices, each contiguous.
+/// Append-only storage for short slices, each of which stays contiguous.
 #[derive(Clone, Debug)]
 pub(crate) struct AppendSlices<T> {
     chunks: Vec<Arc<Vec<T>>>,
-    /// Items of all chunks but the last.
+    /// Total capacity, in items, of all chunks but the last.
     sealed: usize,
 }
 
@@ -106,7 +106,7 @@ impl<T: Copy> AppendSlices<T> {
             self.chunks.push(Arc::default());
         }
         let chunk = (self.chunks.len() - 1) as u32;
-        let tail = own_tail(&mut self.chunks, items.len(), CHUNK_ITEMS);
+        let tail = writable_tail(&mut self.chunks, items.len(), CHUNK_ITEMS);
         let start = tail.len() as u32;
         tail.extend_from_slice(items);
         Span { chunk, start, len: items.len() as u32 }
@@ -118,11 +118,11 @@ impl<T: Copy> AppendSlices<T> {
     }
 }
 
-/// Texts back to back.
+/// Append-only storage for strings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AppendText {
     chunks: Vec<Arc<String>>,
-    /// Bytes of all chunks but the last.
+    /// Total capacity, in bytes, of all chunks but the last.
     sealed: usize,
 }
 
@@ -144,13 +144,13 @@ impl AppendText {
             self.chunks.push(Arc::default());
         }
         let chunk = (self.chunks.len() - 1) as u32;
-        let tail = self.own_tail(text.len());
+        let tail = self.writable_tail(text.len());
         let start = tail.len() as u32;
         tail.push_str(text);
         Span { chunk, start, len: text.len() as u32 }
     }
 
-    fn own_tail(&mut self, more: usize) -> &mut String {
+    fn writable_tail(&mut self, more: usize) -> &mut String {
         let tail = self.chunks.last_mut().expect("the caller has pushed a chunk");
         if Arc::get_mut(tail).is_none() {
             let capacity = (tail.len() * 2).min(CHUNK_TEXT_BYTES).max(tail.len() + more);

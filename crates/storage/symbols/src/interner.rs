@@ -1,4 +1,4 @@
-//! A set of dense ids, looked up by what the ids stand for; the items themselves lie elsewhere.
+//! A hash index from the content of items to their ids. The items themselves are stored elsewhere.
 
 use std::fmt;
 use std::hash::BuildHasher;
@@ -6,14 +6,14 @@ use std::hash::BuildHasher;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
-/// Ids by content. The seed is random: ids follow the order of first sight, never the hash.
+/// Finds ids by content. The hash seed is random, which is safe because ids are assigned in order of insertion.
 #[derive(Default)]
 pub(crate) struct Interner {
     ids: HashTable<Entry>,
     hasher: RandomState,
 }
 
-/// The hash is kept so that a growing table need not look at the items.
+/// Stores the hash with the id, so that the table can grow without reading the items.
 #[derive(Clone, Copy)]
 struct Entry {
     hash: u32,
@@ -25,7 +25,7 @@ impl Interner {
         self.hasher.hash_one(key)
     }
 
-    /// The id of an item whose key hashes to `hash` and for which `is_same(id)`.
+    /// Returns the id of the item whose key has this hash and for which `is_same(id)` is true.
     pub(crate) fn find(&self, hash: u64, mut is_same: impl FnMut(u32) -> bool) -> Option<u32> {
         let short = (hash >> 32) as u32;
         self.ids.find(spread(short), |entry| entry.hash == short && is_same(entry.id)).map(|entry| entry.id)
@@ -42,7 +42,7 @@ impl Interner {
     }
 }
 
-/// 32 bits to 64: the table takes its position from the low bits and its tag from the high ones.
+/// Spreads 32 bits over 64, because the table takes the position from the low bits and the tag from the high bits.
 fn spread(short: u32) -> u64 {
     u64::from(short).wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }

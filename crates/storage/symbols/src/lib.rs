@@ -1,7 +1,7 @@
-//! Symbols of one partition (tenant, service): interned strings, functions, locations, and the two stack trees.
+//! The symbols of one partition (a tenant's service): interned strings, functions, locations, and the two stack trees.
 //!
-//! A stack is a node of the location tree (a leaf id names the whole stack); every such node points to its node in the tree of
-//! function names, which is what flame graphs are made of. Pure data structures: no I/O, no async, no file format.
+//! A stack is a node of the location tree, so the id of its leaf identifies the whole stack. Each such node points to a node in the tree of
+//! function names, from which flame graphs are built. The crate has only data structures: no I/O, no async, and no file format.
 
 mod source;
 mod table;

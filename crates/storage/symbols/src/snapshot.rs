@@ -1,11 +1,11 @@
-//! The rows of a symbol table, shared between the table that grows and its views that do not.
+//! The rows of a symbol table, which the growing table shares with its immutable snapshots.
 
 use std::sync::Arc;
 
 use crate::append::{AppendSlices, AppendText, AppendVec, Span};
 use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource};
 
-/// A function; texts are string ids.
+/// A function. Its strings are stored as string ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FunctionRow {
     pub(crate) name: u32,
@@ -14,7 +14,7 @@ pub(crate) struct FunctionRow {
     pub(crate) start_line: i64,
 }
 
-/// A mapping; texts are string ids.
+/// A mapping. Its strings are stored as string ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct MappingRow {
     pub(crate) memory_start: u64,
@@ -49,7 +49,7 @@ pub(crate) struct FunctionNode {
     pub(crate) name: u32,
 }
 
-/// All rows. A clone shares the chunks.
+/// All rows of a table. A clone shares their chunks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rows {
     pub(crate) text: AppendText,
@@ -79,7 +79,7 @@ impl Rows {
     }
 }
 
-/// An immutable view of a [`crate::SymbolTable`]; clones share it. Name ids are string ids, so that not every name belongs to a function.
+/// An immutable view of a [`crate::SymbolTable`], shared by its clones. Name ids are string ids, so not every name belongs to a function.
 #[derive(Clone, Debug)]
 pub struct SymbolSnapshot {
     rows: Arc<Rows>,

@@ -1,6 +1,6 @@
-//! What the query engine and the block writer need of symbols, whether they lie in a head or in a block.
+//! The view of symbols that the query engine and the block writer use, whether the symbols are in a head or in a block.
 
-/// A function's texts.
+/// A function, with its strings resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionView<'a> {
     /// Human-readable name.
@@ -9,7 +9,7 @@ pub struct FunctionView<'a> {
     pub system_name: &'a str,
     /// Source file.
     pub filename: &'a str,
-    /// First line.
+    /// The function's first line in the source file.
     pub start_line: i64,
 }
 
@@ -22,20 +22,20 @@ pub struct LineView {
     pub line: i64,
 }
 
-/// A place in a program.
+/// A position in a program's code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocationView<'a> {
     /// Mapping id in the same source.
     pub mapping: u32,
     /// Address; 0 for symbolised locations.
     pub address: u64,
-    /// Several places folded into one.
+    /// pprof's `is_folded`: several symbols share this address, for example after identical code folding.
     pub is_folded: bool,
-    /// Innermost inlined function first.
+    /// The frames at this location, with the innermost inlined function first.
     pub lines: &'a [LineView],
 }
 
-/// A binary. Fields as in pprof.
+/// A binary that is mapped into memory. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
 pub struct MappingView<'a> {
@@ -50,43 +50,47 @@ pub struct MappingView<'a> {
     pub has_inline_frames: bool,
 }
 
-/// How much of the symbols is needed.
+/// Which symbols a reader needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SymbolDetail {
-    /// The function tree and names: flame graphs.
+    /// The function tree and its names, which are enough for flame graphs.
     Functions,
-    /// Locations, functions and mappings too: pprof. On less detail, `location`, `function` and `mapping` of the source panic.
+    /// Also locations, functions and mappings, as pprof needs them. Without this level, a source's `location`, `function` and `mapping`
+    /// panic.
     Locations,
 }
 
-/// Read access to a partition's symbols. Ids are dense from 0.
+/// Read access to a partition's symbols. Ids are consecutive from 0.
 ///
-/// Invariants: node 0 of both trees is the root (the empty stack) and its own parent; every other node has a parent with a smaller id,
-/// so one pass from the highest id down propagates values. A location without lines has a function node named by its address, unless a caller
-/// of functions above which no other function is.
+/// Invariants:
+///
+/// - Node 0 of both trees is the root, which is the empty stack and its own parent.
+/// - Every other node has a parent with a smaller id, so one pass from the highest id downwards can add values up to the root.
+/// - A location without lines gets a function node that is named after its address. Such locations are left out above the outermost
+///   location that has lines.
 pub trait SymbolSource: Send + Sync {
     /// Number of location-tree nodes, root included.
     fn stack_count(&self) -> u32;
     /// Parent (caller side) of a location-tree node.
     fn stack_parent(&self, stack: u32) -> u32;
-    /// Location of a node other than the root.
+    /// Returns the location of a node other than the root.
     fn stack_location(&self, stack: u32) -> u32;
-    /// Node of the function tree that a stack ends in.
+    /// Returns the node of the function tree in which a stack ends.
     fn function_node(&self, stack: u32) -> u32;
     /// Number of function-tree nodes, root included.
     fn function_node_count(&self) -> u32;
     /// Parent of a function-tree node.
     fn function_node_parent(&self, node: u32) -> u32;
-    /// Name id of a function-tree node other than the root. Equal ids mean equal names; different ids may not share a name.
+    /// Returns the name id of a function-tree node other than the root. Two ids are equal exactly if their names are equal.
     fn function_node_name(&self, node: u32) -> u32;
     /// Number of name ids.
     fn name_count(&self) -> u32;
-    /// The text of a name id.
+    /// Returns the text of a name id.
     fn name(&self, name: u32) -> &str;
-    /// A location.
+    /// Looks up a location. Requires [`SymbolDetail::Locations`].
     fn location(&self, location: u32) -> LocationView<'_>;
-    /// A function.
+    /// Looks up a function. Requires [`SymbolDetail::Locations`].
     fn function(&self, function: u32) -> FunctionView<'_>;
-    /// A mapping.
+    /// Looks up a mapping. Requires [`SymbolDetail::Locations`].
     fn mapping(&self, mapping: u32) -> MappingView<'_>;
 }

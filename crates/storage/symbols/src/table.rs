@@ -1,6 +1,7 @@
-//! The growing table of a head partition.
+//! The growing symbol table of a partition in the head.
 //!
-//! A location or stack that was seen before is found by its fingerprint. Only a new location interns its texts, and only a new stack walks the tree.
+//! A known location or stack is found by its fingerprint. Only a new location has its strings interned, and only a new stack walks the
+//! tree.
 
 mod absorb;
 mod fingerprint;
@@ -8,21 +9,21 @@ mod fingerprint;
 use flamelake_pprof::frame::{Frame, Line, Mapping};
 use flamelake_pprof::unnamed_frame;
 
-use self::fingerprint::{Fingerprint, Seen};
+use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
 use crate::{LineView, SymbolSnapshot};
 
 /// The empty stack, in both trees.
 const ROOT: u32 = 0;
-/// Binaries of one partition that can be named afterwards.
+/// Maximum number of build ids that a partition records for later symbolisation.
 pub const NATIVE_BUILD_IDS_MAX: usize = 1024;
-/// Stacks whose locations fit into the processor's first cache together.
+/// Stacks per batch, chosen so that their locations fit in the L1 cache.
 const BATCH_STACKS: usize = 64;
-/// Not translated yet.
+/// Marks an id that has not been translated yet.
 const UNKNOWN: u32 = u32::MAX;
 
-/// Append-only symbols of one partition. Ids are dense from 0 in order of first sight and never change.
+/// The append-only symbols of one partition. Ids are consecutive from 0, in order of insertion, and never change.
 #[derive(Debug)]
 pub struct SymbolTable {
     rows: Rows,
@@ -30,7 +31,7 @@ pub struct SymbolTable {
     scratch: Scratch,
 }
 
-/// Ids by content.
+/// The indexes that find ids by content.
 #[derive(Debug, Default)]
 struct Index {
     strings: Interner,
@@ -43,12 +44,13 @@ struct Index {
     function_nodes: Interner,
     /// String ids of the build ids of locations without lines.
     native_build_ids: Vec<u32>,
-    /// Locations and whole stacks that came in frames.
-    seen_locations: Seen,
-    seen_stacks: Seen,
+    /// The fingerprints of the locations, and of the whole stacks, that arrived in profile frames.
+    location_fingerprints: FingerprintIndex,
+    stack_fingerprints: FingerprintIndex,
 }
 
-/// Ids of the frame at hand to ids of the table, [`UNKNOWN`] until needed. Kept between frames for their memory only.
+/// Maps the ids of the current frame to ids of the table, with [`UNKNOWN`] until an id is needed. It outlives a frame only to reuse its
+/// allocations.
 #[derive(Debug, Default)]
 struct Scratch {
     strings: Vec<u32>,
@@ -65,7 +67,7 @@ impl Default for SymbolTable {
 }
 
 impl SymbolTable {
-    /// A table that knows only the empty stack (node 0 of both trees).
+    /// Creates a table that has only the empty stack, which is node 0 of both trees.
     pub fn new() -> Self {
         let mut rows = Rows::default();
         rows.stacks.push(StackNode { parent: ROOT, location: 0, function_node: ROOT });
@@ -73,8 +75,8 @@ impl SymbolTable {
         Self { rows, index: Index::default(), scratch: Scratch::default() }
     }
 
-    /// Interns everything that the frame holds; `out[i]` becomes the id of the frame's stack `i`.
-    /// Costs O(frames of its stacks) plus O(what is new), whatever the table holds.
+    /// Interns all symbols of a frame, and sets `out[i]` to the id of the frame's stack `i`. The cost is linear in the total depth of its
+    /// stacks plus its new symbols, regardless of the table's size.
     pub fn intern(&mut self, frame: &Frame, out: &mut Vec<u32>) {
         self.scratch.start(frame);
         self.intern_locations(frame);
@@ -83,22 +85,23 @@ impl SymbolTable {
         self.intern_stacks(frame, out);
     }
 
-    /// A view of the table as it is now: cheap (shares chunks), never changes, holds up no writer.
+    /// Returns an immutable view of the current table. This is cheap because chunks are shared, and the view never blocks the writer.
     pub fn snapshot(&self) -> SymbolSnapshot {
         SymbolSnapshot::new(self.rows.clone())
     }
 
-    /// Location-tree nodes, for the growth guard.
+    /// Returns the number of location-tree nodes. The ingester uses it to limit the table's growth.
     pub fn stack_count(&self) -> u32 {
         self.rows.stacks.len()
     }
 
-    /// Build ids (as the mappings have them) of binaries with locations that have no lines; not more than [`NATIVE_BUILD_IDS_MAX`].
+    /// Returns the build ids of the binaries that have locations without lines, spelled as in the mappings. There are at most
+    /// [`NATIVE_BUILD_IDS_MAX`].
     pub fn native_build_ids(&self) -> impl Iterator<Item = &str> {
         self.index.native_build_ids.iter().map(|id| self.rows.string(*id))
     }
 
-    /// Memory held, the part that snapshots share included.
+    /// Returns the table's memory, including the part that it shares with snapshots.
     pub fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.rows.memory_bytes() + self.index.memory_bytes() + self.scratch.memory_bytes()
     }
@@ -109,18 +112,19 @@ impl SymbolTable {
             scratch.mapping(frame, location.mapping, rows, index);
         }
         for (location, print) in frame.locations.iter().zip(fingerprint::of_locations(frame, &scratch.mappings)) {
-            let id = index.seen_locations.get(print).unwrap_or_else(|| {
+            let id = index.location_fingerprints.get(print).unwrap_or_else(|| {
                 let mapping = scratch.mappings[location.mapping as usize];
                 scratch.lines(frame, frame.location_lines(location), rows, index);
                 let id = index.location(rows, mapping, location.address, location.is_folded, &scratch.lines);
-                index.seen_locations.insert(print, id);
+                index.location_fingerprints.insert(print, id);
                 id
             });
             scratch.locations.push(id);
         }
     }
 
-    /// Translates, hashes and looks up a batch of stacks in three loops, so that no step waits for the result of the one before.
+    /// Translates, hashes and looks up each batch of stacks in three separate loops, so that the CPU does not stall on the result of the
+    /// previous step.
     fn intern_stacks(&mut self, frame: &Frame, out: &mut Vec<u32>) {
         let Self { rows, index, scratch } = self;
         let ids = &scratch.locations[..];
@@ -140,10 +144,10 @@ impl SymbolTable {
                 fingerprint::of(translated[stack].as_flattened())
             }));
             for print in prints.drain(..) {
-                out.push(index.seen_stacks.get(print).unwrap_or_else(|| {
+                out.push(index.stack_fingerprints.get(print).unwrap_or_else(|| {
                     let from_root = frame.stack(out.len() as u32).iter().rev();
                     let id = from_root.fold(ROOT, |node, at| index.stack_child(rows, node, ids[*at as usize]));
-                    index.seen_stacks.insert(print, id);
+                    index.stack_fingerprints.insert(print, id);
                     id
                 }));
             }
@@ -168,8 +172,8 @@ impl Index {
         id
     }
 
-    /// The function-tree node that the functions of a location hang below. Callers without names above the first function are left out:
-    /// the address from which a thread started would part stacks that are the same to people.
+    /// Returns the function-tree node below which a location's functions go. Unnamed callers above the outermost function are left out.
+    /// Otherwise a thread's start address would split stacks that users see as equal.
     fn function_node_above(&self, rows: &Rows, parent: u32, location: u32) -> u32 {
         let has_lines = |location: u32| !rows.lines.get(rows.locations.get(location).lines).is_empty();
         if has_lines(location) {
@@ -184,8 +188,8 @@ impl Index {
         rows.stacks.get(parent).function_node
     }
 
-    /// The function-tree node below `node` by the lines of a location: the outermost function is the last line, and comes first. Without
-    /// lines it is the address.
+    /// Extends the function tree below `node` with the lines of a location, and returns the last node. It starts with the last line, which
+    /// is the outermost function. A location without lines adds one node, named after its address.
     fn function_path(&mut self, rows: &mut Rows, mut node: u32, location: u32) -> u32 {
         let LocationRow { lines: span, mapping, address, .. } = *rows.locations.get(location);
         if rows.lines.get(span).is_empty() {
@@ -202,7 +206,7 @@ impl Index {
 
     fn function_child(&mut self, rows: &mut Rows, parent: u32, name: u32) -> u32 {
         let hash = self.function_nodes.hash(u64::from(parent) << 32 | u64::from(name));
-        // The root is not in the index: it is nobody's child.
+        // The root is not in the index, because it is not a child of any node.
         let same = |id| {
             let node = rows.function_nodes.get(id);
             node.parent == parent && node.name == name
@@ -223,7 +227,7 @@ impl Index {
         };
         self.locations.find(hash, same).unwrap_or_else(|| {
             if lines.is_empty() {
-                note_native(&mut self.native_build_ids, rows, mapping);
+                record_native_build_id(&mut self.native_build_ids, rows, mapping);
             }
             let lines = rows.lines.push(lines);
             let id = rows.locations.push(LocationRow { mapping, is_folded, address, lines });
@@ -264,12 +268,12 @@ impl Index {
         let interners =
             [&self.strings, &self.functions, &self.mappings, &self.locations, &self.stacks, &self.function_nodes];
         interners.iter().map(|interner| interner.memory_bytes()).sum::<usize>()
-            + self.seen_locations.memory_bytes()
-            + self.seen_stacks.memory_bytes()
+            + self.location_fingerprints.memory_bytes()
+            + self.stack_fingerprints.memory_bytes()
     }
 }
 
-fn note_native(known: &mut Vec<u32>, rows: &Rows, mapping: u32) {
+fn record_native_build_id(known: &mut Vec<u32>, rows: &Rows, mapping: u32) {
     let build_id = rows.mappings.get(mapping).build_id;
     if known.len() < NATIVE_BUILD_IDS_MAX && !rows.string(build_id).is_empty() && !known.contains(&build_id) {
         known.push(build_id);

@@ -1,4 +1,4 @@
-//! A damaged frame that still decodes may hold nonsense; interning it must not panic, and gives back the nonsense it was.
+//! A damaged frame that still decodes may hold nonsense. Interning it must not panic, and must preserve its content.
 
 use flamelake_pprof::frame::{Frame, Mapping};
 use flamelake_symbols::{SymbolSource, SymbolTable};
@@ -23,7 +23,7 @@ fn corpus() -> Vec<Vec<u8>> {
     frames.iter().map(encoded).collect()
 }
 
-/// Names from the leaf up, as the frame says and as the function tree says.
+/// Returns a stack's function names from the leaf up, according to the frame. `names_of_tree` does the same from the function tree.
 fn names_of_frame(frame: &Frame, stack: u32) -> Vec<&str> {
     let lines = frame.stack(stack).iter().flat_map(|at| frame.location_lines(&frame.locations[*at as usize]));
     lines.map(|line| frame.strings.get(frame.functions[line.function as usize].name)).collect()
@@ -46,7 +46,7 @@ fn fuzz_intern() {
     fuzz::run("intern", &corpus(), |bytes| {
         let Ok(frame) = Frame::decode(bytes) else { return };
         let mut stacks = Vec::new();
-        // A long run must not be a test of memory.
+        // Reset the table, so that a long run does not exhaust memory.
         if shared.memory_bytes() > 16 << 20 {
             shared = SymbolTable::new();
         }

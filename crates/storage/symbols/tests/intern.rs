@@ -1,11 +1,11 @@
-//! What goes into a table comes out of its snapshots, by names.
+//! Everything that is interned in a table can be read back from its snapshots.
 
 use flamelake_model::ProfileId;
 use flamelake_pprof::frame::{Frame, Function, Line, Location, Mapping, StringTable, ValueType};
 use flamelake_symbols::{SymbolSource, SymbolTable, unnamed_frame};
 use proptest::prelude::*;
 
-/// One location as text: everything that a location is.
+/// Renders all fields of a location as text.
 fn of_frame(frame: &Frame, at: u32) -> String {
     let location = &frame.locations[at as usize];
     let mapping = &frame.mappings[location.mapping as usize];
@@ -47,7 +47,7 @@ fn of_source(source: &dyn SymbolSource, at: u32) -> String {
     text
 }
 
-/// A stack leaf first.
+/// Renders a stack, leaf first.
 fn stack_of_source(source: &dyn SymbolSource, mut stack: u32) -> Vec<String> {
     let mut out = Vec::new();
     while stack != 0 {
@@ -58,7 +58,7 @@ fn stack_of_source(source: &dyn SymbolSource, mut stack: u32) -> Vec<String> {
     out
 }
 
-/// Function names leaf first, by the function tree.
+/// Returns the function names from the function tree, leaf first.
 fn functions_of_source(source: &dyn SymbolSource, stack: u32) -> Vec<String> {
     let mut node = source.function_node(stack);
     let mut out = Vec::new();
@@ -70,7 +70,7 @@ fn functions_of_source(source: &dyn SymbolSource, stack: u32) -> Vec<String> {
     out
 }
 
-/// Locations without lines are called by their address, but for those that call the first function.
+/// Returns the expected function names. A location without lines is named after its address, unless it is above the outermost function.
 fn functions_of_frame(frame: &Frame, stack: u32) -> Vec<String> {
     let locations: Vec<&Location> = frame.stack(stack).iter().map(|at| &frame.locations[*at as usize]).collect();
     let has_lines = |location: &&Location| !frame.location_lines(location).is_empty();
@@ -89,7 +89,7 @@ fn name(frame: &Frame, line: &Line) -> String {
     frame.strings.get(frame.functions[line.function as usize].name).to_owned()
 }
 
-/// Ten texts shared by all frames in different order, so that frames overlap but their ids differ.
+/// Generates frames that share ten strings in different orders, so that their content overlaps but their ids differ.
 fn frames() -> impl Strategy<Value = Frame> {
     let functions = prop::collection::vec((0..9_u32, 0..9_u32, 0..9_u32, 0..3_i64), 1..8);
     let locations = prop::collection::vec(

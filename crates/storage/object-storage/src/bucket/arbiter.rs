@@ -1,15 +1,16 @@
-//! Put-if-absent for a store that overwrites: somebody else, who can decide, says whose bytes a name gets.
+//! Put-if-absent for object stores without conditional creates. An external arbiter decides which writer's bytes a name gets.
 //!
-//! 1. The bytes are put under a name of their own, below `arbiter/`.
-//! 2. The arbiter *binds* the wanted name to that object, unless it is bound already.
-//! 3. Whoever finds a name bound and its object absent copies the bound bytes there, whosever they are. Whoever won a name whose object is there
-//!    has lost: it was bound before, by another who has finished.
-//! 4. Only when the object is there is the name freed, and after it the bytes of step 1 are deleted.
+//! 1. The writer puts its bytes under a unique name below `arbiter/`.
+//! 2. The arbiter *binds* the wanted name to that staged object, unless the name is already bound.
+//! 3. A writer that finds the name bound but its object absent copies the bound bytes there, even if they are another writer's. A writer
+//!    that gets the binding but finds the object present has lost, because an earlier writer has already finished.
+//! 4. Only when the object exists is the name released. After that, the staged object is deleted.
 //!
-//! So all copies to a bound name carry the same bytes, whoever makes them and however late, and a crash between any two steps leaves a state
-//! that the next one who wants the name completes. A copy that comes so late that the name was freed finds its source gone.
-//! What that needs of the arbiter: a binding, once told, stays until it is freed. An arbiter that loses bindings (a wiped etcd) between steps 2
-//! and 4 may let two win; `docs/decisions/0006-arbiter-in-etcd.md` says what follows from it.
+//! All copies to a bound name therefore have the same bytes, no matter which writer makes them or how late. A crash between any two steps
+//! leaves a state that the next writer of that name completes. A copy that starts after the name was released finds its source deleted.
+//!
+//! The arbiter must keep a binding that it has reported until the binding is released. If it loses bindings between steps 2 and 4, as a
+//! wiped etcd does, two writers may win. `docs/decisions/0006-arbiter-in-etcd.md` describes the consequences.
 
 use std::error::Error;
 use std::fmt;
@@ -20,27 +21,27 @@ use bytes::Bytes;
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// Where bytes lie until their name is decided.
+/// The folder for staged objects, whose name has not been decided yet.
 pub(crate) const FOLDER: &str = "arbiter/";
-/// Between looks for the object of a name that another won.
-const PATIENCE_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 640];
-/// A name changes hands once in a row of these only if it is deleted meanwhile.
+/// Pauses between polls for the object of a name that another writer has won.
+const POLL_PAUSES_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 640];
+/// Maximum number of attempts to bind a name. Another attempt is needed only if the name was deleted meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Decides whose a name is. Names and holders are keys of the bucket.
+/// Decides which writer gets a name. Names and holders are both keys in the bucket; a holder is the key of a staged object.
 #[async_trait]
 pub trait Arbiter: fmt::Debug + Send + Sync {
-    /// Binds the name to `holder` unless it is bound, and tells whom it is bound to. An error leaves open whether it was bound.
+    /// Binds the name to `holder` unless it is already bound, and returns its holder. After an error, the name may or may not be bound.
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError>;
 
-    /// Frees the name if it is bound to `holder`.
+    /// Releases the name if it is bound to `holder`.
     async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError>;
 
-    /// Every name that is bound, and to whom.
+    /// Lists every bound name with its holder.
     async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError>;
 }
 
-/// Why an arbiter did not decide.
+/// An error of an arbiter.
 pub type ArbiterError = Box<dyn Error + Send + Sync>;
 
 impl Bucket {
@@ -54,30 +55,31 @@ impl Bucket {
         self.put(&own, bytes).await?;
         for _ in 0..ATTEMPTS_MAX {
             let holder = arbiter.bind(key, &own).await.map_err(|source| undecided(key, source))?;
-            if holder != own && self.appears(key).await? {
-                self.forget(&own).await;
+            if holder != own && self.wait_for_object(key).await? {
+                self.delete_staged(&own).await;
                 return Ok(PutOutcome::AlreadyExists);
             }
             let outcome = self.complete(key, &holder).await?;
             if outcome.is_some() {
-                self.settle(arbiter, key, &holder).await;
+                self.release_and_clean_up(arbiter, key, &holder).await;
                 if holder != own {
-                    self.forget(&own).await;
+                    self.delete_staged(&own).await;
                 }
             }
             match outcome {
                 Some(PutOutcome::Created) if holder == own => return Ok(PutOutcome::Created),
                 Some(_) => return Ok(PutOutcome::AlreadyExists),
-                // The bytes of a finished put, whose name was deleted since: it is free again.
+                // The name was bound to a finished put whose object has been deleted since, so the name is free again.
                 None => arbiter.release(key, &holder).await.map_err(|source| undecided(key, source))?,
             }
         }
         Err(undecided(key, "the name changed hands again and again".into()))
     }
 
-    /// Gives the one who won a name the time to finish, so that it learns of it; who is dead does not.
-    async fn appears(&self, key: &str) -> Result<bool, StorageError> {
-        for pause in PATIENCE_MS {
+    /// Waits for the winner of a name to create its object, so that a live winner learns that it has won. Returns false if the object does
+    /// not appear, for example because the winner has crashed.
+    async fn wait_for_object(&self, key: &str) -> Result<bool, StorageError> {
+        for pause in POLL_PAUSES_MS {
             if self.head(key).await?.is_some() {
                 return Ok(true);
             }
@@ -86,7 +88,7 @@ impl Bucket {
         Ok(false)
     }
 
-    /// Sees to it that the bound name has its object; `None` if the bytes that it is bound to are gone.
+    /// Ensures that the object of a bound name exists. Returns `None` if the staged object has been deleted.
     async fn complete(&self, key: &str, holder: &str) -> Result<Option<PutOutcome>, StorageError> {
         if self.head(key).await?.is_some() {
             return Ok(Some(PutOutcome::AlreadyExists));
@@ -94,7 +96,7 @@ impl Bucket {
         match self.copy(holder, key).await {
             Ok(()) => Ok(Some(PutOutcome::Created)),
             Err(StorageError::NotFound { .. }) => Ok(None),
-            // Not "surely not written": the name is bound, and somebody will complete it.
+            // Callers take `OutOfSpace` to mean "definitely not written". But the name is bound, and another writer may complete it.
             Err(StorageError::OutOfSpace { key }) => {
                 Err(StorageError::Other { operation: "copy", key, source: "no space left".into() })
             }
@@ -102,16 +104,17 @@ impl Bucket {
         }
     }
 
-    /// Cleans up once the object is there. What fails is left to [`sweep_arbiter`](Self::sweep_arbiter).
-    async fn settle(&self, arbiter: &dyn Arbiter, key: &str, holder: &str) {
+    /// Releases the name and deletes the staged object, once the real object exists. Failures are left to
+    /// [`sweep_arbiter`](Self::sweep_arbiter).
+    async fn release_and_clean_up(&self, arbiter: &dyn Arbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
-            Ok(()) => self.forget(holder).await,
+            Ok(()) => self.delete_staged(holder).await,
             Err(error) => tracing::debug!(key, error = &*error as &dyn Error, "a bound name was not freed"),
         }
     }
 
-    async fn forget(&self, holder: &str) {
-        // Nothing else may be deleted, whatever an arbiter holds.
+    async fn delete_staged(&self, holder: &str) {
+        // Delete only staged objects, whatever key the arbiter returned.
         if !holder.starts_with(FOLDER) {
             return;
         }
@@ -120,22 +123,22 @@ impl Bucket {
         }
     }
 
-    /// Frees what crashed processes left: names whose objects are there, and undecided bytes older than `grace`. Tells how many of both.
-    /// Nothing to do without an arbiter.
+    /// Cleans up after crashed processes: releases names whose objects exist, and deletes staged objects older than `grace`. Returns both
+    /// counts. Does nothing if the bucket has no arbiter.
     pub async fn sweep_arbiter(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
         let (mut names, mut objects) = (0, 0);
         for (key, holder) in bindings {
             if self.head(&key).await?.is_some() {
-                self.settle(&*arbiter, &key, &holder).await;
+                self.release_and_clean_up(&*arbiter, &key, &holder).await;
                 names += 1;
             }
         }
         let before_ms = self.now_ms().saturating_sub(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
         for entry in self.list(FOLDER).await? {
             if entry.last_modified_ms < before_ms {
-                self.forget(&entry.key).await;
+                self.delete_staged(&entry.key).await;
                 objects += 1;
             }
         }

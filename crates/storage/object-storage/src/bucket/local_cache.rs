@@ -1,9 +1,10 @@
-//! A folder of this machine in front of the bucket: pages of objects that never change are kept on its disk between reads and restarts.
+//! A local disk cache in front of the bucket. It keeps pages of immutable objects between reads and across restarts.
 //!
-//! It only ever saves requests. Whatever is wrong with it (full, slow, unwritable, altered behind our back) ends in the bucket being asked;
-//! who reads through it checks what he gets and calls [`Bucket::forget_cached`] if it is not what was written. A page leaves when room is
-//! needed, the least recently used first, and at the latest [`LocalCacheConfig::age_max`] after it was fetched: what was deleted in the
-//! bucket is not kept here for longer.
+//! The cache only saves requests. If it is full, slow, unwritable or modified by another program, reads fall back to the bucket. Callers
+//! must verify the bytes that they get, and call [`Bucket::forget_cached`] if they are wrong.
+//!
+//! Pages are evicted when space is needed, the least recently used first. They also expire [`LocalCacheConfig::age_max`] after they were
+//! fetched, which limits how long data that was deleted from the bucket stays here.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -25,41 +26,41 @@ use crate::bucket::Bucket;
 use crate::error::StorageError;
 use crate::ranges;
 
-/// Objects are cached in pieces of this size, aligned to it; the last one of an object is shorter.
+/// Objects are cached in aligned pages of this size. The last page of an object is shorter.
 const PAGE_BYTES: u64 = 256 * 1024;
-/// How often old pages are looked for.
+/// How often expired pages are removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
 /// Keeps a second process out of the folder.
 const LOCK_FILE: &str = "lock";
-/// Pages lie in this many folders.
-const FOLDERS: u8 = u8::MAX;
+/// The highest subfolder number. Pages are spread over the subfolders `00` to `ff`.
+const LAST_FOLDER: u8 = u8::MAX;
 
-/// Where and how much.
+/// The location and limits of the local cache.
 #[derive(Clone, Debug)]
 pub struct LocalCacheConfig {
-    /// The folder; made if it is not there. It belongs to this process alone.
+    /// The cache folder, which is created if necessary. Only one process can use it.
     pub dir: PathBuf,
-    /// Most bytes of pages.
+    /// Maximum total size of the pages.
     pub bytes_max: u64,
-    /// A page is not used, and then removed, this long after it was fetched.
+    /// How long after it was fetched a page expires.
     pub age_max: Duration,
 }
 
-/// A page: hash of the object's key, number within the object.
+/// Identifies a page by the hash of its object's key and its number within the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct PageId {
     object: u128,
     page: u64,
 }
 
-/// What is known of a page on the disk.
+/// Metadata of a cached page.
 #[derive(Clone, Copy, Debug)]
 struct Page {
     bytes: u32,
     fetched_ms: i64,
 }
 
-/// See the module. Cheap to clone.
+/// A cache of pages of immutable objects on a local disk. It is cheap to clone.
 #[derive(Clone)]
 pub struct LocalCache {
     inner: Arc<Inner>,
@@ -71,7 +72,7 @@ struct Inner {
     pages: Cache<PageId, Page, foldhash::fast::RandomState>,
     clock: SharedClock,
     metrics: CacheMetrics,
-    /// Held as long as the process lives.
+    /// The folder's lock, held until the cache is dropped.
     _lock: File,
 }
 
@@ -82,12 +83,13 @@ impl std::fmt::Debug for LocalCache {
 }
 
 impl LocalCache {
-    /// Takes the folder and what an earlier process left in it. Fails if it cannot be made, or another process holds it.
+    /// Locks the folder and adopts the pages that an earlier process left in it. Fails if the folder cannot be created or another process
+    /// has locked it.
     pub fn open(config: &LocalCacheConfig, clock: SharedClock, registry: &Registry) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.dir)?;
         let lock = File::create(config.dir.join(LOCK_FILE))?;
         lock.try_lock().map_err(io::Error::from)?;
-        for folder in 0..=FOLDERS {
+        for folder in 0..=LAST_FOLDER {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(config.dir.join(format!("{folder:02x}")))?;
         }
         let dir: Arc<Path> = config.dir.as_path().into();
@@ -97,7 +99,7 @@ impl LocalCache {
             .weigher(|_, page: &Page| page.bytes)
             .eviction_listener(move |id: Arc<PageId>, _, cause| {
                 if cause != moka::notification::RemovalCause::Replaced {
-                    // Who cannot be removed is found again at the next start.
+                    // A file that cannot be removed is found again at the next start.
                     let _ = fs::remove_file(id.path(&listener_dir));
                 }
             })
@@ -105,11 +107,11 @@ impl LocalCache {
         let metrics = CacheMetrics::register(registry);
         let inner = Inner { dir, age_max: config.age_max, pages, clock, metrics, _lock: lock };
         let cache = Self { inner: Arc::new(inner) };
-        cache.inner.take_over()?;
+        cache.inner.adopt_pages()?;
         Ok(cache)
     }
 
-    /// Removes pages that are too old, now and then, for as long as it is polled.
+    /// Removes expired pages periodically. Runs until it is dropped.
     pub async fn run(self) {
         loop {
             self.inner.clock.sleep(SWEEP_EVERY).await;
@@ -117,17 +119,17 @@ impl LocalCache {
         }
     }
 
-    /// Removes the pages that are too old.
+    /// Removes expired pages.
     pub async fn sweep(&self) {
         let inner = Arc::clone(&self.inner);
         let swept = spawn_blocking(move || {
             let now_ms = inner.now_ms();
-            let old = inner.pages.iter().filter(|(_, page)| inner.is_old(page, now_ms));
+            let old = inner.pages.iter().filter(|(_, page)| inner.is_expired(page, now_ms));
             let old: Vec<PageId> = old.map(|(id, _)| *id).collect();
             old.iter().for_each(|id| inner.pages.invalidate(id));
-            inner.settle();
+            inner.run_maintenance();
         });
-        // Only a process that ends gives no answer.
+        // This fails only while the process shuts down.
         let _ = swept.await;
     }
 
@@ -159,11 +161,11 @@ impl LocalCache {
         Ok(ranges::cut(ranges, &extents, &pages))
     }
 
-    /// What is there of some pages.
+    /// Reads pages from the disk, with `None` for each miss.
     async fn read(&self, object: u128, pages: &[u64]) -> Vec<Option<Bytes>> {
         let (inner, asked) = (Arc::clone(&self.inner), pages.to_vec());
         let read = move || asked.into_iter().map(|page| inner.read(PageId { object, page })).collect();
-        // A bug here is no reason not to ask the bucket.
+        // If the task panics, treat all pages as misses and fall back to the bucket.
         spawn_blocking(read).await.unwrap_or_else(|_| vec![None; pages.len()])
     }
 
@@ -171,17 +173,17 @@ impl LocalCache {
         let inner = Arc::clone(&self.inner);
         let write = move || {
             pages.into_iter().zip(contents).for_each(|(page, bytes)| inner.write(PageId { object, page }, &bytes));
-            inner.settle();
+            inner.run_maintenance();
         };
         let _ = spawn_blocking(write).await;
     }
 
-    /// Drops what is kept of an object of this size.
+    /// Evicts all pages of an object, given its size.
     pub(crate) async fn forget(&self, key: &str, object_bytes: u64) {
         let (inner, object) = (Arc::clone(&self.inner), xxh3_128(key.as_bytes()));
         let forget = move || {
             (0..object_bytes.div_ceil(PAGE_BYTES)).for_each(|page| inner.pages.invalidate(&PageId { object, page }));
-            inner.settle();
+            inner.run_maintenance();
         };
         let _ = spawn_blocking(forget).await;
     }
@@ -192,16 +194,16 @@ impl Inner {
         self.clock.unix_nanos() / 1_000_000
     }
 
-    /// A page from the future (a clock that was set back) is old too: nobody knows its age.
-    fn is_old(&self, page: &Page, now_ms: i64) -> bool {
+    /// Whether a page has expired. A page from the future, after the clock was set back, counts as expired because its age is unknown.
+    fn is_expired(&self, page: &Page, now_ms: i64) -> bool {
         let age = now_ms.saturating_sub(page.fetched_ms);
         age < 0 || age as u128 > self.age_max.as_millis()
     }
 
-    /// The pages of an earlier process; what is no page, or was not written to its end, is removed.
-    fn take_over(&self) -> io::Result<()> {
+    /// Adopts the pages of an earlier process. Removes expired pages, partly written pages and unknown files.
+    fn adopt_pages(&self) -> io::Result<()> {
         let now_ms = self.now_ms();
-        for folder in 0..=FOLDERS {
+        for folder in 0..=LAST_FOLDER {
             for entry in fs::read_dir(self.dir.join(format!("{folder:02x}")))? {
                 let entry = entry?;
                 let metadata = entry.metadata()?;
@@ -211,14 +213,14 @@ impl Inner {
                     fetched_ms: metadata.mtime().saturating_mul(1000),
                 };
                 match id {
-                    Some(id) if u64::from(page.bytes) <= PAGE_BYTES && !self.is_old(&page, now_ms) => {
+                    Some(id) if u64::from(page.bytes) <= PAGE_BYTES && !self.is_expired(&page, now_ms) => {
                         self.pages.insert(id, page);
                     }
                     _ => fs::remove_file(entry.path())?,
                 }
             }
         }
-        self.settle();
+        self.run_maintenance();
         Ok(())
     }
 
@@ -232,7 +234,7 @@ impl Inner {
             }
             io::Result::Ok(bytes)
         };
-        if !self.is_old(&page, self.now_ms())
+        if !self.is_expired(&page, self.now_ms())
             && let Ok(bytes) = read()
         {
             return Some(bytes.into());
@@ -241,22 +243,22 @@ impl Inner {
         None
     }
 
-    /// Written beside and renamed, so that no reader sees half of a page.
+    /// Writes a page to a temporary file and renames it, so that readers never see a partial page.
     fn write(&self, id: PageId, bytes: &Bytes) {
         let path = id.path(&self.dir);
-        let beside = path.with_extension(format!("{:x}.tmp", self.clock.random()));
+        let temporary = path.with_extension(format!("{:x}.tmp", self.clock.random()));
         let page = Page { bytes: u32::try_from(bytes.len()).unwrap_or(u32::MAX), fetched_ms: self.now_ms() };
         let write = || {
-            let mut file = File::create(&beside)?;
+            let mut file = File::create(&temporary)?;
             file.write_all(bytes)?;
-            // What a later process knows of its age.
+            // A later process derives the page's age from the modification time.
             file.set_modified(UNIX_EPOCH + Duration::from_millis(page.fetched_ms.unsigned_abs()))?;
-            fs::rename(&beside, &path)
+            fs::rename(&temporary, &path)
         };
         let written = write();
         if let Err(error) = written {
-            let _ = fs::remove_file(&beside);
-            // A full disk would tell so at each read.
+            let _ = fs::remove_file(&temporary);
+            // Warn only once, because a full disk would fail on every read.
             if self.metrics.failures.get() == 0 {
                 warn!(%error, dir = %self.dir.display(), "local cache cannot be written: the bucket is read instead");
             }
@@ -266,8 +268,8 @@ impl Inner {
         self.pages.insert(id, page);
     }
 
-    /// Does now what the cache would put off: files of pages that have to leave are removed.
-    fn settle(&self) {
+    /// Runs the cache's deferred maintenance now, which deletes the files of evicted pages.
+    fn run_maintenance(&self) {
         self.pages.run_pending_tasks();
         self.metrics.bytes.set(i64::try_from(self.pages.weighted_size()).unwrap_or(i64::MAX));
     }
@@ -275,11 +277,11 @@ impl Inner {
 
 impl PageId {
     fn path(&self, dir: &Path) -> PathBuf {
-        let folder = (self.object & u128::from(FOLDERS)) as u8;
+        let folder = (self.object & u128::from(LAST_FOLDER)) as u8;
         dir.join(format!("{folder:02x}")).join(format!("{:032x}-{}", self.object, self.page))
     }
 
-    /// Of a file name, as `path` writes it.
+    /// Parses a file name as `path` writes it.
     fn parse(name: &str) -> Option<Self> {
         let (object, page) = name.split_once('-')?;
         let id = Self { object: u128::from_str_radix(object, 16).ok()?, page: page.parse().ok()? };
@@ -359,7 +361,7 @@ mod tests {
     }
 
     impl World {
-        /// One object of two pages and a bit.
+        /// Creates a bucket with one object that is slightly larger than two pages.
         async fn new() -> Self {
             let faults = Faults::default();
             let store = FaultyStore::new(Arc::new(object_store::memory::InMemory::new()), faults.clone());
@@ -376,7 +378,7 @@ mod tests {
             LocalCache::open(&config, self.clock.shared(), &Registry::new())
         }
 
-        /// Reads through the cache, and tells whether the bucket was needed.
+        /// Reads through the cache, and returns whether the bucket was needed.
         async fn needs_bucket(&self, cache: &LocalCache, range: Range<u64>) -> bool {
             let expected = self.content.slice(range.start as usize..range.end as usize);
             let bucket = self.bucket.clone().with_local_cache(cache.clone());
@@ -449,7 +451,7 @@ mod tests {
         let cache = world.open(100 * PAGE_BYTES).unwrap();
         assert!(!world.needs_bucket(&cache, 0..10).await);
         assert_eq!(world.files().len(), 1, "what is no page is removed");
-        // Of the right length and yet wrong: who reads sees it and asks for it to be forgotten.
+        // If a page has the right length but wrong content, the reader notices and has it evicted.
         let bucket = world.bucket.clone().with_local_cache(cache.clone());
         assert!(bucket.forget_cached(KEY, world.content.len() as u64).await);
         assert!(world.files().is_empty());
@@ -460,7 +462,7 @@ mod tests {
     async fn a_folder_that_cannot_be_written_costs_only_requests() {
         let world = World::new().await;
         let cache = world.open(100 * PAGE_BYTES).unwrap();
-        for folder in 0..=FOLDERS {
+        for folder in 0..=LAST_FOLDER {
             fs::remove_dir(world.folder.path().join(format!("cache/{folder:02x}"))).unwrap();
         }
         assert!(world.needs_bucket(&cache, 0..10).await);

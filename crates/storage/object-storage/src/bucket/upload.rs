@@ -1,4 +1,4 @@
-//! An object that is stored while it is being made.
+//! A multipart upload: an object that is stored while it is still being produced.
 
 use std::fmt;
 
@@ -8,13 +8,13 @@ use object_store::{MultipartUpload, WriteMultipart};
 use crate::bucket::Bucket;
 use crate::error::StorageError;
 
-/// Bytes of a part, as stores want them: at least so many, all alike but the last.
+/// Size of a part. Object stores require at least this size, and equal sizes for all parts but the last.
 const PART_BYTES: usize = 5 * 1024 * 1024;
-/// Parts in flight; each is held in memory until the store has it.
+/// Maximum number of parts in flight. Each stays in memory until the store has received it.
 const PARTS_IN_FLIGHT_MAX: usize = 2;
 
-/// Parts of one object, in order. Dropped without [`finish`](Self::finish) or [`abort`](Self::abort), the store may keep what it has, unseen,
-/// until its own rule for incomplete uploads removes it.
+/// Uploads the parts of one object, in order. If it is dropped without [`finish`](Self::finish) or [`abort`](Self::abort), the store may
+/// keep the parts invisibly until its lifecycle rule for incomplete uploads removes them.
 pub struct Upload {
     bucket: Bucket,
     key: String,
@@ -32,9 +32,9 @@ impl Upload {
         Self { bucket, key: key.to_owned(), parts: WriteMultipart::new_with_chunk_size(upload, PART_BYTES) }
     }
 
-    /// The next bytes, best in pieces of 5 MiB, which are not copied. Waits while too many are under way.
+    /// Appends bytes. Pieces of 5 MiB are best, because they are not copied. Waits while too many parts are in flight.
     ///
-    /// Errors: those of earlier parts too. Then the upload is of no use: [abort](Self::abort) it.
+    /// An error may also come from an earlier part. The upload is then unusable, so [abort](Self::abort) it.
     pub async fn write(&mut self, part: Bytes) -> Result<(), StorageError> {
         let bytes = part.len();
         let room = self.parts.wait_for_capacity(PARTS_IN_FLIGHT_MAX);
@@ -44,14 +44,14 @@ impl Upload {
         Ok(())
     }
 
-    /// The object is there, whole, when this returns without an error.
+    /// Completes the upload. On success, the whole object exists.
     pub async fn finish(self) -> Result<(), StorageError> {
         let Self { bucket, key, parts } = self;
         let in_flight = (PARTS_IN_FLIGHT_MAX * PART_BYTES) as u64;
         bucket.request_once("upload_finish", &key, in_flight, parts.finish()).await.map(|_| ())
     }
 
-    /// Takes back what is stored of it.
+    /// Cancels the upload and discards the parts that were stored.
     pub async fn abort(self) -> Result<(), StorageError> {
         let Self { bucket, key, parts } = self;
         bucket.request_once("upload_abort", &key, 0, parts.abort()).await

@@ -16,7 +16,7 @@ use flamelake_config::FromText;
 use super::{Fault, Faults, Operation, Plan, When};
 
 impl Faults {
-    /// Reads a schedule; `seed` decides what happens by chance.
+    /// Parses a schedule. `seed` makes the `chance` rules reproducible.
     pub fn parse(text: &str, seed: u64) -> Result<Self, String> {
         let faults = Self::with_seed(seed);
         for rule in text.split(';').map(str::trim).filter(|rule| !rule.is_empty()) {
@@ -39,7 +39,7 @@ fn parse_rule(rule: &str) -> Result<Plan, String> {
         key_part: if key == "*" { String::new() } else { key.to_owned() },
         fault: parse_fault(fault)?,
         when: when.map_or(Ok(When::Always), parse_when)?,
-        met: 0,
+        matched: 0,
     })
 }
 
@@ -89,16 +89,16 @@ fn parse_when(text: &str) -> Result<When, String> {
 mod tests {
     use super::*;
 
-    /// What a schedule does to a sequence of operations on keys, one letter each: `.` nothing, `f` fail, `d` delay.
+    /// Checks the effect of a schedule on a sequence of requests, with one letter per request: `.` no fault, `f` fail, `d` delay, `D` both.
     fn check(schedule: &str, requests: &[(Operation, &str)], expected: &str) {
         let faults = Faults::parse(schedule, 7).unwrap();
-        let met = requests.iter().map(|(operation, key)| match faults.take(*operation, key) {
+        let matched = requests.iter().map(|(operation, key)| match faults.take(*operation, key) {
             (Duration::ZERO, None) => '.',
             (Duration::ZERO, Some(Fault::Fail)) => 'f',
             (_, None) => 'd',
             (_, Some(_)) => 'D',
         });
-        assert_eq!(met.collect::<String>(), expected, "{schedule}");
+        assert_eq!(matched.collect::<String>(), expected, "{schedule}");
     }
 
     #[test]

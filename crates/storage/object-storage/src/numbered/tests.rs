@@ -39,7 +39,7 @@ async fn each_change_builds_on_the_one_before() {
     assert!(words.newest(&TenantId::parse("b").unwrap()).await.unwrap().is_none());
 }
 
-/// Two writers slept, so that the first stale state looks like the predecessor of the second.
+/// Two writers were suspended, so that the first one's stale state looks like the predecessor of the second one's.
 #[tokio::test]
 async fn who_slept_into_a_deleted_name_is_not_acknowledged() {
     let (words, a) = words();

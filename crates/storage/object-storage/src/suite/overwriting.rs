@@ -1,4 +1,4 @@
-//! A store in memory that ignores the condition of a create, as Garage does.
+//! An in-memory store that ignores the condition of a create, as Garage does.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use object_store::{
     PutOptions, PutPayload, PutResult, Result,
 };
 
-/// See the module.
+/// An in-memory store in which put-if-absent overwrites existing objects.
 #[derive(Debug, Default)]
 pub struct Overwriting(InMemory);
 

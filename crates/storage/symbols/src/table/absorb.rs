@@ -1,12 +1,12 @@
-//! Taking in all stacks of another source, for the merging of blocks.
+//! Interns all stacks of another symbol source, which is needed to merge blocks.
 
 use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};
 use crate::{FunctionView, LineView, MappingView, SymbolSource};
 
-/// Ids of the other source to ids of the table, grown as they are met.
+/// Maps ids of the other source to ids of the table. It is filled on demand.
 #[derive(Default)]
-struct Known {
+struct IdMap {
     functions: Vec<u32>,
     mappings: Vec<u32>,
     locations: Vec<u32>,
@@ -14,15 +14,15 @@ struct Known {
 }
 
 impl SymbolTable {
-    /// Interns every stack of `source` by content; the answer holds the id here of each stack there. The source must tell locations.
-    /// Costs O(its stacks and symbols), whatever the table holds.
+    /// Interns every stack of `source` by content, and returns this table's id for each of them. The source must have locations. The cost
+    /// is linear in the source's stacks and symbols, regardless of the table's size.
     pub fn absorb(&mut self, source: &dyn SymbolSource) -> Vec<u32> {
-        let mut known = Known::default();
+        let mut known = IdMap::default();
         let mut out: Vec<u32> = Vec::with_capacity(source.stack_count() as usize);
         out.push(ROOT);
         let Self { rows, index, .. } = self;
         for stack in 1..source.stack_count() {
-            // Parents come first.
+            // A parent has a smaller id, so it is already translated.
             let parent = out[source.stack_parent(stack) as usize];
             let location = known.location(source, source.stack_location(stack), rows, index);
             out.push(index.stack_child(rows, parent, location));
@@ -31,9 +31,9 @@ impl SymbolTable {
     }
 }
 
-impl Known {
+impl IdMap {
     fn location(&mut self, source: &dyn SymbolSource, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
-        if let Some(id) = met(&self.locations, at) {
+        if let Some(id) = translated_id(&self.locations, at) {
             return id;
         }
         let location = source.location(at);
@@ -45,11 +45,11 @@ impl Known {
         }
         let id = index.location(rows, mapping, location.address, location.is_folded, &lines);
         self.lines = lines;
-        note(&mut self.locations, at, id)
+        remember(&mut self.locations, at, id)
     }
 
     fn function(&mut self, source: &dyn SymbolSource, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
-        if let Some(id) = met(&self.functions, at) {
+        if let Some(id) = translated_id(&self.functions, at) {
             return id;
         }
         let FunctionView { name, system_name, filename, start_line } = source.function(at);
@@ -59,11 +59,11 @@ impl Known {
             filename: index.string(rows, filename),
             start_line,
         };
-        note(&mut self.functions, at, index.function(rows, row))
+        remember(&mut self.functions, at, index.function(rows, row))
     }
 
     fn mapping(&mut self, source: &dyn SymbolSource, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
-        if let Some(id) = met(&self.mappings, at) {
+        if let Some(id) = translated_id(&self.mappings, at) {
             return id;
         }
         let MappingView {
@@ -88,15 +88,15 @@ impl Known {
             has_line_numbers,
             has_inline_frames,
         };
-        note(&mut self.mappings, at, index.mapping(rows, row))
+        remember(&mut self.mappings, at, index.mapping(rows, row))
     }
 }
 
-fn met(ids: &[u32], at: u32) -> Option<u32> {
+fn translated_id(ids: &[u32], at: u32) -> Option<u32> {
     ids.get(at as usize).copied().filter(|id| *id != UNKNOWN)
 }
 
-fn note(ids: &mut Vec<u32>, at: u32, id: u32) -> u32 {
+fn remember(ids: &mut Vec<u32>, at: u32, id: u32) -> u32 {
     if ids.len() <= at as usize {
         ids.resize(at as usize + 1, UNKNOWN);
     }

@@ -1,16 +1,17 @@
-//! Locations and stacks that a table has seen, found by a hash of their content.
+//! Finds known locations and stacks by a hash of their content.
 //!
-//! A service sends the same code again and again. With a fingerprint, a known location costs one lookup instead of one for each of its texts and
-//! functions, and none of the table's rows is read. 128 bits are enough to go without an equality check, 64 would not be.
+//! A service sends the same code again and again. With a fingerprint, a known location costs one lookup instead of one per string and
+//! function, and no row of the table is read. With 128 bits, collisions are rare enough to skip the equality check; 64 bits would not be
+//! enough.
 
 use flamelake_pprof::frame::{Frame, Function, Line, Location};
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Bytes, because the alignment of a `u128` would make an entry of [`Seen`] half as large again.
+/// A 128-bit hash. It is stored as bytes, because the alignment of a `u128` would make an entry of [`FingerprintIndex`] 50 % larger.
 pub(super) type Fingerprint = [u8; 16];
 
-/// Of any bytes.
+/// Computes the fingerprint of some bytes.
 #[inline(always)]
 pub(super) fn of(bytes: &[u8]) -> Fingerprint {
     xxh3_128(bytes).to_le_bytes()
@@ -21,7 +22,7 @@ fn pair(low: u64, high: u64) -> [u8; 16] {
     (u128::from(low) | u128::from(high) << 64).to_le_bytes()
 }
 
-/// Of each location of a frame. `mappings` holds the table's ids of the mappings that they use.
+/// Computes the fingerprint of each location of a frame. `mappings` has the table's id for each mapping that they use.
 pub(super) fn of_locations(frame: &Frame, mappings: &[u32]) -> Vec<Fingerprint> {
     let strings: Vec<Fingerprint> = frame.strings.iter().map(|text| of(text.as_bytes())).collect();
     let functions: Vec<Fingerprint> = (frame.functions.iter())
@@ -43,17 +44,17 @@ pub(super) fn of_locations(frame: &Frame, mappings: &[u32]) -> Vec<Fingerprint> 
     frame.locations.iter().map(of_location).collect()
 }
 
-/// Ids by fingerprint.
+/// Maps fingerprints to ids.
 #[derive(Debug, Default)]
-pub(super) struct Seen(HashTable<(Fingerprint, u32)>);
+pub(super) struct FingerprintIndex(HashTable<(Fingerprint, u32)>);
 
-impl Seen {
+impl FingerprintIndex {
     #[inline(always)]
     pub(super) fn get(&self, print: Fingerprint) -> Option<u32> {
         self.0.find(hash(print), |(known, _)| *known == print).map(|(_, id)| *id)
     }
 
-    /// Adds what [`get`](Self::get) did not find.
+    /// Adds a fingerprint that [`get`](Self::get) did not find.
     pub(super) fn insert(&mut self, print: Fingerprint, id: u32) {
         self.0.insert_unique(hash(print), (print, id), |(known, _)| hash(*known));
     }
