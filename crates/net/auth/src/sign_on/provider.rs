@@ -20,6 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// How long the metadata and keys are cached. Providers rotate their keys every few weeks, and publish new ones in advance.
 const CACHE_LIFETIME: Duration = Duration::from_secs(3600);
+
 #[derive(Debug)]
 pub(super) struct Provider {
     http: reqwest::Client,
