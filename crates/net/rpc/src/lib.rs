@@ -36,11 +36,6 @@ pub mod tls;
 mod server;
 pub mod peer;
 
-/// The former path of these items.
-pub mod auth {
-    pub use flamelake_auth::{Rights, TenantScope, TokenGrant, challenge_of, draw, random_text};
-}
-
 pub use app::App;
 pub use caller::Caller;
 pub use config::ServerConfig;
