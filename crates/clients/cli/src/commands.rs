@@ -115,7 +115,7 @@ impl Command {
             Self::Mcp(mcp) => mcp.run(server).await,
             Self::Watch(watch) => watch.run().await,
             Self::Canary(canary) => canary.run().await,
-            Self::Completions { shell } => query::print(&complete::script(shell)),
+            Self::Completions { shell } => print(&completions::script(shell)),
             Self::Complete(complete) => complete.run().await,
             Self::Debuginfo(debuginfo) => debuginfo.run().await,
             Self::Ring(ring) => ring.run().await,
