@@ -518,7 +518,7 @@ def commit_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
     good = path.read_bytes()
     path.write_bytes(good[: len(good) // 2])
     all_again(cluster, COMPACTORS)
-    return lambda: (path.write_bytes(good), all_again(cluster, [*COMPACTORS, *FRONTS, *INGESTERS]))
+    return lambda: (path.write_bytes(good), all_again(cluster, [*COMPACTORS, *FRONTS, *INGESTERS, *GATEWAYS]))
 
 
 @Cause({"FlamelakeLogDamaged": "damage"}, where="all ingesters")
