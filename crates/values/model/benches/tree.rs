@@ -1,4 +1,4 @@
-//! What does the root of a query pay: merging partial trees, reading them from bytes, and cutting a large one?
+//! Measures the querier's work on trees: merging partial trees, decoding them, and truncating a large one.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_model::flamegraph::FlameGraph;
@@ -19,7 +19,7 @@ fn sample(seed: u64, nodes: usize) -> Tree {
         .collect();
     let mut tree = Tree::new();
     while tree.len() < nodes {
-        // Small fan-out near the root, so that trees of several seeds share much.
+        // A small fan-out makes trees from different seeds overlap near the root.
         let depth = 8 + next(40);
         let path: Vec<&str> = (0..depth).map(|level| &*names[((level * 37 + next(3)) % 2000) as usize]).collect();
         tree.add(path, 1 + next(1000) as i64);
@@ -49,7 +49,7 @@ fn merge(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// n and 2n partial trees, then partial trees of n and 2n nodes.
+/// Measures how merging scales from n to 2n partial trees, and from n to 2n nodes per tree.
 fn growth(criterion: &mut Criterion) {
     let kernels = [("parts", [(16, 8192), (32, 8192)]), ("nodes", [(16, 8192), (16, 16384)])];
     for (kernel, sizes) in kernels {

@@ -1,6 +1,6 @@
 //! The result of a query, with a list of the data that is missing from it.
 
-/// A result and its gaps.
+/// A result that may be incomplete.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Answer<T> {
     /// The result itself.
@@ -10,7 +10,7 @@ pub struct Answer<T> {
 }
 
 impl<T> Answer<T> {
-    /// Converts the result and keeps the list of gaps.
+    /// Converts the result and keeps the list of missing data.
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Answer<U> {
         Answer { value: change(self.value), set_aside: self.set_aside }
     }

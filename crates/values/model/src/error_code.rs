@@ -1,4 +1,4 @@
-//! The closed set of error codes that leave the system, and the one error that crosses role boundaries.
+//! The fixed set of error codes that clients see, and the one error type that is passed between roles.
 //!
 //! Only `rpc` maps a code to gRPC, Connect and HTTP (docs/compatibility/wire.md#errors).
 
@@ -6,46 +6,46 @@ use std::fmt;
 
 use crate::excerpt::excerpt;
 
-/// The sixteen codes of gRPC and Connect without `ok`; numbers are gRPC's.
+/// The sixteen error codes of gRPC and Connect, with their gRPC numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum ErrorCode {
-    /// The caller went away.
+    /// The caller cancelled the request or disconnected.
     Canceled = 1,
-    /// A fault that nothing better describes.
+    /// An error that no other code describes.
     Unknown = 2,
-    /// The request cannot be right, whatever the state of the system.
+    /// The request is invalid, regardless of the system's state.
     InvalidArgument = 3,
-    /// The deadline passed before an answer was there.
+    /// The deadline passed before the request completed.
     DeadlineExceeded = 4,
-    /// The named thing does not exist.
+    /// The requested resource does not exist.
     NotFound = 5,
-    /// The thing to create exists already.
+    /// The resource to create already exists.
     AlreadyExists = 6,
-    /// The caller is known and may not do this.
+    /// The caller is authenticated but lacks the permission.
     PermissionDenied = 7,
     /// A limit or quota is reached; the message names it.
     ResourceExhausted = 8,
-    /// The state of the system does not allow this now; a refresh may cure it.
+    /// The system's current state does not allow the request. It may succeed after the caller refreshes its view of that state.
     FailedPrecondition = 9,
-    /// A concurrent change won.
+    /// The request conflicted with a concurrent change.
     Aborted = 10,
-    /// A value lies outside the range that exists.
+    /// A value is outside the valid range.
     OutOfRange = 11,
-    /// Not built, or switched off.
+    /// The feature is not implemented, or is disabled.
     Unimplemented = 12,
-    /// A broken invariant of ours.
+    /// An internal invariant is broken.
     Internal = 13,
-    /// Not now: try again.
+    /// A temporary failure. The caller should retry.
     Unavailable = 14,
     /// Stored data is damaged or missing.
     DataLoss = 15,
-    /// The caller did not say who it is.
+    /// The request has no valid credentials or tenant.
     Unauthenticated = 16,
 }
 
 impl ErrorCode {
-    /// The snake-case name that Connect writes (`invalid_argument`).
+    /// The snake-case name that Connect uses, such as `invalid_argument`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Canceled => "canceled",
@@ -74,13 +74,13 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// Every error enum of the workspace tells its code.
+/// An error that maps to an [`ErrorCode`]. Every error enum in the workspace implements it.
 pub trait Coded {
-    /// The code a caller of ours should see.
+    /// The code to report to the caller.
     fn code(&self) -> ErrorCode;
 }
 
-/// An error as one role tells it to another, or to a client: a code and a sentence that says what to do.
+/// An error that one role returns to another or to a client: a code, and a message that says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct StatusError {
@@ -91,7 +91,7 @@ pub struct StatusError {
 }
 
 impl StatusError {
-    /// An error with this code and text; what the text quotes is cut at 200 characters.
+    /// Creates an error. Quotations in the message are truncated to 200 characters.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: excerpt(message.into()) }
     }
@@ -121,7 +121,7 @@ impl StatusError {
         Self::new(ErrorCode::ResourceExhausted, message)
     }
 
-    /// The code and full text (sources included) of any coded error.
+    /// Converts any coded error, appending the messages of its sources.
     pub fn from_coded<E: Coded + std::error::Error>(error: &E) -> Self {
         let mut message = error.to_string();
         let mut source = error.source();

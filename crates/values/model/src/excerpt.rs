@@ -1,9 +1,9 @@
-//! Errors repeat what was wrong in a request, and a request may be megabytes: each quotation is cut.
+//! Truncates the quotations in error messages. Errors quote the invalid part of a request, which can be megabytes long.
 
-/// Characters of one quotation, or of one word outside of quotes.
+/// Maximum number of characters in a quotation, or in a word outside quotes.
 const QUOTED_CHARS_MAX: usize = 200;
 
-/// The message with an ellipsis in place of what is too long. What is between quotes and between words stays whole otherwise.
+/// Truncates long quotations and words with an ellipsis, and leaves the rest of the message unchanged.
 pub(crate) fn excerpt(message: String) -> String {
     if message.len() <= QUOTED_CHARS_MAX {
         return message;

@@ -1,15 +1,15 @@
-//! Flame graphs: a cut tree laid out in levels of bars (docs/compatibility/query.md#flame-graph-encoding).
+//! Lays out a truncated tree as the levels of bars in a flame graph (docs/compatibility/query.md#flame-graph-encoding).
 
 use std::collections::HashMap;
 
 use crate::tree::TreeView;
 
-/// Bars level by level. Level 0 is the virtual root, named `total`.
+/// A flame graph as rows of bars. Level 0 is the virtual root, named `total`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FlameGraph {
-    /// Function names; bars name them by index.
+    /// The function names, which bars refer to by index.
     pub names: Vec<String>,
-    /// Four numbers a bar: offset from the bar before it, total, self, name.
+    /// Four numbers per bar: offset from the end of the previous bar, total, self value, and name index.
     pub levels: Vec<Vec<i64>>,
     /// Sum of all values.
     pub total: i64,
@@ -18,10 +18,10 @@ pub struct FlameGraph {
 }
 
 impl FlameGraph {
-    /// Lays a cut tree out.
+    /// Lays out a tree view.
     pub fn new(view: &TreeView<'_>) -> Self {
         let nodes = view.nodes();
-        let names = Names::of(nodes.len(), |at| nodes[at].name, |at| view.child_indexes(at));
+        let names = NameTable::of(nodes.len(), |at| nodes[at].name, |at| view.child_indexes(at));
         let mut graph = Self { names: names.texts, levels: Vec::new(), total: nodes[0].total, max_self: 0 };
         let (mut lefts, mut depths, mut rights) = (vec![0_i64; nodes.len()], vec![0_usize; nodes.len()], Vec::new());
         for (at, node) in nodes.iter().enumerate() {
@@ -34,7 +34,7 @@ impl FlameGraph {
             graph.levels[depth].extend([offset, node.total, node.value, names.indexes[at]]);
             rights[depth] = lefts[at].wrapping_add(node.total);
             graph.max_self = graph.max_self.max(node.value);
-            // A bar's own share is on its left, its children stand to the right of it.
+            // A bar's self value is on its left, and its children follow to the right.
             let mut left = lefts[at].wrapping_add(node.value);
             for child in view.child_indexes(at) {
                 (lefts[child], depths[child]) = (left, depth + 1);
@@ -45,14 +45,15 @@ impl FlameGraph {
     }
 }
 
-/// Names in the order in which a walk meets them that visits siblings from last to first; the empty name is `total`.
-pub(crate) struct Names {
+/// The name table of a flame graph, in the order of a depth-first walk that visits siblings from last to first. The empty name becomes
+/// `total`.
+pub(crate) struct NameTable {
     pub(crate) texts: Vec<String>,
-    /// Index into `texts` of each node.
+    /// For each node, the index of its name in `texts`.
     pub(crate) indexes: Vec<i64>,
 }
 
-impl Names {
+impl NameTable {
     pub(crate) fn of<'a>(
         count: usize,
         name: impl Fn(usize) -> &'a str,

@@ -1,19 +1,19 @@
-//! Two exact trees side by side, cut once and laid out (docs/compatibility/query.md#differences).
+//! Aligns two exact trees, truncates them together, and lays them out as one flame graph (docs/compatibility/query.md#differences).
 
 use crate::StatusError;
-use crate::flamegraph::Names;
-use crate::tree::{Drawn, OTHER, ROOT, Tree, threshold};
+use crate::flamegraph::NameTable;
+use crate::tree::{DrawnNodes, OTHER, ROOT, Tree, threshold};
 
-/// Bars level by level; level 0 is the virtual root, named `total`.
+/// A differential flame graph as rows of bars. Level 0 is the virtual root, named `total`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FlameGraphDiff {
-    /// Function names; bars name them by index.
+    /// The function names, which bars refer to by index.
     pub names: Vec<String>,
-    /// Seven numbers a bar: left offset, total, self; the same of the right side; name.
+    /// Seven numbers per bar: offset, total and self value of the left side, the same three of the right side, and the name index.
     pub levels: Vec<Vec<i64>>,
-    /// Both sides' totals summed.
+    /// The sum of both sides' totals.
     pub total: i64,
-    /// Largest self value of both sides.
+    /// Largest self value on either side.
     pub max_self: i64,
     /// The left side's total.
     pub left_ticks: i64,
@@ -21,7 +21,7 @@ pub struct FlameGraphDiff {
     pub right_ticks: i64,
 }
 
-/// Total and self of one side of a bar.
+/// The total and self value of a bar on one side.
 #[derive(Clone, Copy, Default)]
 struct Side {
     total: i64,
@@ -35,7 +35,8 @@ struct Bar<'a> {
 }
 
 impl FlameGraphDiff {
-    /// Aligns both trees by name and draws them, cut to `max_nodes` unless that is `None`. `invalid_argument` on negative values.
+    /// Aligns both trees by name and lays them out, truncated to `max_nodes` if that is set. Fails with `invalid_argument` if a value is
+    /// negative.
     pub fn new(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Result<Self, StatusError> {
         let mut union = Tree::default();
         let sides = [left, right].map(|side| (union.merge_numbered(side), side.values()));
@@ -55,7 +56,7 @@ impl FlameGraphDiff {
 fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max_nodes: Option<usize>) -> Vec<Bar<'a>> {
     let heavier: Vec<i64> = totals[0].iter().zip(&totals[1]).map(|(left, right)| *left.max(right)).collect();
     let min = threshold(&heavier, max_nodes);
-    let drawn = Drawn::new(union, |node| heavier[node] != 0 && heavier[node] >= min);
+    let drawn = DrawnNodes::new(union, |node| heavier[node] != 0 && heavier[node] >= min);
     let cuts = [0, 1].map(|side: usize| drawn.cuts(union, &totals[side]));
     let bar = |at: u32| Bar {
         name: union.name_of(at),
@@ -84,7 +85,7 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
 }
 
 fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
-    let names = Names::of(bars.len(), |at| bars[at].name, |at| bars[at].children.clone());
+    let names = NameTable::of(bars.len(), |at| bars[at].name, |at| bars[at].children.clone());
     let [left, right] = bars[0].sides.map(|side| side.total);
     let mut graph = FlameGraphDiff {
         names: names.texts,

@@ -1,7 +1,7 @@
-//! Which services run a function: the question, what holders of profiles answer, and how answers become one.
+//! Finds the services that run a function: the query, its partial results, and how they are merged.
 //!
-//! Answers are as fine as partitions and series, whose times and profile types stand for the functions in them: since no sample is read,
-//! a function counts for all of the time of the rows that it lies with.
+//! The query reads no samples, so results are only as precise as partitions and series. A function is reported with the whole time range
+//! and all profile types of the rows that it is stored with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,32 +9,32 @@ use crate::TimestampNs;
 use crate::function_series::FunctionRegex;
 use crate::selection::Selection;
 
-/// Most pairs of function and service in one answer.
+/// Maximum number of (function, service) pairs in one result.
 pub const FUNCTION_PLACES_MAX: usize = 100_000;
-/// Most source files told of one function in one service.
+/// Maximum number of source files reported for one function in one service.
 const FILES_MAX: usize = 8;
 
-/// A question for functions by their names, after its checks.
+/// A validated search for functions by name.
 #[derive(Clone, Debug)]
 pub struct FunctionIndexQuery {
-    /// Where to look.
+    /// The series and time range to search.
     pub selection: Selection,
-    /// Which names.
+    /// The pattern that function names must match.
     pub functions: FunctionRegex,
-    /// Most functions told, in order of their names.
+    /// Maximum number of functions to return. The first ones by name are kept.
     pub limit: usize,
 }
 
-/// A function in the profiles of one service.
+/// The occurrence of a function in the profiles of one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionPlace {
-    /// Ids of the types that the service's profiles have.
+    /// The ids of the service's profile types.
     pub profile_types: BTreeSet<String>,
-    /// Source files; the first eight in order.
+    /// The function's source files. Only the first eight by name are kept.
     pub files: BTreeSet<String>,
-    /// Earliest profile of what the function lies with.
+    /// Time of the earliest profile that the function is stored with.
     pub first: TimestampNs,
-    /// Latest profile of the same.
+    /// Time of the latest such profile.
     pub last: TimestampNs,
 }
 
@@ -46,7 +46,7 @@ impl FunctionPlace {
         self.last = self.last.max(other.last);
     }
 
-    /// Notes a source file; an empty name is none.
+    /// Records a source file. An empty name is ignored.
     pub fn add_file(&mut self, file: String) {
         if !file.is_empty() {
             self.files.insert(file);
@@ -57,43 +57,44 @@ impl FunctionPlace {
     }
 }
 
-/// Functions by name, and of each its places by service.
+/// Maps function names to their occurrences by service.
 ///
-/// It keeps the first names up to the limit, and none after the one whose places are too many together. With that one the answer is above
-/// its bound, unless parts with earlier names push it out: so a part tells all that the whole needs to know, and only the whole is refused.
+/// It keeps the first names up to the limit. It also stops after the function that takes the number of occurrences above its bound. That
+/// function stays, so the result is over the bound unless earlier names from other parts displace it. A partial result thus carries all
+/// that the final one needs, and only the final result is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionIndex {
     functions: BTreeMap<String, BTreeMap<String, FunctionPlace>>,
     limit: usize,
-    /// Pairs of function and service.
+    /// Number of (function, service) pairs.
     places: usize,
     places_max: usize,
-    /// There are functions beyond the limit.
+    /// True if more functions matched than were kept.
     pub more: bool,
 }
 
 impl FunctionIndex {
-    /// Nothing found yet.
+    /// Creates an empty index for at most `limit` functions.
     pub fn new(limit: usize) -> Self {
         Self::within(limit, FUNCTION_PLACES_MAX)
     }
 
-    /// The same with another bound on places.
+    /// Like [`new`](Self::new), with a custom bound on (function, service) pairs.
     pub(crate) fn within(limit: usize, places_max: usize) -> Self {
         Self { functions: BTreeMap::new(), limit, places: 0, places_max, more: false }
     }
 
-    /// Functions in order of their names.
+    /// The functions by name, each with its occurrences by service.
     pub fn functions(&self) -> &BTreeMap<String, BTreeMap<String, FunctionPlace>> {
         &self.functions
     }
 
-    /// Most functions that it holds.
+    /// Maximum number of functions that the index keeps.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Would a function of this name be kept?
+    /// Whether a function with this name would be kept. If not, sets `more`.
     pub fn admits(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
@@ -101,7 +102,7 @@ impl FunctionIndex {
         !is_beyond
     }
 
-    /// Adds a place of a function.
+    /// Adds an occurrence of a function, and evicts the last names if the index is then too large.
     pub fn add(&mut self, name: &str, service: &str, place: FunctionPlace) {
         if !self.admits(name) {
             return;
@@ -124,8 +125,8 @@ impl FunctionIndex {
         }
     }
 
-    /// Adds the answer over further rows. The order of the parts does not matter: what is among the first names of all is among the
-    /// first of each part that has it.
+    /// Merges another partial result. The order of the parts does not matter: a name that is among the first overall is also among the
+    /// first in each part that has it.
     pub fn merge(&mut self, part: Self) {
         self.more |= part.more;
         for (name, places) in part.functions {
@@ -135,7 +136,7 @@ impl FunctionIndex {
         }
     }
 
-    /// Pairs of function and service.
+    /// Number of (function, service) pairs.
     pub fn count_places(&self) -> usize {
         self.places
     }

@@ -1,7 +1,7 @@
-//! Totals of functions over time: the question, what holders of profiles answer, and how answers become one.
+//! The values of functions over time: the query, its partial results, and how they are merged.
 //!
-//! A cell (group, function, bucket) holds two wrapping sums over sample values above 0. Cells whose sums are both 0 are left out, in
-//! parts and in the whole, so that the whole is a function of the sums alone (promise P8).
+//! A cell (group, function, bucket) holds two wrapping sums of the positive sample values. A cell whose sums are both 0 is omitted from
+//! partial and final results alike, so the final result depends only on the sums (promise P8).
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -10,23 +10,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::selection::{SampleFilter, Selection, last_point};
 use crate::selector::{MatchOp, Matcher};
-use crate::sorted::joined;
+use crate::sorted::merge_sorted;
 use crate::{StatusError, TimeRange, TimestampMs};
 
-/// Most points of one answer, those of functions and those of totals together.
+/// Maximum number of points in one result, counting functions and totals together.
 pub const FUNCTION_POINTS_MAX: usize = 2_000_000;
 
-/// A regular expression over whole function names, with RE2's grammar as label matchers have it.
+/// A regular expression that must match a whole function name. It uses RE2 syntax, like label matchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionRegex(Matcher);
 
 impl FunctionRegex {
-    /// `invalid_argument` when the text is no regular expression or too long.
+    /// Compiles an expression. Fails with `invalid_argument` if it is invalid or too long.
     pub fn new(text: &str) -> Result<Self, StatusError> {
         Matcher::new("function", MatchOp::Matches, text).map(Self)
     }
 
-    /// Names that have this text somewhere, whatever the case of either.
+    /// Matches the names that contain `text`, ignoring case.
     pub fn containing(text: &str) -> Result<Self, StatusError> {
         let mut pattern = "(?i).*".to_owned();
         for char in text.chars() {
@@ -36,30 +36,30 @@ impl FunctionRegex {
         Self::new(&pattern)
     }
 
-    /// As it was written.
+    /// The source text of the expression.
     pub fn as_str(&self) -> &str {
         self.0.value()
     }
 
-    /// Does the whole name match?
+    /// Whether the whole name matches.
     pub fn is_match(&self, name: &str) -> bool {
         self.0.matches_value(name)
     }
 }
 
-/// Which functions a question is about.
+/// The functions that a query selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FunctionMatch {
     /// Every function.
     All,
-    /// Exactly these.
+    /// The functions with exactly these names.
     Names(BTreeSet<String>),
-    /// Those whose whole name matches.
+    /// The functions whose whole name matches.
     Regex(FunctionRegex),
 }
 
 impl FunctionMatch {
-    /// Is the function one of them?
+    /// Whether the function is selected.
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Self::All => true,
@@ -69,14 +69,14 @@ impl FunctionMatch {
     }
 }
 
-/// A question for functions over time, after its checks.
+/// A validated query for the values of functions over time.
 #[derive(Clone, Debug)]
 pub struct FunctionSeriesQuery {
-    /// Which profiles; `selection.range` is the requested `[start, end]`, not yet widened by one step.
+    /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
     pub selection: Selection,
-    /// Which samples of them.
+    /// The samples to count.
     pub filter: SampleFilter,
-    /// Which functions are listed. Totals count all of them.
+    /// The functions to list. Totals include all other functions too.
     pub functions: FunctionMatch,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
@@ -90,7 +90,7 @@ impl FunctionSeriesQuery {
         last_point(self.selection.range, self.step_ms)
     }
 
-    /// The same rows in one bucket.
+    /// A query for the same rows in a single bucket.
     #[must_use]
     pub fn in_one_bucket(&self) -> Self {
         let last = self.last_point();
@@ -98,8 +98,9 @@ impl FunctionSeriesQuery {
         self.over(last, last, length.saturating_add(self.step_ms))
     }
 
-    /// The same over buckets of this step, or as long as the range if that is shorter, that lie in the range whole. What is left of it
-    /// at its start, less than a step, is in none: the newest profiles always count.
+    /// A query whose buckets of `step_ms` are entirely inside the range. The step is capped at the length of the range.
+    ///
+    /// Buckets are aligned to the end, so the newest profiles always count. A remainder of less than one step at the start is left out.
     #[must_use]
     pub fn in_range(&self, step_ms: i64) -> Self {
         let (start, end) = (self.selection.range.start(), self.selection.range.end());
@@ -115,7 +116,7 @@ impl FunctionSeriesQuery {
     }
 }
 
-/// Which of a point's two values is meant.
+/// Selects one of the two values of a point.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FunctionValue {
@@ -128,7 +129,7 @@ pub enum FunctionValue {
 }
 
 impl FunctionValue {
-    /// From `self` or `total`.
+    /// Parses `self` or `total`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
             "self" => Some(Self::Own),
@@ -137,7 +138,7 @@ impl FunctionValue {
         }
     }
 
-    /// Of a point.
+    /// Returns the selected value of a point.
     pub fn of(self, point: &FunctionPoint) -> i64 {
         match self {
             Self::Own => point.self_value,
@@ -146,38 +147,38 @@ impl FunctionValue {
     }
 }
 
-/// What one function cost in one bucket.
+/// The values of one function in one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionPoint {
     /// Right edge of the bucket.
     pub timestamp: TimestampMs,
-    /// Samples whose innermost frame is the function.
+    /// Sum of the samples whose innermost frame is the function.
     pub self_value: i64,
-    /// Samples whose stack has the function, once a stack however often it recurs.
+    /// Sum of the samples whose stack contains the function. Recursion counts only once per stack.
     pub total: i64,
 }
 
-/// One function of one group.
+/// The series of one function in one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialFunctionSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
-    /// Its name.
+    /// The function's name.
     pub function: String,
-    /// Points in ascending order, never empty; buckets without the function have none.
+    /// Points in ascending order, never empty. Buckets without the function have no point.
     pub points: Vec<FunctionPoint>,
 }
 
-/// What all functions together cost in one bucket.
+/// The total of all functions in one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TotalPoint {
     /// Right edge of the bucket.
     pub timestamp: TimestampMs,
-    /// Sum of all samples above 0 that the filter takes and whose stack has a name.
+    /// Sum of all positive samples that pass the filter and whose stack has a named frame.
     pub value: i64,
 }
 
-/// The whole of one group: what its functions have shares of.
+/// The totals of one group, against which the shares of its functions are computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionTotals {
     /// As in [`PartialFunctionSeries`].
@@ -186,7 +187,7 @@ pub struct FunctionTotals {
     pub points: Vec<TotalPoint>,
 }
 
-/// An exact answer over some rows.
+/// The exact result of a [`FunctionSeriesQuery`] over some rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSeries {
     /// Sorted by group, then by function.
@@ -196,13 +197,13 @@ pub struct FunctionSeries {
 }
 
 impl FunctionSeries {
-    /// Adds the answer over further rows. The order of the parts does not matter.
+    /// Merges another partial result. The order of the parts does not matter.
     pub fn merge(&mut self, part: Self) {
         let of = |series: &PartialFunctionSeries, other: &PartialFunctionSeries| {
             (&series.group, &series.function).cmp(&(&other.group, &other.function))
         };
-        self.functions = joined(std::mem::take(&mut self.functions), part.functions, of, |series, other| {
-            series.points = joined(std::mem::take(&mut series.points), other.points, by_time, |point, other| {
+        self.functions = merge_sorted(std::mem::take(&mut self.functions), part.functions, of, |series, other| {
+            series.points = merge_sorted(std::mem::take(&mut series.points), other.points, by_time, |point, other| {
                 point.self_value = point.self_value.wrapping_add(other.self_value);
                 point.total = point.total.wrapping_add(other.total);
                 point.self_value != 0 || point.total != 0
@@ -210,8 +211,8 @@ impl FunctionSeries {
             !series.points.is_empty()
         });
         let of = |totals: &FunctionTotals, other: &FunctionTotals| totals.group.cmp(&other.group);
-        self.totals = joined(std::mem::take(&mut self.totals), part.totals, of, |totals, other| {
-            totals.points = joined(std::mem::take(&mut totals.points), other.points, by_time, |point, other| {
+        self.totals = merge_sorted(std::mem::take(&mut self.totals), part.totals, of, |totals, other| {
+            totals.points = merge_sorted(std::mem::take(&mut totals.points), other.points, by_time, |point, other| {
                 point.value = point.value.wrapping_add(other.value);
                 point.value != 0
             });
@@ -219,31 +220,31 @@ impl FunctionSeries {
         });
     }
 
-    /// Points of functions and of totals.
+    /// Number of points, counting functions and totals together.
     pub fn count_points(&self) -> usize {
         self.functions.iter().map(|series| series.points.len()).sum::<usize>()
             + self.totals.iter().map(|totals| totals.points.len()).sum::<usize>()
     }
 }
 
-/// What lies on the time axis.
-trait Timed {
+/// A point with a timestamp.
+trait Timestamped {
     fn timestamp(&self) -> TimestampMs;
 }
 
-impl Timed for FunctionPoint {
+impl Timestamped for FunctionPoint {
     fn timestamp(&self) -> TimestampMs {
         self.timestamp
     }
 }
 
-impl Timed for TotalPoint {
+impl Timestamped for TotalPoint {
     fn timestamp(&self) -> TimestampMs {
         self.timestamp
     }
 }
 
-fn by_time<T: Timed>(left: &T, right: &T) -> Ordering {
+fn by_time<T: Timestamped>(left: &T, right: &T) -> Ordering {
     left.timestamp().cmp(&right.timestamp())
 }
 
@@ -275,7 +276,7 @@ mod tests {
         lines.collect::<Vec<_>>().join("; ")
     }
 
-    /// Group, function, and points as time, own value and total.
+    /// Group, function, and points as time, self value and total.
     type Function<'a> = (&'a str, &'a str, &'a [(i64, i64, i64)]);
 
     fn part(functions: &[Function<'_>], totals: &[(&str, &[(i64, i64)])]) -> FunctionSeries {

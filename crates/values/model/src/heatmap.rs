@@ -1,66 +1,66 @@
-//! Heatmaps as their dots: what holders of profiles answer, and how answers become one.
+//! Heatmaps as lists of dots: the query, its partial results, and how they are merged.
 //!
-//! The rows of a heatmap lie between its least and its greatest dot, which no part knows alone. So parts carry their dots as they are,
-//! and only the root counts them into cells (promise P8). A dot that several parts hold pieces of is their sum.
+//! The rows of a heatmap span the range from its smallest to its largest dot, which no single part knows. Partial results therefore carry
+//! raw dots, and only the querier bins them into cells (promise P8). If several parts contribute to a dot, their values are summed.
 
 use std::collections::BTreeMap;
 
 use crate::selection::Selection;
 use crate::{Labels, ProfileId, TimestampNs};
 
-/// Most dots of one answer.
+/// Maximum number of dots in one result.
 pub const DOTS_MAX: usize = 1_000_000;
 
-/// What one dot stands for.
+/// What one dot represents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DotKind {
-    /// A profile: its total.
+    /// The total of one profile.
     Profile,
-    /// A span at the time of a profile: the samples taken in it.
+    /// The samples that one profile has for one span, placed at the profile's time.
     Span,
 }
 
-/// A heatmap query after its checks.
+/// A validated heatmap query.
 #[derive(Clone, Debug)]
 pub struct HeatmapQuery {
-    /// Which profiles; `selection.range` is the requested `[start, end]`, not yet widened by one step.
+    /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
     pub selection: Selection,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
     /// Width of a slot in milliseconds, at least 1. Slots are `(t-step, t]` for `t = start, start+step, …`.
     pub step_ms: i64,
-    /// What a dot is.
+    /// Whether dots are profiles or spans.
     pub kind: DotKind,
-    /// Dots carry the labels of their series: exemplars show them.
+    /// If true, dots carry the labels of their series, for display in exemplars.
     pub labels: bool,
 }
 
-/// Which dot of a group: parts that name the same one hold pieces of it.
+/// Identifies a dot within its group. Dots with equal keys are summed when parts are merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DotKey {
     /// When the profile was taken.
     pub time: TimestampNs,
-    /// The profile; all zero for spans.
+    /// The profile's id. All zero for spans.
     pub profile_id: ProfileId,
     /// The 8 bytes of the span id's hex text read as a little-endian number; 0 for profiles.
     pub span_id: u64,
-    /// The 16 bytes of the trace id's hex text; all zero when there is none.
+    /// The 16 bytes of the trace id. All zero if there is no trace.
     pub trace_id: [u8; 16],
 }
 
-/// One dot.
+/// One profile or span in a heatmap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dot {
-    /// Which.
+    /// The dot's identity.
     pub key: DotKey,
-    /// Wrapping sum.
+    /// Wrapping sum of its samples.
     pub value: i64,
-    /// Labels common to all its series without the group-by ones; empty unless asked for.
+    /// The labels that all its series share, except the group-by labels. Empty unless the query requests them.
     pub labels: Labels,
 }
 
 impl Dot {
-    /// Adds another piece of the same dot.
+    /// Adds another part's contribution to the same dot.
     pub fn add(&mut self, piece: &Self) {
         self.value = self.value.wrapping_add(piece.value);
         if self.labels != piece.labels {
@@ -78,23 +78,23 @@ pub struct HeatmapDots {
     pub dots: Vec<Dot>,
 }
 
-/// Merges the dots of all parts; sorted by group. The order of the parts does not matter.
+/// Merges partial results into one list, sorted by group. The order of the parts does not matter.
 pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDots>>) -> Vec<HeatmapDots> {
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<Dot>> = BTreeMap::new();
     for part in parts.into_iter().flatten() {
         groups.entry(part.group).or_default().extend(part.dots);
     }
-    groups.into_iter().map(|(group, dots)| HeatmapDots { group, dots: summed(dots) }).collect()
+    groups.into_iter().map(|(group, dots)| HeatmapDots { group, dots: sum_by_key(dots) }).collect()
 }
 
-/// Number of dots in an answer.
+/// Number of dots in a result.
 pub fn count_dots(parts: &[HeatmapDots]) -> usize {
     parts.iter().map(|part| part.dots.len()).sum()
 }
 
-/// Dots in order of their keys, pieces added up.
-fn summed(mut dots: Vec<Dot>) -> Vec<Dot> {
-    // Parts are sorted: a stable sort finds the runs and merges them.
+/// Sorts dots by key and sums those with equal keys.
+fn sum_by_key(mut dots: Vec<Dot>) -> Vec<Dot> {
+    // Each part is already sorted, and the stable sort merges such runs cheaply.
     dots.sort_by_key(|dot| dot.key);
     dots.dedup_by(|piece, dot| {
         let same = piece.key == dot.key;

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Names of labels that have a meaning here (docs/compatibility/ingest.md#labels-with-a-meaning).
+/// Names of the labels that Flamelake interprets (docs/compatibility/ingest.md#labels-with-a-meaning).
 pub mod label_name {
     /// The profile's name, first part of the profile type.
     pub const NAME: &str = "__name__";
-    /// The service that a profile comes from; partitions data.
+    /// The service that a profile comes from. It is the partition key.
     pub const SERVICE_NAME: &str = "service_name";
     /// Copy of `service_name`, set by the server.
     pub const SERVICE_NAME_PRIVATE: &str = "__service_name__";
@@ -21,9 +21,9 @@ pub mod label_name {
     pub const PERIOD_TYPE: &str = "__period_type__";
     /// Period unit.
     pub const PERIOD_UNIT: &str = "__period_unit__";
-    /// `false` asks for no delta computation; never stored.
+    /// A client sets it to `false` to disable delta computation. Never stored.
     pub const DELTA: &str = "__delta__";
-    /// `true` on profiles that came by OTLP.
+    /// `true` on profiles that arrived through OTLP.
     pub const OTEL: &str = "__otel__";
     /// Internal ordering hint; never stored.
     pub const ORDER: &str = "__order__";
@@ -31,23 +31,23 @@ pub mod label_name {
     pub const SESSION_ID: &str = "__session_id__";
     /// `true` on profiles that sampling stripped of their stacks.
     pub const SAMPLED: &str = "__sampled__";
-    /// On profiles that sampling kept of many: which rule, as clients see it in annotations. Told as such, and not as a label.
+    /// The sampling rule that kept a profile. Clients see it as an annotation, not as a label.
     pub const SAMPLED_BY: &str = "__sampled_by__";
-    /// Which SDK sent it; used for language detection.
+    /// The SDK that sent the profile. Used for language detection.
     pub const PYROSCOPE_SPY: &str = "pyroscope_spy";
-    /// What a missing service name becomes.
+    /// Not a label name: the value of `service_name` for profiles that lack it.
     pub const UNKNOWN_SERVICE: &str = "unknown_service";
 }
 
-/// Up to this many labels, [`Labels::get`] looks at one after the other.
+/// Up to this many labels, [`Labels::get`] uses a linear search.
 const SCAN_MAX: usize = 16;
 
 /// One name and its value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Label {
-    /// Non-empty.
+    /// The name, which is never empty.
     pub name: Arc<str>,
-    /// Non-empty: an empty value means that the label is absent.
+    /// The value. It is never empty, because an empty value means that the label is absent.
     pub value: Arc<str>,
 }
 
@@ -56,7 +56,7 @@ pub struct Label {
 pub struct Labels(Arc<[Label]>);
 
 impl Labels {
-    /// Builds a set from pairs in any order; of equal names the last wins, empty values are left out.
+    /// Builds a set from pairs in any order. If a name is repeated, the last value wins. Empty values are dropped.
     pub fn from_pairs<N: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (N, V)>) -> Self {
         let mut builder = LabelsBuilder::default();
         for (name, value) in pairs {
@@ -67,7 +67,7 @@ impl Labels {
 
     /// The value of a label; `None` when absent.
     pub fn get(&self, name: &str) -> Option<&str> {
-        // Comparing for equality looks at lengths first, which for the usual dozen of labels beats a binary search.
+        // An equality check compares lengths first, so a linear search beats a binary one for the usual dozen labels.
         let at = if self.0.len() <= SCAN_MAX {
             self.0.iter().position(|label| *label.name == *name)
         } else {
@@ -91,7 +91,7 @@ impl Labels {
         self.filtered(|label| names.iter().any(|name| *label.name == *name.as_ref()))
     }
 
-    /// All labels but those with these names.
+    /// All labels except those with these names.
     #[must_use]
     pub fn without<N: AsRef<str>>(&self, names: &[N]) -> Self {
         self.filtered(|label| !names.iter().any(|name| *label.name == *name.as_ref()))
@@ -103,17 +103,17 @@ impl Labels {
         self.filtered(|label| other.get(&label.name) == Some(&*label.value))
     }
 
-    /// The value of a label, empty when absent: selectors see it so.
+    /// The value of a label, or the empty string if it is absent. This is how selectors treat missing labels.
     pub fn value_or_empty(&self, name: &str) -> &str {
         self.get(name).unwrap_or_default()
     }
 
-    /// In order of names.
+    /// Iterates over the labels, sorted by name.
     pub fn iter(&self) -> std::slice::Iter<'_, Label> {
         self.0.iter()
     }
 
-    /// As a slice in order of names.
+    /// The labels as a slice, sorted by name.
     pub fn as_slice(&self) -> &[Label] {
         &self.0
     }
@@ -123,7 +123,7 @@ impl Labels {
         self.0.len()
     }
 
-    /// No labels at all?
+    /// Whether the set has no labels.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -138,7 +138,7 @@ impl<'a> IntoIterator for &'a Labels {
 }
 
 impl fmt::Display for Labels {
-    /// `{a="b", c="d"}` with escaped values, as error texts show it.
+    /// Writes `{a="b", c="d"}` with escaped values, for error messages.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
         for (i, label) in self.iter().enumerate() {
@@ -169,18 +169,18 @@ impl LabelsBuilder {
         self
     }
 
-    /// Takes a label out; its value if it was there.
+    /// Removes a label and returns its value, if it was set.
     pub fn remove(&mut self, name: &str) -> Option<Arc<str>> {
         let at = self.0.binary_search_by(|label| label.name.as_ref().cmp(name)).ok()?;
         Some(self.0.remove(at).value)
     }
 
-    /// The value of a label so far.
+    /// The current value of a label.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.binary_search_by(|label| label.name.as_ref().cmp(name)).ok().map(|at| self.0[at].value.as_ref())
     }
 
-    /// Drops every label that `keep` refuses.
+    /// Keeps only the labels for which `keep` returns true.
     pub fn retain(&mut self, keep: impl FnMut(&Label) -> bool) -> &mut Self {
         self.0.retain(keep);
         self

@@ -1,6 +1,6 @@
-//! The values every part of Flamelake speaks in: tenants, labels, selectors, profile types, time, trees, series, queries.
+//! The value types that all parts of Flamelake share: tenants, labels, selectors, profile types, time, trees, series and queries.
 //!
-//! Pure values. No I/O, no async, no wire types, no storage layout: those live in `api`, `block` and `journal`.
+//! This crate has no I/O and no async code. Wire types and storage layouts are in `api`, `block` and `journal`.
 
 mod excerpt;
 mod decimal;

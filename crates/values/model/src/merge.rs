@@ -1,9 +1,10 @@
-//! Partial answers to one, the same whichever way the rows are spread over sources (promise P8), and refused alike (P5).
+//! Merges partial results. Neither the result (promise P8) nor a limit error (P5) depends on how the rows are spread over sources.
 //!
-//! Whoever puts answers together does it here: a store-gateway those of its blocks, a querier those of members and tenants. Merging is
-//! associative and commutative, refusals included, because every bound is one on the whole. Counts only grow as rows come in, so a part
-//! above a bound is refused at once: the whole would be, with the same words. For functions by name that does not hold, see
-//! [`FunctionIndex`]; they are judged when the whole is there, by [`Bounds::check_whole`].
+//! All merging goes through this module: a store-gateway merges its blocks, and a querier merges members and tenants. Merging is
+//! associative and commutative, including its errors, because every bound applies to the final result.
+//!
+//! Counts only grow as rows are added, so a partial result above a bound is rejected at once, with the error that the final one would get.
+//! [`FunctionIndex`] is the exception, and [`Bounds::check_whole`] checks it at the end.
 
 mod bounds;
 
@@ -16,54 +17,54 @@ use crate::heatmap::merge_heatmaps;
 use crate::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, TimeSpan};
 use crate::time_series::add_time_series;
 
-/// Adds up encoded profiles. This crate cannot read them, so whoever merges brings one who can.
+/// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
 pub trait ProfileSum: Default {
-    /// Adds the samples of one profile, or tells why it is none.
+    /// Adds the samples of one profile. The error explains why the bytes are invalid.
     fn add(&mut self, profile: &[u8]) -> Result<(), String>;
-    /// The sum as one profile; no bytes when it has no samples.
+    /// Encodes the sum as one profile. Empty if it has no samples.
     fn encode(&self) -> Vec<u8>;
-    /// The memory that the sum holds.
+    /// Memory that the sum uses.
     fn memory_bytes(&self) -> usize;
 }
 
-/// Memory for each byte of an encoded profile while it is added: the scanned message, and what the sum grows by.
+/// Bytes of memory needed per byte of an encoded profile while it is added: for the scanned message, and for the growth of the sum.
 pub const PROFILE_READ_FACTOR: usize = 6;
 
-/// Collects partial answers to one question, in any order. Merging trees and profiles takes CPU: keep it off socket threads.
+/// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
 #[derive(Debug)]
 pub struct Merger<P> {
     result: PartialResult,
-    /// From the second profile on; the first stays in `result` as it came, for it is often the only one.
+    /// Created when a second profile arrives. The first stays encoded in `result`, because it is often the only one.
     profiles: Option<P>,
     stats: QueryStats,
     bounds: Bounds,
 }
 
 impl<P: ProfileSum> Merger<P> {
-    /// The answer over no rows.
+    /// Starts with an empty result and the bounds of this process.
     pub fn new(query: &PartialQuery) -> Self {
         Self::within(query, Bounds::of_process())
     }
 
-    /// The same with other bounds.
+    /// Like [`new`](Self::new), with custom bounds.
     pub fn within(query: &PartialQuery, bounds: Bounds) -> Self {
         let result = match query {
-            PartialQuery::Functions(asked) => {
-                PartialResult::Functions(FunctionIndex::within(asked.limit, bounds.function_places))
+            PartialQuery::Functions(query) => {
+                PartialResult::Functions(FunctionIndex::within(query.limit, bounds.function_places))
             }
             other => PartialResult::empty(other),
         };
         Self { result, profiles: None, stats: QueryStats::default(), bounds }
     }
 
-    /// Adds the answer over further rows. `internal` when it answers another question, `resource_exhausted` at a bound.
+    /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` above a bound.
     pub fn add(&mut self, answer: PartialAnswer) -> Result<(), StatusError> {
         self.stats.merge(answer.stats);
         match (&mut self.result, answer.result) {
             (PartialResult::Strings(all), PartialResult::Strings(part)) => unite(all, part),
             (PartialResult::LabelSets(all), PartialResult::LabelSets(part)) => unite(all, part),
             (PartialResult::Tree(all), PartialResult::Tree(mut part)) => {
-                // The smaller tree goes into the larger, so that the larger is never held twice.
+                // Merge the smaller tree into the larger, so that the larger is never in memory twice.
                 if all.len() < part.len() {
                     std::mem::swap(all, &mut part);
                 }
@@ -90,34 +91,34 @@ impl<P: ProfileSum> Merger<P> {
         self.bounds.check_part(&self.result)
     }
 
-    /// The memory that it holds.
+    /// Memory that the merged result uses.
     pub fn memory_bytes(&self) -> usize {
         self.result.memory_bytes() + self.profiles.as_ref().map_or(0, P::memory_bytes)
     }
 
-    /// By how much adding these parts can raise the memory beyond what it and the parts hold now.
+    /// Estimates the memory needed to add these parts, beyond what the merger and the parts already use.
     pub fn bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let (sum, largest) = (sizes().sum::<usize>(), sizes().max().unwrap_or(0));
         match self.result {
             PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PROFILE_READ_FACTOR,
-            // The largest stays where it is. The others are freed one by one, and have much in common with it.
+            // The largest result is reused. The others overlap with it heavily and are freed one by one.
             _ => (sum - largest) / 2,
         }
     }
 
-    /// May a thread that serves sockets add these parts? Only if they are few and small, and so is what it has.
+    /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too.
     pub fn is_quick(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         parts.len() <= PARTS_MAX && self.result.is_small() && parts.iter().all(|part| part.result.is_small())
     }
 
-    /// Notes data that could not be read.
+    /// Records data that could not be read and is missing from the result.
     pub fn set_aside(&mut self, note: String) {
         self.stats.merge(QueryStats { set_aside: vec![note], ..QueryStats::default() });
     }
 
-    /// The answer over all rows that were added: a whole one, or a part for the next merger.
+    /// Returns the merged result, which is either final or a part for another merger.
     pub fn finish(self) -> Result<PartialAnswer, StatusError> {
         let result = match self.profiles {
             Some(profiles) => PartialResult::Pprof(profiles.encode()),
@@ -127,7 +128,7 @@ impl<P: ProfileSum> Merger<P> {
     }
 }
 
-/// The smaller set goes into the larger.
+/// Computes the union by moving the smaller set into the larger.
 fn unite<T: Ord>(all: &mut BTreeSet<T>, mut part: BTreeSet<T>) {
     if all.len() < part.len() {
         std::mem::swap(all, &mut part);

@@ -1,4 +1,4 @@
-//! The 128-bit id of one stored profile; written as a UUID where clients see it.
+//! The 128-bit id of a stored profile. Clients see it as a UUID.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use std::fmt;
 pub struct ProfileId(pub [u8; 16]);
 
 impl ProfileId {
-    /// Parses any form that a UUID is written in: with or without dashes, braces, `urn:uuid:`.
+    /// Parses a UUID in any common notation: with or without dashes, in braces, or after `urn:uuid:`.
     pub fn parse(text: &str) -> Option<Self> {
         uuid::Uuid::parse_str(text).ok().map(|id| Self(*id.as_bytes()))
     }

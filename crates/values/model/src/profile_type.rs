@@ -9,19 +9,19 @@ use crate::{Coded, ErrorCode};
 pub struct ProfileType {
     /// The profile's name, e.g. `process_cpu` (label `__name__`).
     pub name: String,
-    /// e.g. `cpu` (label `__type__`).
+    /// The sample type, such as `cpu` (label `__type__`).
     pub sample_type: String,
-    /// e.g. `nanoseconds` (label `__unit__`).
+    /// The sample unit, such as `nanoseconds` (label `__unit__`).
     pub sample_unit: String,
-    /// e.g. `cpu` (label `__period_type__`), empty if the pprof has none.
+    /// The period type, such as `cpu` (label `__period_type__`). Empty if the profile has no period type.
     pub period_type: String,
-    /// e.g. `nanoseconds` (label `__period_unit__`), empty if the pprof has none.
+    /// The period unit, such as `nanoseconds` (label `__period_unit__`). Empty if the profile has no period type.
     pub period_unit: String,
 }
 
 impl ProfileType {
-    /// Parses an id of five parts, spaces around it aside; a sixth part is accepted and dropped, as other servers do. No part is checked for
-    /// emptiness.
+    /// Parses a five-part id, ignoring surrounding whitespace. For compatibility with other servers, a sixth part is accepted and dropped.
+    /// Any part may be empty.
     pub fn parse(id: &str) -> Result<Self, ProfileTypeError> {
         let parts: Vec<&str> = id.trim().split(':').collect();
         let (5 | 6, [name, sample_type, sample_unit, period_type, period_unit, ..]) = (parts.len(), parts.as_slice())
@@ -57,7 +57,7 @@ pub fn is_state(profile_type: &str) -> bool {
     "profile-type selection must be of the form <name>:<sample-type>:<sample-unit>:<period-type>:<period-unit>(:delta), got({parts}): {id:?}"
 )]
 pub struct ProfileTypeError {
-    /// How many parts there were.
+    /// Number of parts in the id.
     pub parts: usize,
     /// The id as given.
     pub id: String,

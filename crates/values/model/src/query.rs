@@ -1,7 +1,7 @@
-//! What a querier asks of an ingester or a store-gateway, and the partial results that come back.
+//! The queries that a querier sends to ingesters and store-gateways, and the partial results that they return.
 //!
-//! A partial result is exact for the rows it covers: nothing is truncated, rounded or rendered before the root has merged
-//! every part (promise P8). All sums are wrapping `i64` until the last step.
+//! A partial result is exact for the rows it covers. Nothing is truncated, rounded or rendered until the querier has merged all parts
+//! (promise P8). Until that last step, all sums are wrapping `i64`.
 
 use std::collections::BTreeSet;
 
@@ -15,64 +15,64 @@ pub use crate::time_series::{ExemplarKind, PartialExemplar, PartialPoint, Partia
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
-/// How a pprof answer is shaped by `StackTraceSelector.go_pgo`.
+/// Options for trimming a pprof result for Go's profile-guided optimisation (PGO), from `StackTraceSelector.go_pgo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GoPgo {
-    /// Leaf-side locations kept of each stack; 0 = all.
+    /// Number of locations to keep at the leaf end of each stack; 0 = all.
     pub keep_locations: u32,
-    /// Sets the leaf location's first line number to 0 and merges again.
+    /// If true, clears the line number of each leaf, so that samples in the same callee are merged.
     pub aggregate_callees: bool,
 }
 
-/// One question to a source of profiles.
+/// A query to one source of profiles.
 #[derive(Clone, Debug)]
 pub enum PartialQuery {
     /// Names of labels on matching series.
     LabelNames(Selection),
-    /// Values of one label on matching series. `ProfileTypes` is this with `__profile_type__`.
+    /// Values of one label on matching series. `ProfileTypes` uses this with `__profile_type__`.
     LabelValues {
-        /// Which series.
+        /// The series to search.
         selection: Selection,
-        /// The label.
+        /// The label's name.
         name: String,
     },
     /// Distinct label sets of matching series, reduced to `label_names` unless that is empty. Empty sets are left out.
     Series {
-        /// Which series.
+        /// The series to search.
         selection: Selection,
         /// Labels to keep; empty keeps all.
         label_names: Vec<String>,
     },
     /// The exact tree of function names.
     Tree {
-        /// Which profiles.
+        /// The profiles to read.
         selection: Selection,
-        /// Which samples of them.
+        /// The samples to count.
         filter: SampleFilter,
     },
     /// A merged pprof with one sample type.
     Pprof {
-        /// Which profiles.
+        /// The profiles to read.
         selection: Selection,
-        /// Which samples of them. `call_site` is ignored when `go_pgo` is set.
+        /// The samples to count. `call_site` is ignored when `go_pgo` is set.
         filter: SampleFilter,
-        /// PGO shaping.
+        /// How to trim the stacks for PGO, if at all.
         go_pgo: Option<GoPgo>,
     },
     /// Totals over time.
     TimeSeries(TimeSeriesQuery),
     /// Totals by function over time.
     FunctionSeries(FunctionSeriesQuery),
-    /// Functions by name, and where they run.
+    /// Functions that match a name, and the services that run them.
     Functions(FunctionIndexQuery),
     /// Profiles or spans by time and value.
     Heatmap(HeatmapQuery),
-    /// First and last profile; the selection is looked at as coarsely as is cheap.
+    /// The times of the first and last profile. A source may apply the selection coarsely if that is cheaper.
     TimeSpan(Selection),
 }
 
 impl PartialQuery {
-    /// The selection, whatever is asked.
+    /// The selection, which every kind of query has.
     pub fn selection(&self) -> &Selection {
         match self {
             Self::LabelNames(selection)
@@ -88,8 +88,10 @@ impl PartialQuery {
         }
     }
 
-    /// First and last instant of the profiles that the answer covers, inclusive. Time series and heatmaps read one step before their start
-    /// (docs/compatibility/query.md#time-series), so planners and sources prune by this and not by the selection's range.
+    /// The inclusive time range of the profiles that the query reads.
+    ///
+    /// Time series and heatmaps read one step before their start (docs/compatibility/query.md#time-series). Planners and sources must
+    /// therefore prune by this range, not by the selection's.
     pub fn rows(&self) -> (TimestampNs, TimestampNs) {
         match self {
             Self::TimeSeries(query) => {
@@ -109,17 +111,17 @@ impl PartialQuery {
     }
 }
 
-/// First and last instant of some profiles.
+/// The times of the earliest and latest profile in a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeSpan {
-    /// The earliest.
+    /// Time of the earliest profile.
     pub min: TimestampNs,
-    /// The latest.
+    /// Time of the latest profile.
     pub max: TimestampNs,
 }
 
 impl TimeSpan {
-    /// The span over both parts, where nothing is no part.
+    /// The smallest span that covers both. `None` is the empty span.
     pub fn join(left: Option<Self>, right: Option<Self>) -> Option<Self> {
         match (left, right) {
             (Some(left), Some(right)) => Some(Self { min: left.min.min(right.min), max: left.max.max(right.max) }),
@@ -128,31 +130,31 @@ impl TimeSpan {
     }
 }
 
-/// An exact answer over some rows; the variant follows the question's.
+/// An exact result over some rows. The variant is determined by the query.
 #[derive(Clone, Debug)]
 pub enum PartialResult {
-    /// To `LabelNames` and `LabelValues`.
+    /// The result of `LabelNames` and `LabelValues`.
     Strings(BTreeSet<String>),
-    /// To `Series`.
+    /// The result of `Series`.
     LabelSets(BTreeSet<Labels>),
-    /// To `Tree`.
+    /// The result of `Tree`.
     Tree(Tree),
-    /// To `Pprof`: an uncompressed `google.v1.Profile`; empty bytes when nothing matched.
+    /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
     Pprof(Vec<u8>),
-    /// To `TimeSeries`, sorted by group.
+    /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
-    /// To `FunctionSeries`.
+    /// The result of `FunctionSeries`.
     FunctionSeries(FunctionSeries),
-    /// To `Functions`.
+    /// The result of `Functions`.
     Functions(FunctionIndex),
-    /// To `Heatmap`, sorted by group.
+    /// The result of `Heatmap`, sorted by group.
     Heatmap(Vec<HeatmapDots>),
-    /// To `TimeSpan`; `None` when there are no profiles.
+    /// The result of `TimeSpan`. `None` if there are no profiles.
     TimeSpan(Option<TimeSpan>),
 }
 
 impl PartialResult {
-    /// Is merging it so quick that handing it to another thread would take longer?
+    /// Whether merging this result is faster than handing it to another thread.
     pub fn is_small(&self) -> bool {
         const ITEMS_MAX: usize = 256;
         match self {
@@ -167,7 +169,7 @@ impl PartialResult {
         }
     }
 
-    /// An estimate of the memory that it holds.
+    /// Estimates the memory that the result uses.
     pub fn memory_bytes(&self) -> usize {
         const POINT_BYTES: usize = 64;
         const LABELS_BYTES: usize = 256;
@@ -189,7 +191,7 @@ impl PartialResult {
         }
     }
 
-    /// The answer over no rows.
+    /// The result of a query that matches no rows.
     pub fn empty(query: &PartialQuery) -> Self {
         match query {
             PartialQuery::LabelNames(_) | PartialQuery::LabelValues { .. } => Self::Strings(BTreeSet::new()),
@@ -206,7 +208,7 @@ impl PartialResult {
 }
 
 impl QueryStats {
-    /// Adds the cost and the gaps of another part; gaps stay sorted and are named once.
+    /// Adds the statistics of another part. `set_aside` stays sorted and free of duplicates.
     pub fn merge(&mut self, other: Self) {
         self.samples += other.samples;
         self.profiles += other.profiles;
@@ -220,21 +222,21 @@ impl QueryStats {
 /// What a query cost and what it could not read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryStats {
-    /// Sample rows added up.
+    /// Number of sample rows that were summed.
     pub samples: u64,
-    /// Profiles touched.
+    /// Number of profiles that were read.
     pub profiles: u64,
-    /// Blocks or segments that are damaged or missing and were set aside, by name with the reason; empty = complete.
+    /// The damaged or missing blocks and segments that were excluded, each with the reason. Empty if the result is complete.
     pub set_aside: Vec<String>,
-    /// Newest epoch of the ring that an answerer has noted; 0 = none was told. A caller that knows an older one has missed members.
+    /// The newest ring epoch that any responder has seen; 0 if none reported one. If the caller's epoch is older, it has missed members.
     pub ring_epoch: u64,
 }
 
-/// A partial result with its cost.
+/// A partial result with its statistics.
 #[derive(Clone, Debug)]
 pub struct PartialAnswer {
-    /// The answer.
+    /// The partial result.
     pub result: PartialResult,
-    /// Its cost and gaps.
+    /// What the result cost, and which data it lacks.
     pub stats: QueryStats,
 }

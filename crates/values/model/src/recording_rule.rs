@@ -1,4 +1,4 @@
-//! What a recording rule asks of profiles, and the metric that it makes of the answer.
+//! The definition of a recording rule: the profiles that it selects, and the metric that it produces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,12 +18,12 @@ const EXTERNAL_LABELS_MAX: usize = 32;
 const LABEL_VALUE_BYTES_MAX: usize = 2048;
 const FUNCTION_BYTES_MAX: usize = 64 << 10;
 
-/// Rules that a configuration may hold for a tenant.
+/// Maximum number of rules in a tenant's configuration.
 const STATIC_RULES_MAX: usize = 1000;
-/// Ids of rules of the configuration begin so; no ULID does.
+/// The prefix of the ids of configured rules. No ULID starts with it.
 const STATIC_ID: &str = "static-";
 
-/// A rule that cannot be.
+/// Why a rule is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct RecordingRuleError(String);
@@ -34,43 +34,43 @@ impl Coded for RecordingRuleError {
     }
 }
 
-/// What is asked and what is written. Made by whoever reads it; [`check`](Self::check) tells whether it can be.
+/// A recording rule as it was submitted. Call [`check`](Self::check) to validate it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleSpec {
-    /// Of the metric.
+    /// The name of the metric to write.
     pub metric_name: String,
-    /// As they were given; all must match. Together they name one profile type.
+    /// Selectors as they were submitted, all of which must match. Together they must name exactly one profile type.
     pub matchers: Vec<String>,
-    /// Labels whose values make series of their own.
+    /// Labels to group by. Each combination of their values becomes a series.
     #[serde(default)]
     pub group_by: Vec<String>,
-    /// Labels that each series has besides.
+    /// Constant labels to add to every series.
     #[serde(default)]
     pub external_labels: BTreeMap<String, String>,
-    /// Whose total counts; `None`: everything.
+    /// If set, the rule records only the total of this function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,
 }
 
-/// What a rule asks.
+/// The profiles that a rule selects, parsed from its matchers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Asked {
-    /// Of the profiles.
+    /// The profile type to read.
     pub profile_type: ProfileType,
-    /// Which of them.
+    /// All matchers except the one for the profile type.
     pub selector: Selector,
 }
 
 impl RuleSpec {
-    /// Can it be a rule?
+    /// Validates the rule.
     ///
     /// # Errors
-    /// The first fault, in words for who wrote it.
+    /// The first problem, worded for the rule's author.
     pub fn check(&self) -> Result<(), RecordingRuleError> {
         if !is_metric_name(&self.metric_name) || self.metric_name.len() > METRIC_NAME_BYTES_MAX {
-            return Err(wrong(format!(
+            return Err(invalid(format!(
                 "invalid metric_name {:?}: use letters, digits, _ and :, not beginning with a digit, at most {METRIC_NAME_BYTES_MAX}",
-                shortened(&self.metric_name)
+                truncate(&self.metric_name)
             )));
         }
         self.asked()?;
@@ -78,7 +78,7 @@ impl RuleSpec {
         if let Some(function) = &self.function
             && (function.is_empty() || function.len() > FUNCTION_BYTES_MAX)
         {
-            return Err(wrong(format!("function_name is empty, or longer than {FUNCTION_BYTES_MAX} bytes")));
+            return Err(invalid(format!("function_name is empty, or longer than {FUNCTION_BYTES_MAX} bytes")));
         }
         self.check_group_by()
     }
@@ -86,14 +86,16 @@ impl RuleSpec {
     fn check_external_labels(&self) -> Result<(), RecordingRuleError> {
         let count = self.external_labels.len();
         if count > EXTERNAL_LABELS_MAX {
-            return Err(wrong(format!("{count} external_labels are given, at most {EXTERNAL_LABELS_MAX} are allowed")));
+            return Err(invalid(format!(
+                "{count} external_labels are given, at most {EXTERNAL_LABELS_MAX} are allowed"
+            )));
         }
         for (name, value) in &self.external_labels {
             if !is_label_name(name) || name.len() > LABEL_NAME_BYTES_MAX || name == label_name::NAME {
-                return Err(wrong(format!("external label {:?} is not a valid label name", shortened(name))));
+                return Err(invalid(format!("external label {:?} is not a valid label name", truncate(name))));
             }
             if value.is_empty() || value.len() > LABEL_VALUE_BYTES_MAX {
-                return Err(wrong(format!(
+                return Err(invalid(format!(
                     "external label {name:?} has no value, or one of more than {LABEL_VALUE_BYTES_MAX} bytes"
                 )));
             }
@@ -103,7 +105,7 @@ impl RuleSpec {
 
     fn check_group_by(&self) -> Result<(), RecordingRuleError> {
         if self.group_by.len() > GROUP_BY_MAX {
-            return Err(wrong(format!(
+            return Err(invalid(format!(
                 "group_by names {} labels, at most {GROUP_BY_MAX} are allowed",
                 self.group_by.len()
             )));
@@ -111,53 +113,53 @@ impl RuleSpec {
         let mut written: BTreeSet<String> = self.external_labels.keys().cloned().collect();
         for name in &self.group_by {
             if name.is_empty() || name.len() > LABEL_NAME_BYTES_MAX || name == label_name::NAME {
-                return Err(wrong(format!("group_by {:?} is not a label to group by", shortened(name))));
+                return Err(invalid(format!("group_by {:?} is not a label to group by", truncate(name))));
             }
-            if !written.insert(written_name(name)) {
-                return Err(wrong(format!(
+            if !written.insert(output_label_name(name)) {
+                return Err(invalid(format!(
                     "the label {:?} of the metric would come from two places of group_by and external_labels",
-                    written_name(name)
+                    output_label_name(name)
                 )));
             }
         }
         Ok(())
     }
 
-    /// The one profile type, and which series of it.
+    /// Parses the matchers into the rule's profile type and a selector for its series.
     pub fn asked(&self) -> Result<Asked, RecordingRuleError> {
         if self.matchers.len() > MATCHERS_MAX {
-            return Err(wrong(format!(
+            return Err(invalid(format!(
                 "{} matchers are given, at most {MATCHERS_MAX} are allowed",
                 self.matchers.len()
             )));
         }
         let all = self.matchers.iter().try_fold(Selector::default(), |all, text| {
             if text.len() > MATCHER_BYTES_MAX {
-                return Err(wrong(format!(
+                return Err(invalid(format!(
                     "a matcher has {} bytes, at most {MATCHER_BYTES_MAX} are allowed",
                     text.len()
                 )));
             }
             let parsed =
-                Selector::parse(text).map_err(|error| wrong(format!("matcher {text:?}: {}", error.message)))?;
+                Selector::parse(text).map_err(|error| invalid(format!("matcher {text:?}: {}", error.message)))?;
             Ok(all.and(parsed))
         })?;
         let is_type = |matcher: &&Matcher| matcher.name() == label_name::PROFILE_TYPE && matcher.op() == MatchOp::Equal;
         let mut types = all.matchers().iter().filter(is_type);
         let (Some(found), None) = (types.next(), types.next()) else {
             let example = format!("{{{}=\"process_cpu:cpu:nanoseconds:cpu:nanoseconds\"}}", label_name::PROFILE_TYPE);
-            return Err(wrong(format!("the matchers must name exactly one profile type, as {example}")));
+            return Err(invalid(format!("the matchers must name exactly one profile type, as {example}")));
         };
-        let profile_type = ProfileType::parse(found.value()).map_err(|error| wrong(error.to_string()))?;
+        let profile_type = ProfileType::parse(found.value()).map_err(|error| invalid(error.to_string()))?;
         let rest = all.matchers().iter().filter(|matcher| !is_type(matcher)).cloned().collect();
         Ok(Asked { profile_type, selector: Selector::from_matchers(rest) })
     }
 
-    /// The labels of a series of the metric; `group` has a value for each name of `group_by`, or none.
+    /// The labels of one output series. `group` has an optional value for each name in `group_by`.
     pub fn labels(&self, group: &[Option<String>], tenant: Option<(&str, &str)>) -> BTreeMap<String, String> {
         let mut labels = self.external_labels.clone();
         let grouped = self.group_by.iter().zip(group);
-        labels.extend(grouped.filter_map(|(name, value)| Some((written_name(name), value.clone()?))));
+        labels.extend(grouped.filter_map(|(name, value)| Some((output_label_name(name), value.clone()?))));
         labels.extend(tenant.map(|(name, value)| (name.to_owned(), value.to_owned())));
         labels.insert(label_name::NAME.to_owned(), self.metric_name.clone());
         labels
@@ -168,7 +170,7 @@ fn is_metric_name(name: &str) -> bool {
     is_plain(name, |char| char == '_' || char == ':')
 }
 
-/// As every version of Prometheus takes it.
+/// Whether every version of Prometheus accepts this label name.
 pub fn is_label_name(name: &str) -> bool {
     is_plain(name, |char| char == '_')
 }
@@ -178,51 +180,52 @@ fn is_plain(name: &str, other: impl Fn(char) -> bool) -> bool {
         && name.chars().next().is_some_and(|first| !first.is_ascii_digit())
 }
 
-/// The name under which a label to group by is written.
-fn written_name(name: &str) -> String {
+/// Converts a group-by label to a valid Prometheus label name.
+fn output_label_name(name: &str) -> String {
     let plain = |char: char| if char.is_ascii_alphanumeric() { char } else { '_' };
     let written: String = name.chars().map(plain).collect();
     if written.starts_with(|first: char| first.is_ascii_digit()) { format!("_{written}") } else { written }
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(100).collect()
 }
 
-fn wrong(why: String) -> RecordingRuleError {
+fn invalid(why: String) -> RecordingRuleError {
     RecordingRuleError(why)
 }
 
-/// Rules of a configuration, checked. Cheap to clone.
+/// The validated rules from a configuration. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StaticRules(Arc<BTreeMap<String, RuleSpec>>);
 
 impl StaticRules {
-    /// Checks them.
+    /// Validates the rules and assigns their ids.
     ///
     /// # Errors
-    /// A rule that cannot be, one that is there twice, or too many.
+    /// If a rule is invalid or duplicated, or there are too many rules.
     pub fn new(rules: impl IntoIterator<Item = RuleSpec>) -> Result<Self, RecordingRuleError> {
         let mut by_id = BTreeMap::new();
         for rule in rules {
             rule.check()?;
             let metric_name = rule.metric_name.clone();
             if by_id.insert(static_id(&rule), rule).is_some() {
-                return Err(wrong(format!("the rule of {metric_name:?} is given twice")));
+                return Err(invalid(format!("the rule of {metric_name:?} is given twice")));
             }
         }
         if by_id.len() > STATIC_RULES_MAX {
-            return Err(wrong(format!("{} rules are given, at most {STATIC_RULES_MAX} are allowed", by_id.len())));
+            return Err(invalid(format!("{} rules are given, at most {STATIC_RULES_MAX} are allowed", by_id.len())));
         }
         Ok(Self(Arc::new(by_id)))
     }
 
-    /// None?
+    /// Whether there are no rules.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// (id, rule), by id. The id is made of what the rule says: it is the same everywhere and as long as the rule stays as it is.
+    /// Iterates over ids and rules, sorted by id. An id is a hash of its rule, so it is the same in all processes and changes only with the
+    /// rule.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &RuleSpec)> {
         self.0.iter().map(|(id, rule)| (id.as_str(), rule))
     }
@@ -231,7 +234,7 @@ impl StaticRules {
 fn static_id(rule: &RuleSpec) -> String {
     let RuleSpec { metric_name, matchers, group_by, external_labels, function } = rule;
     let mut hash = Xxh3::new();
-    // Length and bytes: no two rules are written alike.
+    // Prefix each string with its length, so that different rules never produce the same input.
     let mut add = |text: &str| {
         hash.update(&(text.len() as u64).to_le_bytes());
         hash.update(text.as_bytes());
@@ -251,7 +254,7 @@ fn static_id(rule: &RuleSpec) -> String {
     format!("{STATIC_ID}{:016x}", hash.digest())
 }
 
-/// Does the configuration hold the rule of this id, or did it?
+/// Whether an id belongs to a rule that is, or once was, in the configuration.
 pub fn is_static_id(id: &str) -> bool {
     id.starts_with(STATIC_ID)
 }
@@ -275,7 +278,7 @@ mod tests {
         assert_eq!((rules.iter().count(), rules.iter().all(|(id, _)| is_static_id(id))), (6, true));
         let turned = StaticRules::new(all.into_iter().rev()).unwrap();
         assert_eq!(turned, rules);
-        // It is an id in the bucket: it stays.
+        // The id is stored in the bucket, so it must never change.
         assert_eq!(StaticRules::new([rule("m")]).unwrap().iter().next().unwrap().0, "static-e32c0312e323e43b");
     }
 

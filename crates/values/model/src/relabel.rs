@@ -1,5 +1,5 @@
-//! Relabelling as Prometheus does it (its documentation, `relabel_config`; docs/compatibility/ingest.md#relabelling): rules that change the labels of
-//! a series, or drop it.
+//! Rules that change the labels of a series or drop it (docs/compatibility/ingest.md#relabelling). They follow `relabel_config` in the
+//! Prometheus documentation.
 
 use std::sync::Arc;
 
@@ -9,26 +9,26 @@ use regex_automata::util::interpolate;
 
 use crate::selector::compile_anchored;
 
-/// A rule as it is written; what is left out has Prometheus' defaults.
+/// A rule as configured. Omitted fields have the same defaults as in Prometheus.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RelabelConfig {
-    /// Names of labels whose values are joined; one that is missing counts as empty.
+    /// The labels whose values are joined. A missing label counts as empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub source_labels: Vec<String>,
-    /// Stands between the joined values.
+    /// The text between the joined values.
     pub separator: String,
-    /// Matches all of the joined values. RE2.
+    /// An RE2 expression that must match the whole joined text.
     pub regex: String,
     /// Divisor of `hashmod`.
     #[serde(skip_serializing_if = "is_zero")]
     pub modulus: u64,
-    /// The label that is written; may name groups of the regex (`$1`) for `replace`.
+    /// The label to write. For `replace`, it may refer to capture groups (`$1`).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub target_label: String,
-    /// What is written; names groups of the regex.
+    /// The value to write. It may refer to capture groups.
     pub replacement: String,
-    /// What is done.
+    /// What the rule does.
     pub action: RelabelAction,
 }
 
@@ -55,7 +55,7 @@ fn is_zero(number: &u64) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RelabelAction {
-    /// Writes the target label if the regex matches; an empty text removes it.
+    /// Writes the target label if the regex matches. An empty result removes the label.
     Replace,
     /// Writes the joined values in lower case.
     Lowercase,
@@ -65,13 +65,13 @@ pub enum RelabelAction {
     Keep,
     /// Drops series that match.
     Drop,
-    /// Drops series whose target label is not the joined values.
+    /// Drops series whose target label differs from the joined values.
     KeepEqual,
-    /// Drops series whose target label is the joined values.
+    /// Drops series whose target label equals the joined values.
     DropEqual,
     /// Writes the hash of the joined values modulo `modulus`.
     HashMod,
-    /// Copies labels whose name matches to the name that the replacement gives.
+    /// Copies each label whose name matches to a new name, given by the replacement.
     LabelMap,
     /// Removes labels whose name matches.
     LabelDrop,
@@ -79,17 +79,17 @@ pub enum RelabelAction {
     LabelKeep,
 }
 
-/// A rule that cannot be.
+/// Why a rule is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("rule {number}: {reason}")]
 pub struct RelabelError {
-    /// Counted from 1.
+    /// The position of the rule, counted from 1.
     pub number: usize,
     /// What is wrong.
     pub reason: String,
 }
 
-/// Rules in order, ready to run. Cheap to clone.
+/// An ordered list of compiled rules. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct RelabelRules(Arc<[Rule]>);
 
@@ -109,7 +109,7 @@ impl RelabelRules {
     /// Compiles the rules.
     ///
     /// # Errors
-    /// A regex that is none, or a rule that lacks what its action needs.
+    /// If a regex is invalid, or a rule lacks a field that its action requires.
     pub fn new(configs: impl IntoIterator<Item = RelabelConfig>) -> Result<Self, RelabelError> {
         let rule = |(at, config): (usize, RelabelConfig)| {
             let number = at + 1;
@@ -120,17 +120,17 @@ impl RelabelRules {
         Ok(Self(configs.into_iter().enumerate().map(rule).collect::<Result<_, _>>()?))
     }
 
-    /// As they were written.
+    /// The rules as configured.
     pub fn configs(&self) -> impl Iterator<Item = &RelabelConfig> {
         self.0.iter().map(|rule| &rule.config)
     }
 
-    /// No rule changes anything.
+    /// Whether there are no rules.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Changes the labels; false if the series is dropped. They are sorted by name afterwards, if anything changed.
+    /// Applies the rules in order, and returns false if the series is dropped. Unless there are no rules, the labels end up sorted by name.
     pub fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
         if self.is_empty() {
             return true;
@@ -154,7 +154,7 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
 }
 
 impl Rule {
-    /// False: the series is dropped.
+    /// Returns false if the series is dropped.
     fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
         let config = &self.config;
         let joined = || -> String {
@@ -196,7 +196,7 @@ impl Rule {
         mapped.into_iter().filter(|(name, _)| !name.is_empty()).for_each(|(name, value)| set(labels, &name, value));
     }
 
-    /// The template with the groups of the match; `None` if the regex does not match.
+    /// Fills the template with the capture groups. `None` if the regex does not match.
     fn expand(&self, text: &str, template: &str) -> Option<String> {
         let mut captures = self.regex.create_captures();
         self.regex.captures(text, &mut captures);
@@ -217,7 +217,7 @@ impl Rule {
     }
 }
 
-/// Of labels with equal names the first counts; a missing one is empty.
+/// The value of the first label with this name. Empty if the label is missing.
 fn value<'a>(labels: &'a [(String, String)], name: &str) -> &'a str {
     labels.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value)
 }
@@ -230,7 +230,7 @@ fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
     }
 }
 
-/// The last eight bytes of the MD5, big-endian, as Prometheus has it: the same shard everywhere.
+/// The last eight bytes of the MD5 digest, big-endian. Prometheus does the same, so both assign a value to the same shard.
 fn hash(text: &str) -> u64 {
     let digest = Md5::digest(text.as_bytes());
     digest.iter().skip(8).fold(0, |number, byte| number << 8 | u64::from(*byte))
@@ -246,7 +246,7 @@ mod tests {
         config
     }
 
-    /// `a=1 b=2` before and after; `dropped`.
+    /// Applies a rule to labels such as `a=1 b=2`. `expected` has the same form, or is `dropped`.
     fn check(config: RelabelConfig, labels: &str, expected: &str) {
         let pair = |pair: &str| pair.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).unwrap();
         let mut labels: Vec<(String, String)> = labels.split_whitespace().map(pair).collect();

@@ -1,32 +1,32 @@
-//! Rows of profiles, columnar and by series: what a head and a block hold, and what queries, merges and writers work on.
+//! Profiles in columnar form, by series. Heads and blocks hold this data, and queries, merges and block writers process it.
 
 use crate::{Labels, ProfileId, TimestampNs};
 
 /// One stored profile of one series (one sample type).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProfileRow {
-    /// When, nanoseconds.
+    /// When the profile was taken, in nanoseconds since the epoch.
     pub time_ns: i64,
-    /// Which.
+    /// The profile's id.
     pub id: ProfileId,
-    /// Nanoseconds covered.
+    /// Duration of the profile in nanoseconds.
     pub duration_ns: i64,
     /// Sampling period.
     pub period: i64,
     /// Wrapping sum of its values.
     pub total: i64,
-    /// First of its samples in the columns at hand.
+    /// Index of its first sample in the accompanying sample columns.
     pub samples_start: u32,
     /// One past its last sample.
     pub samples_end: u32,
 }
 
-/// All rows of one series, profiles ascending by (time, id), samples of a profile ascending by stack.
+/// All rows of one series. Profiles are sorted by (time, id), and the samples of each profile by stack.
 #[derive(Clone, Debug, Default)]
 pub struct SeriesRows {
-    /// Full labels, those of the sample type included.
+    /// All labels, including those of the sample type.
     pub labels: Labels,
-    /// Profiles.
+    /// The profiles, whose sample ranges index the columns below.
     pub profiles: Vec<ProfileRow>,
     /// Stack of each sample (ids of the partition's symbols).
     pub stacks: Vec<u32>,
@@ -41,15 +41,15 @@ pub struct SeriesRows {
 /// One series of a partition.
 #[derive(Clone, Debug)]
 pub struct SeriesEntry {
-    /// Full labels.
+    /// All labels, including those of the sample type.
     pub labels: Labels,
-    /// Earliest profile.
+    /// Time of the earliest profile.
     pub min_time: TimestampNs,
-    /// Latest profile.
+    /// Time of the latest profile.
     pub max_time: TimestampNs,
 }
 
-/// Optional sample columns.
+/// Selects which optional sample columns to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleColumns {
     /// Read span ids.
@@ -58,7 +58,7 @@ pub struct SampleColumns {
     pub traces: bool,
 }
 
-/// Some samples of one series, whole profiles.
+/// The samples of some profiles of one series. A profile is never split across batches.
 #[derive(Clone, Copy, Debug)]
 pub struct SampleBatch<'a> {
     /// Index into the partition's series.
@@ -69,8 +69,8 @@ pub struct SampleBatch<'a> {
     pub stacks: &'a [u32],
     /// Values (already multiplied by the series' scale).
     pub values: &'a [i64],
-    /// Span ids; empty when not asked for or absent (= none).
+    /// Span ids. Empty if they were not requested or no sample has one.
     pub spans: &'a [u64],
-    /// Trace ids; empty when not asked for or absent (= none).
+    /// Trace ids. Empty if they were not requested or no sample has one.
     pub traces: &'a [[u8; 16]],
 }

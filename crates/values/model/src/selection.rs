@@ -1,9 +1,9 @@
-//! Which profiles and which of their samples a question is about.
+//! The profiles and samples that a query selects.
 
 use crate::selector::Selector;
 use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
 
-/// Which series, and when.
+/// Selects profiles by type, labels and time.
 #[derive(Clone, Debug)]
 pub struct Selection {
     /// Restricts series to this type (label `__profile_type__`); `None` only in label queries.
@@ -14,7 +14,7 @@ pub struct Selection {
     pub range: TimeRange,
 }
 
-/// Restricts which samples count. Each list: empty = no restriction; otherwise any of its entries may match.
+/// Restricts which samples count. An empty list does not restrict anything. In the id lists, any entry may match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampleFilter {
     /// Whole profiles by id.
@@ -28,13 +28,13 @@ pub struct SampleFilter {
 }
 
 impl SampleFilter {
-    /// No restriction at all?
+    /// Whether the filter accepts every sample.
     pub fn is_empty(&self) -> bool {
         self == &Self::default()
     }
 }
 
-/// The last point of the grid over a range.
+/// The last point of the grid `start, start+step, …` that is not after the end of the range.
 pub(crate) fn last_point(range: TimeRange, step_ms: i64) -> TimestampMs {
     let (start, end) = (range.start().0, range.end().0);
     let step = i128::from(step_ms.max(1));

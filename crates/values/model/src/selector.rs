@@ -1,4 +1,4 @@
-//! Prometheus vector selectors: which series a question is about (docs/compatibility/query.md#selectors).
+//! Prometheus vector selectors, which choose the series of a query (docs/compatibility/query.md#selectors).
 
 mod parse;
 mod regex;
@@ -10,14 +10,14 @@ use self::regex::Pattern;
 pub(crate) use self::regex::compile_anchored;
 use crate::{Labels, StatusError};
 
-/// Longest selector.
+/// Maximum length of a selector.
 const TEXT_BYTES_MAX: usize = 256 * 1024;
-/// Most matchers of one selector.
+/// Maximum number of matchers in a selector.
 const MATCHERS_MAX: usize = 512;
-/// Most regular expressions of one selector that are more than a list of literals: each may cost megabytes.
+/// Maximum number of regular expressions in a selector, not counting lists of literals. Each may take megabytes of memory.
 const REGEXES_MAX: usize = 64;
 
-/// How a matcher compares.
+/// The comparison operator of a matcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MatchOp {
     /// `=`
@@ -31,7 +31,7 @@ pub enum MatchOp {
 }
 
 impl MatchOp {
-    /// As it is written.
+    /// The operator in selector syntax.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Equal => "=",
@@ -42,13 +42,13 @@ impl MatchOp {
     }
 }
 
-/// One condition on one label. A missing label counts as the empty text.
+/// One condition on one label. A missing label counts as the empty string.
 #[derive(Clone, Debug)]
 pub struct Matcher {
     name: Arc<str>,
     op: MatchOp,
     value: Arc<str>,
-    /// Of [`MatchOp::Matches`] and [`MatchOp::MatchesNot`].
+    /// Set for [`MatchOp::Matches`] and [`MatchOp::MatchesNot`].
     pattern: Option<Pattern>,
 }
 
@@ -61,7 +61,7 @@ impl PartialEq for Matcher {
 impl Eq for Matcher {}
 
 impl Matcher {
-    /// Builds a matcher; `invalid_argument` when the value is no regular expression and should be one.
+    /// Builds a matcher. Fails with `invalid_argument` if the value is too long, or is an invalid regular expression for `=~` or `!~`.
     pub fn new(name: &str, op: MatchOp, value: &str) -> Result<Self, StatusError> {
         if value.len() > TEXT_BYTES_MAX {
             return Err(StatusError::invalid_argument(format!(
@@ -86,7 +86,7 @@ impl Matcher {
         Self { name: name.into(), ..self.clone() }
     }
 
-    /// How it compares.
+    /// The comparison operator.
     pub fn op(&self) -> MatchOp {
         self.op
     }
@@ -96,7 +96,7 @@ impl Matcher {
         &self.value
     }
 
-    /// Does a label with this value match? Empty = the label is missing.
+    /// Whether a label value matches. Pass the empty string for a missing label.
     pub fn matches_value(&self, value: &str) -> bool {
         match (self.op, &self.pattern) {
             (MatchOp::Equal, _) => *self.value == *value,
@@ -107,7 +107,7 @@ impl Matcher {
         }
     }
 
-    /// Does it need the regular expression engine?
+    /// Whether the matcher needs the regex engine.
     fn is_costly(&self) -> bool {
         matches!(self.pattern, Some(Pattern::Regex(_)))
     }
@@ -125,7 +125,7 @@ pub struct Selector {
 }
 
 impl Selector {
-    /// Parses a selector; `invalid_argument` with the position when it is none.
+    /// Parses a selector. A syntax error is `invalid_argument` and includes the position.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(StatusError::invalid_argument(format!("the selector is longer than {TEXT_BYTES_MAX} bytes")));
@@ -133,12 +133,12 @@ impl Selector {
         parse::parse(text).map(Self::from_matchers)
     }
 
-    /// From matchers.
+    /// Creates a selector that requires all of these matchers.
     pub fn from_matchers(matchers: Vec<Matcher>) -> Self {
         Self { matchers: matchers.into() }
     }
 
-    /// Everything, as `{}`.
+    /// The selector `{}`, which matches every series.
     pub fn all() -> Self {
         Self::default()
     }
@@ -148,12 +148,12 @@ impl Selector {
         &self.matchers
     }
 
-    /// No condition at all?
+    /// Whether the selector has no matchers.
     pub fn is_empty(&self) -> bool {
         self.matchers.is_empty()
     }
 
-    /// Both must match.
+    /// Combines two selectors, so that both must match.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         if self.is_empty() || other.is_empty() {
@@ -166,26 +166,26 @@ impl Selector {
         Self::from_matchers(matchers)
     }
 
-    /// The same, and the label `name` must have this value.
+    /// Adds the condition that the label `name` equals `value`.
     #[must_use]
     pub fn with_equal(self, name: &str, value: &str) -> Self {
         let (name, value) = (name.into(), value.into());
         self.and(Self::from_matchers(vec![Matcher { name, op: MatchOp::Equal, value, pattern: None }]))
     }
 
-    /// Does the label set match? A missing label counts as empty.
+    /// Whether a label set matches. A missing label counts as empty.
     pub fn matches(&self, labels: &Labels) -> bool {
         self.matchers.iter().all(|matcher| matcher.matches_value(labels.value_or_empty(matcher.name())))
     }
 
-    /// Can a label set match in which the label `name` has this value? For skipping whole partitions.
+    /// Whether any label set with this value for `name` could match. Used to skip whole partitions.
     pub fn admits(&self, name: &str, value: &str) -> bool {
         self.matchers.iter().filter(|matcher| matcher.name() == name).all(|matcher| matcher.matches_value(value))
     }
 }
 
 impl fmt::Display for Selector {
-    /// `{a="b",c=~"d"}`; parses back to an equal selector.
+    /// Writes `{a="b",c=~"d"}`, which parses back to an equal selector.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
         for (i, matcher) in self.matchers.iter().enumerate() {
@@ -202,15 +202,15 @@ impl fmt::Display for Selector {
     }
 }
 
-/// Reads a string in quotes, as Go writes them, from where a text begins: its value, and how many bytes it takes.
+/// Parses the Go-style quoted string at the start of `text`. Returns its value and its length in the input, in bytes.
 ///
 /// # Errors
-/// What is wrong with it.
+/// A description of the syntax error.
 pub fn unquote(text: &str) -> Result<(String, usize), String> {
     parse::string(text)
 }
 
-/// A text in quotes, as [`unquote`] reads it.
+/// Quotes a string so that [`unquote`] can read it back.
 pub fn quote(text: &str) -> String {
     let mut quoted = String::from("\"");
     for char in text.chars() {

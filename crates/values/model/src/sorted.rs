@@ -1,9 +1,9 @@
-//! Two sorted lists to one: what merges of groups, points and dots have in common.
+//! Merges two sorted lists. The merges of groups and points are built on this.
 
 use std::cmp::Ordering;
 
-/// Both lists in order. `add` puts one of two equals into the other and tells whether anything is left of them.
-pub(crate) fn joined<T>(
+/// Merges two sorted lists into one. For equal items, `add` adds the second to the first and returns whether to keep the sum.
+pub(crate) fn merge_sorted<T>(
     mut left: Vec<T>,
     mut right: Vec<T>,
     order: impl Fn(&T, &T) -> Ordering,
@@ -12,7 +12,7 @@ pub(crate) fn joined<T>(
     let is_after = |early: &[T], late: &[T]| {
         early.last().zip(late.first()).is_none_or(|(early, late)| order(early, late) == Ordering::Less)
     };
-    // Parts mostly follow each other in time.
+    // Fast path: parts usually cover consecutive time ranges.
     if is_after(&left, &right) {
         left.append(&mut right);
         return left;

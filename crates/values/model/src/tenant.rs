@@ -1,4 +1,4 @@
-//! Who owns the data: a checked tenant id, part of every path, key and request type (promise P4).
+//! The validated tenant id, which is part of every path, key and request type (promise P4).
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::{Coded, ErrorCode};
 pub struct TenantId(Arc<str>);
 
 impl TenantId {
-    /// The longest allowed id.
+    /// Maximum length of an id.
     pub const BYTES_MAX: usize = 150;
 
     /// The tenant of every request while multi-tenancy is off.
@@ -18,7 +18,7 @@ impl TenantId {
         Self(Arc::from("anonymous"))
     }
 
-    /// Checks one id.
+    /// Validates a single id.
     pub fn parse(text: &str) -> Result<Self, TenantIdError> {
         if text.is_empty() {
             return Err(TenantIdError::Empty);
@@ -35,7 +35,7 @@ impl TenantId {
         Ok(Self(Arc::from(text)))
     }
 
-    /// Checks the `a|b` list of an `X-Scope-OrgID` header: sorted, without repeats; metadata after `:` is cut off each id.
+    /// Parses the `a|b` list of an `X-Scope-OrgID` header into sorted, distinct ids. Metadata after a `:` is removed from each id.
     pub fn parse_list(header: &str) -> Result<Vec<Self>, TenantIdError> {
         let mut tenants = header
             .split('|')
@@ -64,16 +64,16 @@ impl fmt::Debug for TenantId {
     }
 }
 
-/// Why a text is no tenant id.
+/// Why a tenant id is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TenantIdError {
-    /// Nothing was given.
+    /// The id is empty.
     #[error("no org id")]
     Empty,
     /// Longer than [`TenantId::BYTES_MAX`].
     #[error("tenant id is {bytes} bytes long, at most {} are allowed", TenantId::BYTES_MAX)]
     TooLong {
-        /// Its length.
+        /// The id's length.
         bytes: usize,
     },
     /// A character outside the allowed set.

@@ -1,4 +1,4 @@
-//! Points in time and ranges. Stored profiles have nanoseconds; requests and answers have milliseconds (docs/compatibility/query.md#time-ranges).
+//! Timestamps and time ranges. Stored profiles use nanoseconds, and the API uses milliseconds (docs/compatibility/query.md#time-ranges).
 
 use std::fmt;
 
@@ -13,19 +13,19 @@ pub struct TimestampNs(pub i64);
 pub struct TimestampMs(pub i64);
 
 impl TimestampNs {
-    /// The millisecond this instant lies in (rounded down).
+    /// Converts to milliseconds, rounding down.
     pub fn to_ms(self) -> TimestampMs {
         TimestampMs(self.0.div_euclid(1_000_000))
     }
 }
 
 impl TimestampMs {
-    /// The first nanosecond of this millisecond; saturates at the ends of the range.
+    /// The first nanosecond of this millisecond. Saturates on overflow.
     pub fn to_ns(self) -> TimestampNs {
         TimestampNs(self.0.saturating_mul(1_000_000))
     }
 
-    /// The last nanosecond of this millisecond; saturates likewise.
+    /// The last nanosecond of this millisecond. Saturates on overflow.
     pub fn last_ns(self) -> TimestampNs {
         TimestampNs(self.to_ns().0.saturating_add(999_999))
     }
@@ -37,8 +37,10 @@ impl fmt::Display for TimestampMs {
     }
 }
 
-/// A range of milliseconds, both ends inclusive and whole: a profile lies in it when its millisecond does. Who pushes at `now` and asks up to
-/// `now` finds the profile, whatever nanosecond it has. Invariant: `start <= end`.
+/// A range of milliseconds that includes both ends in full. Invariant: `start <= end`.
+///
+/// A profile is in the range if its millisecond is. A client that pushes at `now` and queries up to `now` therefore finds the profile,
+/// whatever its nanosecond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TimeRange {
     start: TimestampMs,
@@ -46,12 +48,12 @@ pub struct TimeRange {
 }
 
 impl TimeRange {
-    /// A range from milliseconds.
+    /// Creates a range. Fails if `start` is after `end`.
     pub fn new(start: TimestampMs, end: TimestampMs) -> Result<Self, TimeRangeError> {
         if start > end { Err(TimeRangeError { start, end }) } else { Ok(Self { start, end }) }
     }
 
-    /// From an instant on, without end.
+    /// An open-ended range from `start` onwards.
     pub fn since(start: TimestampMs) -> Self {
         Self { start, end: TimestampMs(i64::MAX) }
     }
@@ -66,22 +68,22 @@ impl TimeRange {
         self.end
     }
 
-    /// First nanosecond that lies in the range.
+    /// First nanosecond of the range.
     pub fn start_ns(self) -> TimestampNs {
         self.start.to_ns()
     }
 
-    /// Last nanosecond that lies in the range.
+    /// Last nanosecond of the range.
     pub fn end_ns(self) -> TimestampNs {
         self.end.last_ns()
     }
 
-    /// Does a profile at this instant lie in the range?
+    /// Whether the range contains this instant.
     pub fn contains(self, at: TimestampNs) -> bool {
         self.start_ns() <= at && at <= self.end_ns()
     }
 
-    /// Does the stored span `[min, max]` touch the range?
+    /// Whether the range overlaps the inclusive span `[min, max]`.
     pub fn overlaps(self, min: TimestampNs, max: TimestampNs) -> bool {
         self.start_ns() <= max && min <= self.end_ns()
     }

@@ -1,25 +1,25 @@
-//! Totals over time: the question, the exact series that a part answers with, and their sums by group and point.
+//! Totals over time: the query, its partial results, and how they are merged by group and point.
 
 use std::cmp::Ordering;
 
 use crate::selection::{SampleFilter, Selection, last_point};
-use crate::sorted::joined;
+use crate::sorted::merge_sorted;
 use crate::{Label, Labels, ProfileId, TimestampMs};
 
 /// Which exemplars a time series carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExemplarKind {
-    /// None.
+    /// No exemplars.
     #[default]
     None,
     /// The highest-value profile of each point.
     Individual,
 }
 
-/// A time series query after its checks.
+/// A validated time series query.
 #[derive(Clone, Debug)]
 pub struct TimeSeriesQuery {
-    /// Which profiles; `selection.range` is the requested `[start, end]`, not yet widened by one step.
+    /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
     pub selection: Selection,
     /// Only `call_site` is used here.
     pub filter: SampleFilter,
@@ -27,27 +27,27 @@ pub struct TimeSeriesQuery {
     pub group_by: Vec<String>,
     /// Bucket width in milliseconds, at least 1. Buckets are `(t-step, t]` for `t = start, start+step, …` up to `end`.
     pub step_ms: i64,
-    /// Exemplars wanted.
+    /// The exemplars to return.
     pub exemplars: ExemplarKind,
 }
 
 impl TimeSeriesQuery {
-    /// The last point of the grid `start, start+step, …` that is not after `end`; profiles after it are in no bucket.
+    /// The last point of the grid `start, start+step, …` that is not after `end`. Later profiles fall into no bucket.
     pub fn last_point(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
 }
 
-/// A profile that may become a point's exemplar: parts that name the same one hold pieces of it.
+/// A candidate for a point's exemplar. Candidates with the same profile id are summed when parts are merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialExemplar {
     /// When the profile was taken.
     pub timestamp: TimestampMs,
-    /// Its id.
+    /// The profile's id.
     pub profile_id: ProfileId,
-    /// Its total within the group.
+    /// The profile's total within the group.
     pub value: i64,
-    /// Labels common to all its series, without the group-by ones.
+    /// The labels that all its series share, except the group-by labels.
     pub labels: Labels,
 }
 
@@ -58,26 +58,26 @@ pub struct PartialPoint {
     pub timestamp: TimestampMs,
     /// Wrapping sum of profile totals.
     pub sum: i64,
-    /// How many profiles were summed (the divisor of AVERAGE).
+    /// Number of profiles in the sum, which is the divisor for AVERAGE.
     pub profiles: u64,
-    /// All candidates, ids ascending; empty unless asked for. Who wins is known only when the pieces of each have met.
+    /// All candidates, sorted by id. Empty unless the query requests exemplars. The winner is known only after all parts are merged.
     pub exemplars: Vec<PartialExemplar>,
-    /// What the server noted when these profiles were pushed, each key and value once, ascending; the first
-    /// [`ANNOTATIONS_MAX`](Self::ANNOTATIONS_MAX).
+    /// Annotations that the server added when these profiles were pushed, sorted and distinct. Only the first
+    /// [`ANNOTATIONS_MAX`](Self::ANNOTATIONS_MAX) are kept.
     pub annotations: Vec<Label>,
 }
 
 impl PartialPoint {
-    /// Most annotations of a point. The first are kept: which they are does not depend on the order of merges.
+    /// Maximum number of annotations per point. Keeping the first in sort order makes the result independent of the order of merges.
     pub const ANNOTATIONS_MAX: usize = 64;
 
-    /// The candidate of the highest value; of equal ones the smallest id wins, so that layout does not matter.
+    /// The candidate with the highest value. In a tie the smallest id wins, so that the layout of the data does not matter.
     pub fn exemplar(&self) -> Option<&PartialExemplar> {
         self.exemplars.iter().min_by_key(|exemplar| (std::cmp::Reverse(exemplar.value), exemplar.profile_id))
     }
 }
 
-/// One group of a time series answer; points ascend in time, empty buckets have none.
+/// The time series of one group. Empty buckets have no point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialTimeSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -86,19 +86,19 @@ pub struct PartialTimeSeries {
     pub points: Vec<PartialPoint>,
 }
 
-/// Merges the series of all parts; sorted by group, points ascending. The order of the parts does not matter.
+/// Merges partial results into series sorted by group, with ascending points. The order of the parts does not matter.
 pub fn merge_time_series(parts: impl IntoIterator<Item = Vec<PartialTimeSeries>>) -> Vec<PartialTimeSeries> {
     let mut all = Vec::new();
     parts.into_iter().for_each(|part| add_time_series(&mut all, part));
     all
 }
 
-/// Adds a part to what [`merge_time_series`] gave.
+/// Merges one more part into a result of [`merge_time_series`].
 pub(crate) fn add_time_series(all: &mut Vec<PartialTimeSeries>, part: Vec<PartialTimeSeries>) {
     let by_group = |series: &PartialTimeSeries, other: &PartialTimeSeries| series.group.cmp(&other.group);
-    for part in in_order(part) {
-        *all = joined(std::mem::take(all), part, by_group, |series, other| {
-            series.points = joined(std::mem::take(&mut series.points), other.points, by_time, |point, other| {
+    for part in sorted_parts(part) {
+        *all = merge_sorted(std::mem::take(all), part, by_group, |series, other| {
+            series.points = merge_sorted(std::mem::take(&mut series.points), other.points, by_time, |point, other| {
                 merge_point(point, other);
                 true
             });
@@ -111,8 +111,8 @@ fn by_time(left: &PartialPoint, right: &PartialPoint) -> Ordering {
     left.timestamp.cmp(&right.timestamp)
 }
 
-/// Parts are sorted. One that is not counts point by point.
-fn in_order(part: Vec<PartialTimeSeries>) -> Vec<Vec<PartialTimeSeries>> {
+/// Returns a part as a list of sorted parts. Parts are normally sorted already; one that is not is split into single points.
+fn sorted_parts(part: Vec<PartialTimeSeries>) -> Vec<Vec<PartialTimeSeries>> {
     let is_sorted = part.is_sorted_by(|series, next| series.group < next.group)
         && part.iter().all(|series| series.points.is_sorted_by(|point, next| point.timestamp < next.timestamp));
     if is_sorted {
@@ -128,7 +128,7 @@ fn merge_point(into: &mut PartialPoint, point: PartialPoint) {
     into.sum = into.sum.wrapping_add(point.sum);
     into.profiles += point.profiles;
     into.exemplars.extend(point.exemplars);
-    // Both are sorted: a stable sort finds the runs and merges them.
+    // Both lists are sorted, and the stable sort merges such runs cheaply.
     into.exemplars.sort_by_key(|exemplar| exemplar.profile_id);
     into.exemplars.dedup_by(|piece, exemplar| {
         let same = piece.profile_id == exemplar.profile_id;
@@ -150,7 +150,7 @@ fn merge_annotations(into: &mut Vec<Label>, more: Vec<Label>) {
 }
 
 impl PartialExemplar {
-    /// Adds another piece of the same profile.
+    /// Adds another part's contribution to the same profile.
     fn add(&mut self, piece: &Self) {
         self.timestamp = self.timestamp.min(piece.timestamp);
         self.value = self.value.wrapping_add(piece.value);
@@ -160,12 +160,12 @@ impl PartialExemplar {
     }
 }
 
-/// Number of points in an answer.
+/// Number of points in a result.
 pub fn count_points(parts: &[PartialTimeSeries]) -> usize {
     parts.iter().map(|series| series.points.len()).sum()
 }
 
-/// Number of exemplar candidates in an answer.
+/// Number of exemplar candidates in a result.
 pub fn count_exemplars(parts: &[PartialTimeSeries]) -> usize {
     parts.iter().flat_map(|series| &series.points).map(|point| point.exemplars.len()).sum()
 }

@@ -1,7 +1,8 @@
-//! Trees of function names with values: the exact sums that flame graphs, tree bytes and diffs are drawn from.
+//! Trees of function names with exact values. Flame graphs, diffs and the tree encoding are derived from them.
 //!
-//! A tree is never truncated; [`Tree::view`] cuts once, when it is drawn (promise P8). Merging is associative and commutative:
-//! a node is its path of names, its value a wrapping sum. Nodes are stored parents first, so one pass from the back propagates totals.
+//! A tree is never truncated. [`Tree::view`] truncates once, for rendering (promise P8). Merging is associative and commutative, because a
+//! node is identified by its path of names and its value is a wrapping sum. Parents are stored before their children, so one backward pass
+//! computes all totals.
 
 mod names;
 mod numbering;
@@ -16,11 +17,11 @@ use std::hash::BuildHasher;
 
 use hashbrown::HashTable;
 
-use self::names::Names;
-use self::numbering::Numbering;
+use self::names::NameInterner;
+use self::numbering::IdMap;
 use crate::{Coded, ErrorCode};
 
-pub(crate) use self::drawn::Drawn;
+pub(crate) use self::drawn::DrawnNodes;
 pub use self::view::{OTHER, TreeView, ViewNode};
 
 /// Index of the virtual root.
@@ -30,8 +31,8 @@ pub const ROOT: u32 = 0;
 #[derive(Clone, Debug)]
 pub struct Tree {
     nodes: Vec<Node>,
-    names: Names,
-    /// Nodes by parent and name.
+    names: NameInterner,
+    /// Node indexes, looked up by parent and name.
     children: HashTable<u32>,
     hasher: foldhash::fast::RandomState,
 }
@@ -43,13 +44,13 @@ struct Node {
     value: i64,
 }
 
-/// Bytes that are no tree.
+/// Why bytes could not be decoded as a tree.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed tree at byte {at}: {what}")]
 pub struct TreeDecodeError {
-    /// Where reading stopped.
+    /// The byte offset at which decoding stopped.
     pub at: usize,
-    /// What is wrong there.
+    /// A description of the problem.
     pub what: &'static str,
 }
 
@@ -63,7 +64,7 @@ impl Default for Tree {
     fn default() -> Self {
         Self {
             nodes: vec![Node { parent: ROOT, name: u32::MAX, value: 0 }],
-            names: Names::default(),
+            names: NameInterner::default(),
             children: HashTable::new(),
             hasher: foldhash::fast::RandomState::default(),
         }
@@ -71,7 +72,7 @@ impl Default for Tree {
 }
 
 impl PartialEq for Tree {
-    /// Equal paths with equal values, however they were put in.
+    /// Trees are equal if they have the same paths and values, regardless of insertion order.
     fn eq(&self, other: &Self) -> bool {
         self.stacks() == other.stacks()
     }
@@ -80,27 +81,27 @@ impl PartialEq for Tree {
 impl Eq for Tree {}
 
 impl Tree {
-    /// A tree without nodes.
+    /// Creates an empty tree.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// No nodes but the virtual root?
+    /// Whether the tree has only the virtual root.
     pub fn is_empty(&self) -> bool {
         self.nodes.len() == 1
     }
 
-    /// Nodes without the virtual root, also those whose values sum to 0 and that are never drawn.
+    /// Number of nodes without the virtual root. It includes nodes with a total of 0, which are never drawn.
     pub fn len(&self) -> usize {
         self.nodes.len() - 1
     }
 
-    /// The memory that it holds. Capacity that was never written is not resident, and does not count.
+    /// Memory in use. Capacity that was never written is not resident, so it is not counted.
     pub fn memory_bytes(&self) -> usize {
         self.nodes.len() * size_of::<Node>() + self.children.allocation_size() + self.names.memory_bytes()
     }
 
-    /// How many nodes a cut to `max_nodes` leaves. Ties stay, so these can be many more.
+    /// Number of nodes that remain after truncation to `max_nodes`. Ties are kept, so it can be much larger than `max_nodes`.
     pub fn count_drawn(&self, max_nodes: Option<usize>) -> usize {
         let totals = self.totals();
         let min = threshold(&totals[1..], max_nodes);
@@ -112,7 +113,7 @@ impl Tree {
         self.nodes.iter().fold(0, |sum, node| sum.wrapping_add(node.value))
     }
 
-    /// Adds a value to the end of a path, root first. An empty path is in no tree.
+    /// Adds a value to the last node of a path, given root first. An empty path is ignored.
     pub fn add<'a>(&mut self, path: impl IntoIterator<Item = &'a str>, value: i64) {
         let mut node = ROOT;
         for name in path {
@@ -124,10 +125,10 @@ impl Tree {
         }
     }
 
-    /// Adds nodes of another numbering as `(id, parent, name, value)`, each after its parent; parent 0 is the virtual root.
-    /// A node whose parent did not come before it is left out with what hangs below it.
+    /// Merges nodes `(id, parent, name, value)` that use the caller's own ids. Parent 0 is the virtual root. Each node must come after its
+    /// parent, or it is skipped with its whole subtree.
     pub fn merge_nodes<'a>(&mut self, nodes: impl Iterator<Item = (u32, u32, &'a str, i64)>) {
-        let mut own = Numbering::default();
+        let mut own = IdMap::default();
         own.set(ROOT, ROOT);
         for (id, parent, name, value) in nodes {
             let Some(parent) = own.get(parent) else { continue };
@@ -138,14 +139,13 @@ impl Tree {
         }
     }
 
-    /// The same with numbered names as `(id, parent, name, value)`: each name's text is asked for once, which makes this the
-    /// faster way in.
+    /// Like [`merge_nodes`](Self::merge_nodes), with names given as ids. It is faster, because it calls `text` only once per name.
     pub fn merge_named<'a>(
         &mut self,
         nodes: impl Iterator<Item = (u32, u32, u32, i64)>,
         mut text: impl FnMut(u32) -> &'a str,
     ) {
-        let (mut own, mut names) = (Numbering::default(), Numbering::default());
+        let (mut own, mut names) = (IdMap::default(), IdMap::default());
         own.set(ROOT, ROOT);
         for (id, parent, their_name, value) in nodes {
             let Some(parent) = own.get(parent) else { continue };
@@ -160,7 +160,7 @@ impl Tree {
         }
     }
 
-    /// Adds all of another tree.
+    /// Merges another tree into this one.
     pub fn merge(&mut self, other: &Self) {
         if self.is_empty() {
             self.clone_from(other);
@@ -169,7 +169,7 @@ impl Tree {
         }
     }
 
-    /// Adds all of another tree; tells the own number of each of its nodes.
+    /// Merges another tree, and returns the index in this tree of each of its nodes.
     pub(crate) fn merge_numbered(&mut self, other: &Self) -> Vec<u32> {
         let names: Vec<u32> =
             (0..other.names.len() as u32).map(|name| self.names.intern(other.names.get(name))).collect();
@@ -182,7 +182,7 @@ impl Tree {
         own
     }
 
-    /// Every path with a value of its own, joined by `;`, in order of text.
+    /// The folded stacks: each path with a non-zero self value, joined by `;`.
     pub fn stacks(&self) -> BTreeMap<String, i64> {
         let mut stacks = BTreeMap::new();
         let mut paths = vec![String::new(); self.nodes.len()];
@@ -198,12 +198,12 @@ impl Tree {
         stacks
     }
 
-    /// Nodes as `(parent, name, value)`, each after its parent; numbered from 1, parent 0 is the virtual root.
+    /// Iterates over the nodes as `(parent, name, value)`, parents first. Nodes are numbered from 1, and parent 0 is the virtual root.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &str, i64)> {
         self.nodes.iter().skip(1).map(|node| (node.parent, self.names.get(node.name), node.value))
     }
 
-    /// The tree as it is drawn: children sorted, and cut to `max_nodes` unless that is `None`.
+    /// A view for rendering, with sorted children and truncated to `max_nodes` if that is set.
     pub fn view(&self, max_nodes: Option<usize>) -> TreeView<'_> {
         TreeView::new(self, max_nodes)
     }
@@ -226,7 +226,7 @@ impl Tree {
         new
     }
 
-    /// Has each node a value other than 0 at or below it?
+    /// For each node, whether its subtree has a non-zero value.
     fn live(&self) -> Vec<bool> {
         let mut live: Vec<bool> = self.nodes.iter().map(|node| node.value != 0).collect();
         for at in (1..self.nodes.len()).rev().filter(|at| self.nodes[*at].parent != ROOT) {
@@ -235,17 +235,17 @@ impl Tree {
         live
     }
 
-    /// Value of each node with all below it.
+    /// The total of each node: its self value plus all descendants.
     fn totals(&self) -> Vec<i64> {
         self.totals_of(self.values())
     }
 
-    /// Own values of all nodes.
+    /// The self value of each node.
     pub(crate) fn values(&self) -> Vec<i64> {
         self.nodes.iter().map(|node| node.value).collect()
     }
 
-    /// The same for other values of the same nodes.
+    /// Turns the given self values, one per node, into totals.
     pub(crate) fn totals_of(&self, mut totals: Vec<i64>) -> Vec<i64> {
         for at in (1..self.nodes.len()).rev() {
             let parent = self.nodes[at].parent as usize;
@@ -259,8 +259,8 @@ impl Tree {
     }
 }
 
-/// The n-th largest of the totals, when there are more than n: what is below it is cut, what equals it stays.
-/// Nodes with a total of 0 are never drawn and do not count.
+/// The smallest total that survives truncation: the `max_nodes`-th largest, or `i64::MIN` if all nodes fit. Nodes with a total of 0 are
+/// never drawn and do not count.
 pub(crate) fn threshold(totals: &[i64], max_nodes: Option<usize>) -> i64 {
     let Some(max) = max_nodes.filter(|max| *max > 0 && totals.len() > *max) else { return i64::MIN };
     let mut totals: Vec<i64> = totals.iter().copied().filter(|total| *total != 0).collect();

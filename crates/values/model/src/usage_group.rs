@@ -1,4 +1,5 @@
-//! Usage groups and sampling by them (docs/compatibility/ingest.md#usage-groups-and-sampling): who pays for a series, and how much of it is kept.
+//! Usage groups and sampling (docs/compatibility/ingest.md#usage-groups-and-sampling). Groups attribute usage to an owner, and sampling
+//! decides what share of their profiles is kept.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::StatusError;
 use crate::selector::Selector;
 
-/// Groups of one tenant.
+/// Maximum number of groups per tenant.
 const GROUPS_MAX: usize = 50;
-/// What belongs to no group.
+/// The group of the series that match no other group.
 pub const OTHER_GROUP: &str = "other";
 
-/// Groups by name, each with a selector. A name may hold `${labels.NAME}`, which the series fills. Cheap to clone.
+/// Named groups, each with a selector. A name may contain `${labels.NAME}`, which is replaced with the series' value. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UsageGroups {
     groups: Arc<[Group]>,
@@ -21,14 +22,14 @@ pub struct UsageGroups {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Group {
-    /// As it is written.
+    /// The name as configured, with its placeholders.
     name: String,
-    pieces: Vec<Piece>,
+    name_parts: Vec<NamePart>,
     selector: Selector,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
+enum NamePart {
     Text(String),
     Label(String),
 }
@@ -36,24 +37,24 @@ enum Piece {
 /// A group that a series belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UsageGroup {
-    /// Its name, labels filled in.
+    /// The name with its placeholders filled in.
     pub name: String,
-    /// As it is written, where labels were filled in.
+    /// The configured name, if it has placeholders.
     template: Option<String>,
 }
 
 impl UsageGroup {
-    /// Whether its name holds values of labels.
+    /// Whether the name was built from label values.
     pub fn is_templated(&self) -> bool {
         self.template.is_some()
     }
 }
 
 impl UsageGroups {
-    /// From names and selectors.
+    /// Parses a map from group names to selectors.
     ///
     /// # Errors
-    /// `invalid_argument`: too many, an empty or reserved name, a placeholder that does not end, a selector that is none.
+    /// `invalid_argument` for too many groups, an empty or reserved name, an unterminated placeholder, or an invalid selector.
     pub fn new(groups: BTreeMap<String, String>) -> Result<Self, StatusError> {
         if groups.len() > GROUPS_MAX {
             let why = format!("{} usage groups are more than {GROUPS_MAX}", groups.len());
@@ -65,41 +66,41 @@ impl UsageGroups {
                 let why = format!("a usage group cannot be called {name:?}");
                 return Err(StatusError::invalid_argument(why));
             }
-            Ok(Group { pieces: pieces(&name)?, name, selector: Selector::parse(&selector)? })
+            Ok(Group { name_parts: name_parts(&name)?, name, selector: Selector::parse(&selector)? })
         };
         Ok(Self { groups: groups.into_iter().map(group).collect::<Result<_, _>>()? })
     }
 
-    /// No groups?
+    /// Whether there are no groups.
     pub fn is_empty(&self) -> bool {
         self.groups.is_empty()
     }
 
-    /// As they are written.
+    /// The groups as they are configured: a map from names to selectors.
     pub fn configs(&self) -> BTreeMap<String, String> {
         self.groups.iter().map(|group| (group.name.clone(), group.selector.to_string())).collect()
     }
 
-    /// The groups that a series belongs to. A matcher on a label that it has not does not match.
+    /// The groups that a series belongs to. Unlike in queries, a matcher never matches a missing label.
     pub fn matching(&self, labels: &[(String, String)]) -> Vec<UsageGroup> {
         let value = |name: &str| labels.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str());
         let belongs = |group: &&Group| {
             group.selector.matchers().iter().all(|one| value(one.name()).is_some_and(|text| one.matches_value(text)))
         };
         let named = |group: &Group| {
-            let filled = group.pieces.iter().map(|piece| match piece {
-                Piece::Text(text) => Some(text.as_str()),
-                Piece::Label(name) => value(name).filter(|value| !value.is_empty()),
+            let filled = group.name_parts.iter().map(|piece| match piece {
+                NamePart::Text(text) => Some(text.as_str()),
+                NamePart::Label(name) => value(name).filter(|value| !value.is_empty()),
             });
             let name = filled.collect::<Option<String>>()?;
-            let is_templated = group.pieces.iter().any(|piece| matches!(piece, Piece::Label(_)));
+            let is_templated = group.name_parts.iter().any(|piece| matches!(piece, NamePart::Label(_)));
             Some(UsageGroup { name, template: is_templated.then(|| group.name.clone()) })
         };
         self.groups.iter().filter(belongs).filter_map(named).collect()
     }
 }
 
-fn pieces(name: &str) -> Result<Vec<Piece>, StatusError> {
+fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
     const START: &str = "${labels.";
     let (mut out, mut rest) = (Vec::new(), name);
     while let Some((text, after)) = rest.split_once(START) {
@@ -107,45 +108,46 @@ fn pieces(name: &str) -> Result<Vec<Piece>, StatusError> {
         let Some((label, after)) = ended else {
             return Err(StatusError::invalid_argument(format!("usage group {name:?}: write ${{labels.NAME}}")));
         };
-        out.extend([Piece::Text(text.to_owned()), Piece::Label(label.to_owned())]);
+        out.extend([NamePart::Text(text.to_owned()), NamePart::Label(label.to_owned())]);
         rest = after;
     }
-    out.push(Piece::Text(rest.to_owned()));
+    out.push(NamePart::Text(rest.to_owned()));
     Ok(out)
 }
 
-/// How much of the profiles of a group is kept.
+/// The share of profiles to keep, by usage group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Sampling {
-    /// By name of the group, as it is written or with labels filled in.
+    /// Keyed by the group's name, either as configured or with its placeholders filled in.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub usage_groups: BTreeMap<String, GroupSampling>,
-    /// The totals of profiles that are not kept are stored, without stacks and with the label `__sampled__="true"`.
+    /// If true, a dropped profile's totals are still stored, without stacks and with the label `__sampled__="true"`.
     pub keep_stripped_profiles: bool,
 }
 
-/// See [`Sampling`].
+/// The sampling rule of one usage group.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GroupSampling {
-    /// Share of the profiles that is kept, 0 to 1.
+    /// Share of the profiles that is kept, from 0 to 1.
     pub probability: f64,
 }
 
 impl Sampling {
-    /// Are all probabilities between 0 and 1?
+    /// Whether all probabilities are between 0 and 1.
     pub fn is_valid(&self) -> bool {
         self.usage_groups.values().all(|group| (0.0..=1.0).contains(&group.probability))
     }
 
-    /// Keeps everything?
+    /// Whether there are no rules, so that every profile is kept.
     pub fn is_empty(&self) -> bool {
         self.usage_groups.is_empty()
     }
 
-    /// The share that is kept of a series of these groups, and which group says so: the lowest, of groups with plain names before all
-    /// others. `None`: no rule is for them.
+    /// The probability for a series in these groups, and the group that sets it. `None` if no rule applies.
+    ///
+    /// The lowest probability wins. Groups with templated names are considered only if no rule matches a plain name.
     pub fn rule<'a>(&self, groups: &'a [UsageGroup]) -> Option<(&'a UsageGroup, f64)> {
         let of = |group: &'a UsageGroup| {
             let known = self.usage_groups.get(&group.name);

@@ -1,4 +1,4 @@
-//! Mutated selectors, patterns and tree bytes: an error or an answer, and the answer survives being written and read again.
+//! Fuzzes selectors, patterns and encoded trees. Input must either be rejected, or parse to a value that survives a round trip.
 
 use flamelake_model::Labels;
 use flamelake_model::flamegraph::FlameGraph;
@@ -38,7 +38,7 @@ fn fuzz_selector() {
         for labels in &sets {
             assert_eq!(again.matches(labels), selector.matches(labels), "{written}");
             let service = labels.value_or_empty("service_name");
-            // What matches, its partition's name must admit.
+            // If a series matches, its partition must not be skipped.
             assert!(!selector.matches(labels) || selector.admits("service_name", service), "{written}");
         }
     });
@@ -79,14 +79,14 @@ fn trees() -> [Tree; 4] {
     ]
 }
 
-/// All that is done with a tree that came from elsewhere.
+/// Runs every operation that the server performs on a decoded tree.
 fn use_tree(tree: &Tree) {
     for max_nodes in [None, Some(2)] {
         let view = tree.view(max_nodes);
         view.to_bytes();
         FlameGraph::new(&view);
     }
-    // Negative sums are refused, which is an answer too.
+    // Rejecting negative values is fine; only a panic is a failure.
     let _ = FlameGraphDiff::new(tree, &trees()[1], None);
 }
 

@@ -1,4 +1,4 @@
-//! Laws of trees, layouts and selectors over random input.
+//! Property tests of trees, flame graph layouts and selectors.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ fn merged(left: &Tree, right: &Tree) -> Tree {
     merged
 }
 
-/// Reads bars as a client does: a bar's parent is the one above it that spans it, right of the parent's own share.
+/// Rebuilds a tree from bars as a client would. A bar's parent is the bar above that spans it, to the right of that bar's self value.
 fn read_bars(names: &[String], levels: &[Vec<i64>], width: usize, side: usize) -> Result<Tree, String> {
     let mut tree = Tree::new();
     let mut above: Vec<(i64, i64, Vec<usize>)> = Vec::new();
@@ -44,14 +44,14 @@ fn read_bars(names: &[String], levels: &[Vec<i64>], width: usize, side: usize) -
             }
             end = left + total;
             if total == 0 {
-                continue; // This side of a diff has nothing here.
+                continue; // The bar is empty on this side of a diff.
             }
             let mut path = Vec::new();
             if depth > 0 {
                 let parents = above.iter().enumerate();
                 let mut fitting = parents.filter(|(_, (from, to, _))| *from <= left && left + total <= *to);
                 let (parent, (from, _, above)) = fitting.next().ok_or("no parent")?;
-                // Siblings are adjacent, the first one right of the parent's own share.
+                // Siblings are adjacent, and the first starts right after the parent's self value.
                 if left != *rights.get(&parent).unwrap_or(from) {
                     return Err("a gap between siblings".to_owned());
                 }
@@ -84,7 +84,7 @@ proptest! {
         by_text.merge_nodes(nodes.iter().zip(1..).map(|((parent, name, value), id)| (id, *parent, *name, *value)));
         prop_assert_eq!(&by_text, &tree);
         let mut by_number = Tree::new();
-        // Names numbered by node and nodes far apart: neither needs to be dense.
+        // Use one name id per node and widely spaced node ids, because neither has to be dense.
         let far = |id: u32| id * 30_000_000;
         let numbered = nodes.iter().zip(1..).map(|((parent, _, value), id)| (far(id), far(*parent), id - 1, *value));
         by_number.merge_named(numbered, |name| nodes[name as usize].1);
@@ -103,7 +103,7 @@ proptest! {
     fn decoders_survive_any_bytes(bytes in prop::collection::vec(any::<u8>(), 0..80), stacks in stacks(1..9), at in any::<prop::sample::Index>()) {
         let _ = Tree::from_bytes(&bytes);
         let _ = Tree::decode(&bytes);
-        // Nearly right ones reach deeper.
+        // Input with one changed byte gets further into the decoder than random bytes.
         let tree = tree(&stacks);
         for mut good in [tree.encode(), tree.view(None).to_bytes()] {
             if let (false, Some(byte)) = (good.is_empty(), bytes.first()) {
@@ -167,7 +167,7 @@ proptest! {
     #[test]
     fn selectors_parse_back(matchers in prop::collection::vec((".{1,6}", 0..4_usize, ".{0,8}"), 0..5)) {
         let ops = [MatchOp::Equal, MatchOp::NotEqual, MatchOp::Matches, MatchOp::MatchesNot];
-        // Not every text is a regular expression.
+        // Skip the random strings that are not valid regular expressions.
         let matchers = matchers.iter().filter_map(|(name, op, value)| Matcher::new(name, ops[*op], value).ok()).collect();
         let selector = Selector::from_matchers(matchers);
         prop_assert_eq!(Selector::parse(&selector.to_string()).unwrap(), selector);

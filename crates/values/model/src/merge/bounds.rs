@@ -1,6 +1,7 @@
-//! How much one answer may hold (promise P5), `docs/operations/memory.md`: one set of bounds for parts and for the whole.
+//! Size limits of a query result (promise P5, `docs/operations/memory.md`). Partial and final results have the same bounds.
 //!
-//! A refusal names the bound and what to change, and never which of several counts was looked at first: that depends on the layout.
+//! An error names the bound and what to change. It never reveals which of several counts overflowed first, because that depends on the
+//! layout of the data.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,29 +12,29 @@ use crate::heatmap::{DOTS_MAX, count_dots};
 use crate::query::PartialResult;
 use crate::time_series::{count_exemplars, count_points};
 
-/// Label names, label values or label sets.
+/// Maximum number of label names, label values or label sets.
 const LABELS_MAX: usize = 1_000_000;
-/// Points of time series: as many as PromQL may read.
+/// Maximum number of points in time series. It equals the number that PromQL may read.
 const POINTS_MAX: usize = 5_000_000;
-/// Of these kinds an answer may have one for so many bytes of memory: a seventh of the memory is in the largest then.
-const BYTES_EACH: u64 = 512;
+/// A result may have one item per this many bytes of the memory limit. The largest result then takes about a seventh of the memory.
+const MEMORY_BYTES_PER_ITEM: u64 = 512;
 
 /// `memory.limit`, once it is known.
 static MEMORY_LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 
-/// Tells how much memory the process may use: with little, answers may hold less. Called once, at the start.
+/// Sets how much memory the process may use. A low limit lowers the bounds. Call it once, at startup.
 pub fn set_memory_limit(bytes: u64) {
     MEMORY_LIMIT.store(bytes, Ordering::Relaxed);
 }
 
-/// Most that one answer may hold of each kind.
+/// The maximum number of items of each kind in one result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// Label names, label values or label sets.
     pub labels: usize,
     /// Points of time series.
     pub points: usize,
-    /// Profiles that compete to be exemplars. They travel to the root as dots do.
+    /// Candidate profiles for exemplars. Like dots, all of them are sent to the querier.
     pub exemplars: usize,
     /// Dots of a heatmap.
     pub dots: usize,
@@ -44,14 +45,14 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// Those of this process.
+    /// The bounds for this process's memory limit.
     pub fn of_process() -> Self {
         Self::of_memory(MEMORY_LIMIT.load(Ordering::Relaxed))
     }
 
-    /// Those of a process that may use so many bytes. Functions stay as they are: their bounds are a few dozen megabytes.
+    /// The bounds for a memory limit in bytes. Those for functions are not scaled, because they amount to only a few dozen megabytes.
     pub fn of_memory(limit: u64) -> Self {
-        let fitting = usize::try_from(limit / BYTES_EACH).unwrap_or(usize::MAX);
+        let fitting = usize::try_from(limit / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
         Self {
             labels: LABELS_MAX.min(fitting),
             points: POINTS_MAX.min(fitting),
@@ -62,7 +63,7 @@ impl Bounds {
         }
     }
 
-    /// Judges what may be a part of an answer. `resource_exhausted` if no whole with this part can pass.
+    /// Checks a partial result. Fails with `resource_exhausted` if every final result that includes it would exceed a bound.
     pub fn check_part(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Strings(all) => self.check_labels(all.len()),
@@ -73,15 +74,15 @@ impl Bounds {
             }
             PartialResult::FunctionSeries(all) => self.check_function_points(all.count_points()),
             PartialResult::Heatmap(all) => self.check_dots(count_dots(all)),
-            // Other parts may have names that come before these and leave no room for them.
+            // Other parts may have earlier names that displace these, so the count can still fall.
             PartialResult::Functions(_) => Ok(()),
-            // No larger than the symbols that their sources hold in memory anyway.
+            // These are no larger than the symbols that their sources already hold in memory.
             PartialResult::Tree(_) | PartialResult::Pprof(_) => Ok(()),
             PartialResult::TimeSpan(_) => Ok(()),
         }
     }
 
-    /// Judges a whole answer.
+    /// Checks a final result.
     pub fn check_whole(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Functions(all) => self.check_function_places(all.count_places()),
@@ -89,7 +90,7 @@ impl Bounds {
         }
     }
 
-    /// See [`labels`](Self::labels).
+    /// Checks a count against [`labels`](Self::labels).
     pub fn check_labels(&self, count: usize) -> Result<(), StatusError> {
         let max = self.labels;
         check(count, max, || {
@@ -97,17 +98,17 @@ impl Bounds {
         })
     }
 
-    /// See [`points`](Self::points).
+    /// Checks a count against [`points`](Self::points).
     pub fn check_points(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.points, || self.too_many_points())
     }
 
-    /// See [`exemplars`](Self::exemplars).
+    /// Checks a count against [`exemplars`](Self::exemplars).
     pub fn check_exemplars(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.exemplars, || self.too_many_points())
     }
 
-    /// An answer may have too many of both, and which was counted first must not show.
+    /// One message covers points and exemplars. A result may exceed both bounds, and the error must not depend on which was hit first.
     fn too_many_points(&self) -> String {
         let Self { points, exemplars, .. } = self;
         format!(
@@ -116,12 +117,12 @@ impl Bounds {
         )
     }
 
-    /// See [`dots`](Self::dots).
+    /// Checks a count against [`dots`](Self::dots).
     pub fn check_dots(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.dots, || format!("{} dots: add matchers or shorten the range", self.dots))
     }
 
-    /// See [`function_points`](Self::function_points).
+    /// Checks a count against [`function_points`](Self::function_points).
     pub fn check_function_points(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_points;
         check(count, max, || {
@@ -131,7 +132,7 @@ impl Bounds {
         })
     }
 
-    /// See [`function_places`](Self::function_places). Only of a whole answer.
+    /// Checks a count against [`function_places`](Self::function_places). Valid only for a final result.
     fn check_function_places(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_places;
         check(count, max, || {

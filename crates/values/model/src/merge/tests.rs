@@ -1,4 +1,4 @@
-//! The law that layout does not matter, for refusals too; and what each bound is.
+//! Tests that the layout of the data changes neither results nor errors, and checks each bound.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::selector::Selector;
 use crate::tree::Tree;
 use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
 
-/// Profiles of the tests are lists of stacks, one byte each.
+/// A stand-in for pprof: a profile is a list of stacks of one byte each.
 #[derive(Debug, Default)]
 struct Stacks(BTreeMap<u8, usize>);
 
@@ -48,8 +48,8 @@ fn selection() -> Selection {
     Selection { profile_type: None, selector: Selector::all(), range }
 }
 
-/// One question of each kind.
-fn questions() -> Vec<PartialQuery> {
+/// One query of each kind.
+fn queries() -> Vec<PartialQuery> {
     let (filter, group_by, step_ms) = (SampleFilter::default(), vec!["pod".to_owned()], 10);
     vec![
         PartialQuery::LabelNames(selection()),
@@ -86,7 +86,7 @@ fn questions() -> Vec<PartialQuery> {
     ]
 }
 
-/// The answer over one random row. Rows often meet in a group, a point or a dot.
+/// The result for one random row. The value ranges are small, so that rows often share a group, point or dot.
 fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
     let mut one_of = |count: u8| rng.random_range(0..count);
     let (name, pod, at, id, value) = (one_of(12), one_of(3), one_of(6), one_of(9), i64::from(one_of(50)) + 1);
@@ -149,7 +149,7 @@ fn merged(
     merger.finish()
 }
 
-/// The rows in random order, split at random over sources, some of which are made of sources themselves.
+/// Shuffles the rows, distributes them over a random hierarchy of sources, and merges the results.
 fn spread(
     query: &PartialQuery,
     bounds: Bounds,
@@ -168,12 +168,12 @@ fn spread(
         parts.push(spread(query, bounds, source, rng)?);
         rest = others;
     }
-    // As a source without rows answers.
+    // Include the result of a source without rows.
     parts.push(PartialAnswer { result: PartialResult::empty(query), stats: QueryStats::default() });
     merged(query, bounds, parts)
 }
 
-/// What a client sees: equal for equal answers, and for equal refusals.
+/// Renders the result or error as a client sees it, for comparison.
 fn outcome(bounds: Bounds, answer: Result<PartialAnswer, StatusError>) -> Result<String, StatusError> {
     let PartialAnswer { result, stats } = answer?;
     bounds.check_whole(&result)?;
@@ -188,7 +188,7 @@ fn outcome(bounds: Bounds, answer: Result<PartialAnswer, StatusError>) -> Result
 #[test]
 fn the_layout_changes_neither_answer_nor_refusal() {
     let mut rng = seeded_rng("the_layout_changes_neither_answer_nor_refusal");
-    for query in questions() {
+    for query in queries() {
         let (mut answers, mut refusals) = (0, 0);
         for _ in 0..60 {
             let mut bound = || rng.random_range(1..30);
@@ -229,7 +229,7 @@ fn points(from: i64, count: i64) -> PartialAnswer {
 
 #[test]
 fn one_source_holds_as_much_as_two() {
-    let query = &questions()[4];
+    let query = &queries()[4];
     let bounds = Bounds { points: 24, ..Bounds::of_memory(u64::MAX) };
     let outcomes = |count: i64| {
         let layouts = [vec![points(0, 2 * count)], vec![points(0, count), points(count, count)]];
@@ -256,22 +256,22 @@ fn with_little_memory_answers_hold_less() {
 
 #[test]
 fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
-    let questions = questions();
+    let queries = queries();
     let strings = PartialAnswer { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
-    let error = merged(&questions[2], Bounds::of_process(), [strings]).unwrap_err();
+    let error = merged(&queries[2], Bounds::of_process(), [strings]).unwrap_err();
     assert_eq!(
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
     let profile =
         |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
-    let error = merged(&questions[3], Bounds::of_process(), [profile(b"a"), profile(b"damaged")]).unwrap_err();
+    let error = merged(&queries[3], Bounds::of_process(), [profile(b"a"), profile(b"damaged")]).unwrap_err();
     assert_eq!(error, StatusError::internal("internal error: a partial result is not a pprof profile: no stacks"));
 }
 
 #[test]
 fn gaps_are_named_once() {
-    let mut merger = Merger::<Stacks>::new(&questions()[0]);
+    let mut merger = Merger::<Stacks>::new(&queries()[0]);
     ["block b", "block a", "block b"].into_iter().for_each(|note| merger.set_aside(note.to_owned()));
     assert_eq!(merger.finish().unwrap().stats.set_aside, ["block a", "block b"]);
 }

@@ -1,28 +1,28 @@
-//! The grammar: `name{matcher,…,}` where either half may be missing, strings as in Go.
+//! Parses selectors of the form `name{matcher,…,}`. Either the name or the braces may be omitted. Strings use Go syntax.
 
 use super::{MATCHERS_MAX, MatchOp, Matcher, REGEXES_MAX};
 use crate::{StatusError, label_name};
 
-/// Stands between a position and what is wrong there.
+/// Separates the position from the description in an error message.
 const POSITION_END: &str = ": parse error: ";
 
-/// May a label name stand without quotes?
+/// Whether a label name can be written without quotes.
 pub(super) fn is_plain_name(name: &str) -> bool {
     let mut parser = Parser { text: name, at: 0 };
     parser.identifier(false).is_some_and(|plain| plain == name)
 }
 
-/// A quoted string at the start of a text, and its length.
+/// Parses the quoted string at the start of `text`, and returns its value and its length in the input.
 pub(super) fn string(text: &str) -> Result<(String, usize), String> {
     let mut parser = Parser { text, at: 0 };
     match parser.string() {
         Ok(value) => Ok((value, parser.at)),
-        // Where it is wrong is counted from another beginning.
+        // Strip the position, which is relative to this string and not to the caller's input.
         Err(error) => Err(error.message.rsplit(POSITION_END).next().unwrap_or_default().to_owned()),
     }
 }
 
-/// Matchers of a selector's text.
+/// Parses a selector into its matchers.
 pub(super) fn parse(text: &str) -> Result<Vec<Matcher>, StatusError> {
     let mut parser = Parser { text, at: 0 };
     parser.skip_space();
@@ -95,7 +95,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A name; metric names may hold colons.
+    /// Reads an identifier. Metric names may also contain colons.
     fn identifier(&mut self, metric: bool) -> Option<&'a str> {
         let rest = self.rest();
         let fits = |at: usize, char: char| {
@@ -106,7 +106,7 @@ impl<'a> Parser<'a> {
         (end > 0).then_some(&rest[..end])
     }
 
-    /// What stands between the braces; the opening one is taken.
+    /// Reads the matchers after the opening brace, up to and including the closing one.
     fn matchers(&mut self, matchers: &mut Vec<Matcher>) -> Result<(), StatusError> {
         loop {
             self.skip_space();

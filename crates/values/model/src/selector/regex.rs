@@ -1,17 +1,22 @@
-//! Regular expressions with RE2's grammar, as Prometheus anchors them: `^(?s:…)$`.
+//! Regular expressions in RE2 syntax, anchored as in Prometheus: `^(?s:…)$`.
 //!
-//! The engine's own grammar is close to RE2's but not equal: its `\d`, `\w` and `\b` know Unicode, `[` nests inside a class,
-//! `&&` intersects, `{` must count, `\Q…\E` is missing. So a pattern is first rewritten: every literal becomes an escape that
-//! means the same in both, and what RE2 refuses is refused. Matching is linear in the text whatever the pattern.
+//! The regex engine's syntax differs slightly from RE2's:
+//! - `\d`, `\w` and `\b` are Unicode-aware.
+//! - Inside a class, `[` nests and `&&` intersects.
+//! - `{` must start a repetition count.
+//! - `\Q…\E` is not supported.
+//!
+//! Each pattern is therefore translated first. Literals become escapes that mean the same in both, and syntax that RE2 rejects is rejected.
+//! For any pattern, matching takes time linear in the length of the text.
 
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 
-/// Most memory of one compiled pattern; a selector may hold `REGEXES_MAX` of them.
+/// Maximum memory of one compiled pattern. A selector may have up to `REGEXES_MAX` patterns.
 const PROGRAM_BYTES_MAX: usize = 2 << 20;
-/// Most memory that one search may spend on its lazily built automaton.
+/// Maximum memory of the lazily built automaton during one search.
 const CACHE_BYTES_MAX: usize = 1 << 20;
-/// Names that may stand in `[[:name:]]`.
+/// The valid names in `[[:name:]]`.
 const POSIX_CLASSES: [&str; 14] = [
     "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct", "space", "upper", "word",
     "xdigit",
@@ -26,14 +31,14 @@ pub(super) enum Pattern {
     Any,
     /// `.+`
     NonEmpty,
-    /// Literals only: `a|b|c`. Sorted.
+    /// The sorted alternatives of a pattern that has only literals, such as `a|b|c`.
     OneOf(Box<[String]>),
     /// Everything else.
     Regex(Box<Regex>),
 }
 
 impl Pattern {
-    /// Compiles; the error says what is wrong.
+    /// Compiles a pattern, avoiding the regex engine for simple cases. The error is a message for the user.
     pub(super) fn compile(pattern: &str) -> Result<Self, String> {
         match pattern {
             ".*" => return Ok(Self::Any),
@@ -57,7 +62,7 @@ impl Pattern {
     }
 }
 
-/// RE2's grammar; the pattern matches whole texts. Bounded in memory, and linear in time.
+/// Compiles an RE2 pattern that must match the whole text. Matching takes bounded memory and linear time.
 pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
     let anchored = format!("^(?s:{})$", Translator::run(pattern)?);
     let config = Regex::config()
@@ -69,7 +74,7 @@ pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
     built.map_err(|error| cause(&error))
 }
 
-/// The innermost cause in one line: the engine's own text draws the (rewritten) pattern.
+/// The innermost cause, as one line. The engine's full message would show the translated pattern, which the user did not write.
 fn cause(error: &dyn std::error::Error) -> String {
     let mut innermost = error;
     while let Some(source) = innermost.source() {
@@ -79,7 +84,7 @@ fn cause(error: &dyn std::error::Error) -> String {
     text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
 }
 
-/// The alternatives of a pattern that has nothing but literals and `|`, perhaps all in one pair of brackets; `None` when it has more.
+/// The alternatives of a pattern that consists only of literals and `|`, optionally inside one group. `None` for any other pattern.
 fn literals(pattern: &str) -> Option<Vec<String>> {
     let inner = pattern.strip_prefix("(?:").or_else(|| pattern.strip_prefix('('));
     let pattern = inner.and_then(|inner| inner.strip_suffix(')')).unwrap_or(pattern);
@@ -97,11 +102,11 @@ fn literals(pattern: &str) -> Option<Vec<String>> {
     Some(all)
 }
 
-/// Rewrites RE2's grammar into the engine's.
+/// Translates RE2 syntax into that of the regex engine.
 struct Translator<'a> {
     rest: &'a str,
     out: String,
-    /// Open groups.
+    /// Number of open groups.
     depth: usize,
 }
 
@@ -127,7 +132,7 @@ impl<'a> Translator<'a> {
         found.is_some()
     }
 
-    /// One token outside of classes; tells whether it was a repetition.
+    /// Translates one token outside a class, and returns whether it was a repetition.
     fn token(&mut self, char: char, after_repetition: bool) -> Result<bool, String> {
         match char {
             '*' | '+' | '?' => {
@@ -163,7 +168,7 @@ impl<'a> Translator<'a> {
         Ok(true)
     }
 
-    /// `{n}`, `{n,}` or `{n,m}`, whose brace is taken; `false` when the brace is a literal.
+    /// Translates `{n}`, `{n,}` or `{n,m}` after its opening brace. Returns false if the brace is a literal.
     fn count(&mut self) -> Result<bool, String> {
         let Some((inside, rest)) = self.rest.split_once('}') else { return Ok(false) };
         let (low, high) = inside.split_once(',').map_or((inside, None), |(low, high)| (low, Some(high)));
@@ -182,7 +187,7 @@ impl<'a> Translator<'a> {
         Ok(true)
     }
 
-    /// A group whose parenthesis is taken, or flags.
+    /// Translates the start of a group, or flags, after the opening parenthesis.
     fn group(&mut self) -> Result<(), String> {
         self.depth += 1;
         self.out.push('(');
@@ -211,7 +216,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// An escape outside of a class; its backslash is taken.
+    /// Translates an escape outside a class, after its backslash.
     fn escape(&mut self) -> Result<(), String> {
         let Some(char) = self.rest.chars().next() else {
             return Err("trailing backslash at end of expression".to_owned());
@@ -237,7 +242,7 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// `\Q…\E`, of which the `Q` is next; leaves one character for the caller to take.
+    /// Translates `\Q…\E`, starting at the `Q`. Leaves one last character for the caller to consume.
     fn quoted(&mut self) {
         let text = &self.rest[1..];
         let (inside, after) =
@@ -246,7 +251,7 @@ impl<'a> Translator<'a> {
         self.rest = if after == text.len() { "E" } else { &text[after..] };
     }
 
-    /// `\pL`, `\p{Greek}`, `\p{^Greek}`, of which the `p` is next.
+    /// Translates `\pL`, `\p{Greek}` or `\p{^Greek}`, starting at the `p`.
     fn unicode_class(&mut self) -> Result<(), String> {
         let mut negated = self.next() == Some('P');
         let name = if self.take("{") {
@@ -261,7 +266,7 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// The character that an escape stands for; its backslash is taken.
+    /// Reads an escape after its backslash, and returns the character that it denotes.
     fn escaped_char(&mut self) -> Result<char, String> {
         let char = self.next().ok_or("trailing backslash at end of expression")?;
         let invalid = || format!("invalid escape sequence: `\\{char}`");
@@ -273,7 +278,7 @@ impl<'a> Translator<'a> {
             'r' => '\r',
             'v' => '\u{b}',
             'x' => self.hex().and_then(char::from_u32).ok_or_else(invalid)?,
-            // A single digit above 0 would refer back to a group.
+            // A single digit above 0 would be a backreference, which RE2 does not support.
             '1'..='7' if !self.rest.starts_with(|next: char| next.is_digit(8)) => return Err(invalid()),
             '0'..='7' => self.octal(char).ok_or_else(invalid)?,
             other if other.is_ascii() && !other.is_ascii_alphanumeric() => other,
@@ -305,7 +310,7 @@ impl<'a> Translator<'a> {
         char::from_u32(value)
     }
 
-    /// A class whose bracket is taken.
+    /// Translates a character class after its opening bracket.
     fn class(&mut self) -> Result<(), String> {
         self.out.push('[');
         if self.take("^") {
@@ -326,7 +331,7 @@ impl<'a> Translator<'a> {
 
     fn class_item(&mut self) -> Result<(), String> {
         if let Some((name, rest)) = self.rest.strip_prefix("[:").and_then(|text| text.split_once(":]")) {
-            // The engine would read an unknown one as a class of these letters.
+            // The engine would silently treat an unknown name as a class of its letters.
             if !POSIX_CLASSES.contains(&name.strip_prefix('^').unwrap_or(name)) {
                 return Err(format!("invalid character class range: `[:{name}:]`"));
             }
@@ -371,7 +376,7 @@ impl<'a> Translator<'a> {
     }
 }
 
-/// What stands inside the brackets of `\d` and its like: ASCII only, as in RE2.
+/// The content of the character class for `\d`, `\s`, `\w` or their negations. As in RE2, these are ASCII only.
 fn perl_set(char: char) -> Option<&'static str> {
     Some(match char {
         'd' => "0-9",

@@ -1,4 +1,4 @@
-//! Text → what it matches.
+//! Tests of what selectors match, and of syntax errors.
 
 use super::*;
 

@@ -1,10 +1,11 @@
-//! Tree bytes (docs/compatibility/query.md#tree-encoding): nodes in pre-order, siblings last to first, self values only.
+//! The tree encoding of the public API (docs/compatibility/query.md#tree-encoding): nodes in pre-order, siblings from last to first, with
+//! self values only.
 
 use super::varint::{Reader, put_varint};
 use super::{OTHER, ROOT, Tree, TreeDecodeError, TreeView};
 
 impl TreeView<'_> {
-    /// The public byte form; no bytes for an empty tree.
+    /// Encodes the view for the public API. An empty tree yields no bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         if self.nodes().len() == 1 {
@@ -22,21 +23,21 @@ impl TreeView<'_> {
         bytes
     }
 
-    /// Children in plain order of name bytes: here `other`, drawn last, has no place of its own.
+    /// Pushes a node's children in byte order of their names. The view puts `other` last, but this encoding sorts it like any name.
     fn push_by_name(&self, at: usize, stack: &mut Vec<usize>) {
         let children = self.child_indexes(at);
         let base = stack.len();
         stack.extend(children.clone());
         if children.clone().next_back().is_some_and(|last| self.nodes()[last].name == OTHER) {
             let place = self.nodes()[children].partition_point(|node| node.name < OTHER);
-            // Right of its place all are greater up to `other` itself, which was put last.
+            // Move `other` from the end to its sorted position.
             stack[base + place..].rotate_right(1);
         }
     }
 }
 
 impl Tree {
-    /// Reads tree bytes. Fewer than two bytes are an empty tree; siblings may stand in any order.
+    /// Decodes the tree encoding of the public API. Input of fewer than two bytes is an empty tree. Siblings may be in any order.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TreeDecodeError> {
         let mut tree = Self::default();
         if bytes.len() < 2 {
@@ -44,7 +45,7 @@ impl Tree {
         }
         let mut reader = Reader::new(bytes);
         let (_, _, children) = node(&mut reader)?;
-        // Ancestors that still miss children.
+        // The ancestors of the next node, each with its number of unread children.
         let mut path = vec![(ROOT, children)];
         while let Some((parent, missing)) = path.last_mut() {
             if *missing == 0 {
@@ -66,7 +67,7 @@ impl Tree {
     }
 }
 
-/// Name, self value and number of children, each of which takes three bytes at least.
+/// Reads a node's name, self value and number of children. Each child takes at least three bytes.
 fn node<'a>(reader: &mut Reader<'a>) -> Result<(&'a str, i64, usize), TreeDecodeError> {
     Ok((reader.text()?, reader.varint()? as i64, reader.count(3)?))
 }

@@ -1,4 +1,4 @@
-//! The compact form in which servers hand partial trees to each other: exact, every name once, a few bytes a node.
+//! The compact encoding of partial trees between servers. It is exact, stores each name once, and takes a few bytes per node.
 //!
 //! ```text
 //! version (1 byte) = 1
@@ -6,19 +6,18 @@
 //! varint(nodes) then per node: varint(up) varint(name) varint(zigzag(self))
 //! ```
 //!
-//! Nodes stand in pre-order without the virtual root. `up` says how many levels lie between the node before and this node's
-//! parent: 0 = child of the node before, 1 = its sibling. Nodes without any value at or below them are left out.
-//! Not compressed: that is the transport's matter.
+//! Nodes are in pre-order, without the virtual root. `up` is the number of levels from the previous node up to this node's parent: 0 = its
+//! child, 1 = its sibling. Subtrees whose values are all 0 are omitted. Compression is left to the transport.
 
 use super::varint::{Reader, put_varint};
 use super::{ROOT, Tree, TreeDecodeError};
 
-/// The first byte.
+/// The format version, written as the first byte.
 const VERSION: u8 = 1;
 const NONE: u32 = u32::MAX;
 
 impl Tree {
-    /// Bytes that [`Tree::decode`] reads back to an equal tree.
+    /// Encodes the tree for [`Tree::decode`].
     pub fn encode(&self) -> Vec<u8> {
         let (mut nodes, mut names, mut name_count, mut node_count) = (Vec::new(), Vec::new(), 0_u32, 0_u64);
         let mut name_refs = vec![NONE; self.names.len()];
@@ -47,14 +46,14 @@ impl Tree {
         bytes
     }
 
-    /// Reads what [`Tree::encode`] wrote. Any bytes are safe: memory is bounded by a small multiple of their length.
+    /// Decodes what [`Tree::encode`] wrote. It is safe on untrusted input: memory use is bounded by a small multiple of the input's length.
     pub fn decode(bytes: &[u8]) -> Result<Self, TreeDecodeError> {
         let mut tree = Self::default();
         tree.merge_encoded(bytes)?;
         Ok(tree)
     }
 
-    /// Adds an encoded tree without building it first. On an error the tree is as it was.
+    /// Merges an encoded tree without building it first. On an error, this tree is unchanged.
     pub fn merge_encoded(&mut self, bytes: &[u8]) -> Result<(), TreeDecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.byte()? != VERSION {
@@ -83,10 +82,10 @@ impl Tree {
         Ok(())
     }
 
-    /// Visits nodes with a value at or below them in pre-order, with their depth; the root's children have 1.
+    /// Visits in pre-order the nodes whose subtree has a non-zero value, with their depth. The root's children have depth 1.
     fn walk_live(&self, mut visit: impl FnMut(usize, usize)) {
         let live = self.live();
-        // Children as linked lists: filled from the back, so that each list ascends.
+        // Link the children into lists. Filling them from the back keeps each list in ascending order.
         let (mut first, mut next) = (vec![NONE; self.nodes.len()], vec![NONE; self.nodes.len()]);
         for at in (1..self.nodes.len()).rev().filter(|at| live[*at]) {
             let head = &mut first[self.nodes[at].parent as usize];

@@ -1,24 +1,24 @@
-//! Which nodes of a tree are drawn, each with its drawn children by name bytes.
+//! Selects the nodes of a tree that survive truncation, and sorts each one's children by name.
 //!
-//! A million nodes may be cut to eight thousand: everything that sorts or looks at texts sees only those that stay.
+//! A million nodes may be truncated to eight thousand, so sorting and string comparisons are done only on the nodes that remain.
 
 use super::{ROOT, Tree};
 
 const NOT_DRAWN: u32 = u32::MAX;
 
-/// Drawn nodes have slots, numbered in the tree's order; the root has slot 0.
+/// The nodes that are drawn. Each has a slot, numbered in the tree's order from 0 for the root.
 #[derive(Debug)]
-pub(crate) struct Drawn {
+pub(crate) struct DrawnNodes {
     /// Slot of each node of the tree.
     slots: Vec<u32>,
-    /// Where each slot's run of children starts in `runs`, and the end.
+    /// The start offset of each slot's children in `runs`, followed by the end of the last.
     starts: Vec<u32>,
-    /// Children, as nodes of the tree.
+    /// The tree indexes of all drawn children, grouped by parent.
     runs: Vec<u32>,
 }
 
-impl Drawn {
-    /// Draws what is kept and whose ancestors are all kept.
+impl DrawnNodes {
+    /// Selects the nodes for which `keep` is true, both for the node and for all its ancestors.
     pub(crate) fn new(tree: &Tree, keep: impl Fn(usize) -> bool) -> Self {
         let mut slots = vec![NOT_DRAWN; tree.nodes.len()];
         slots[ROOT as usize] = 0;
@@ -49,7 +49,7 @@ impl Drawn {
         Self { slots, starts, runs }
     }
 
-    /// How many nodes are drawn, the root among them.
+    /// Number of drawn nodes, including the root.
     pub(crate) fn len(&self) -> usize {
         self.runs.len() + 1
     }
@@ -59,7 +59,7 @@ impl Drawn {
         self.slots[node as usize] as usize
     }
 
-    /// Drawn children of a drawn node, by name bytes.
+    /// The drawn children of a drawn node, in byte order of their names.
     pub(crate) fn children(&self, node: u32) -> &[u32] {
         let slot = self.slot(node);
         &self.runs[self.starts[slot] as usize..self.starts[slot + 1] as usize]
@@ -78,7 +78,7 @@ impl Drawn {
     }
 }
 
-/// Places of name ids in the order of name bytes; of names that none of the nodes has, 0.
+/// The rank of each name id in byte order, among the names of `nodes`. Other names get 0.
 fn ranks(tree: &Tree, nodes: &[u32]) -> Vec<u32> {
     let mut ranks = vec![0_u32; tree.names.len()];
     let mut used: Vec<u32> = nodes[1..].iter().map(|node| tree.nodes[*node as usize].name).collect();

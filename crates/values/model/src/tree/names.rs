@@ -1,12 +1,12 @@
-//! The names of a tree: each text once, one after the other in one string, found by hash.
+//! Interns the names of a tree in one contiguous string, with a hash index.
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
 
-/// Names numbered from 0 in the order they came.
+/// Names with ids from 0, in order of insertion.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Names {
+pub(super) struct NameInterner {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
@@ -14,7 +14,7 @@ pub(super) struct Names {
     hasher: RandomState,
 }
 
-impl Names {
+impl NameInterner {
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
@@ -27,7 +27,7 @@ impl Names {
         slice(&self.text, &self.ends, id)
     }
 
-    /// The number of a name, new or known.
+    /// Returns the id of a name, adding it if it is new.
     pub(super) fn intern(&mut self, name: &str) -> u32 {
         let Self { text, ends, index, hasher } = self;
         let hash = hasher.hash_one(name);

@@ -1,18 +1,18 @@
-//! From the numbers of somebody else to our own, for numbers that are dense nearly always.
+//! Maps the ids of another numbering to a tree's own. The ids are nearly always dense.
 
 use std::collections::HashMap;
 
-/// Numbers below this live in a plain vector.
+/// Ids below this index a plain vector. Larger ones go into a hash map.
 const DENSE_MAX: u32 = 1 << 22;
 const UNKNOWN: u32 = u32::MAX;
 
 #[derive(Debug, Default)]
-pub(super) struct Numbering {
+pub(super) struct IdMap {
     dense: Vec<u32>,
     sparse: HashMap<u32, u32, foldhash::fast::RandomState>,
 }
 
-impl Numbering {
+impl IdMap {
     pub(super) fn get(&self, theirs: u32) -> Option<u32> {
         if theirs < DENSE_MAX {
             self.dense.get(theirs as usize).copied().filter(|own| *own != UNKNOWN)

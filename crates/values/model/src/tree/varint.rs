@@ -1,4 +1,4 @@
-//! LEB128 numbers and the checked reader that both byte forms of a tree share.
+//! LEB128 varints and a bounds-checked reader, shared by both tree encodings.
 
 use super::TreeDecodeError;
 
@@ -11,7 +11,7 @@ pub(super) fn put_varint(bytes: &mut Vec<u8>, mut value: u64) {
     bytes.push(value as u8);
 }
 
-/// Reads from the front; every step is checked.
+/// A cursor that reports invalid input with its offset.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reader<'a> {
     bytes: &'a [u8],
@@ -23,7 +23,7 @@ impl<'a> Reader<'a> {
         Self { bytes, at: 0 }
     }
 
-    /// Bytes not read yet.
+    /// Number of unread bytes.
     pub(super) fn left(&self) -> usize {
         self.bytes.len() - self.at
     }
@@ -38,7 +38,7 @@ impl<'a> Reader<'a> {
         Ok(byte)
     }
 
-    /// At most ten bytes; what does not fit in 64 bits is an error.
+    /// Reads a varint of at most ten bytes. A value above 64 bits is an error.
     pub(super) fn varint(&mut self) -> Result<u64, TreeDecodeError> {
         let mut value = 0_u64;
         for shift in (0..70).step_by(7) {
@@ -54,14 +54,14 @@ impl<'a> Reader<'a> {
         Err(self.error("a number is longer than 64 bits"))
     }
 
-    /// A count of things that take at least `bytes_each` bytes each, so that what it makes us allocate is bounded by the input.
+    /// Reads a count of items of at least `bytes_each` bytes. The items must fit into the remaining input, which bounds allocations.
     pub(super) fn count(&mut self, bytes_each: usize) -> Result<usize, TreeDecodeError> {
         let count = self.varint()?;
         let fits = usize::try_from(count).ok().filter(|count| *count <= self.left() / bytes_each);
         fits.ok_or_else(|| self.error("a count is larger than what follows"))
     }
 
-    /// A length and as many bytes of UTF-8.
+    /// Reads a length-prefixed UTF-8 string.
     pub(super) fn text(&mut self) -> Result<&'a str, TreeDecodeError> {
         let length = self.count(1)?;
         let bytes = &self.bytes[self.at..self.at + length];

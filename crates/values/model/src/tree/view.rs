@@ -1,27 +1,27 @@
-//! A tree as it is drawn: sorted, cut once by the threshold rule (docs/compatibility/query.md#limit-on-nodes).
+//! A tree prepared for rendering: sorted, and truncated by the threshold rule (docs/compatibility/query.md#limit-on-nodes).
 
-use super::drawn::Drawn;
+use super::drawn::DrawnNodes;
 use super::{ROOT, Tree, threshold};
 
-/// What cut siblings are summed into.
+/// The name of the node that sums up truncated siblings.
 pub const OTHER: &str = "other";
 
-/// One node as it is drawn.
+/// A node of a [`TreeView`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ViewNode<'a> {
-    /// The function; empty for the virtual root.
+    /// The function's name. Empty for the virtual root.
     pub name: &'a str,
-    /// Its own value, with what was cut beside a real `other`.
+    /// The self value. For a real function named `other`, it includes the truncated siblings.
     pub value: i64,
-    /// With all below it. Never 0 but for the virtual root of an empty tree.
+    /// The self value plus all descendants. It is 0 only for the virtual root of an empty tree.
     pub total: i64,
-    /// First of its children in [`TreeView::nodes`]; they follow each other.
+    /// Index of the first child in [`TreeView::nodes`]. Children are consecutive.
     pub children_start: u32,
-    /// How many children are drawn.
+    /// Number of children in the view.
     pub children_len: u32,
 }
 
-/// A sorted and cut tree. Nodes lie breadth first: level by level, siblings in the order they are drawn.
+/// A sorted and truncated tree. Nodes are stored breadth first, with siblings in drawing order.
 #[derive(Clone, Debug)]
 pub struct TreeView<'a> {
     nodes: Vec<ViewNode<'a>>,
@@ -31,7 +31,7 @@ impl<'a> TreeView<'a> {
     pub(super) fn new(tree: &'a Tree, max_nodes: Option<usize>) -> Self {
         let totals = tree.totals();
         let min = threshold(&totals[1..], max_nodes);
-        let drawn = Drawn::new(tree, |node| totals[node] != 0 && totals[node] >= min);
+        let drawn = DrawnNodes::new(tree, |node| totals[node] != 0 && totals[node] >= min);
         let cuts = drawn.cuts(tree, &totals);
         let mut view = Builder { tree, totals: &totals, nodes: Vec::with_capacity(drawn.len()), sources: Vec::new() };
         view.push(ROOT, 0);
@@ -53,7 +53,7 @@ impl<'a> TreeView<'a> {
         &self.nodes
     }
 
-    /// Children of a node in the order they are drawn: by name bytes, `other` last.
+    /// The children of a node in drawing order: by name bytes, with `other` last.
     pub fn children(&self, node: &ViewNode<'_>) -> &[ViewNode<'a>] {
         &self.nodes[node.children_start as usize..(node.children_start + node.children_len) as usize]
     }
@@ -65,7 +65,7 @@ impl<'a> TreeView<'a> {
     }
 }
 
-/// Nodes drawn so far, with the tree's node that each shows; a leaf made of cut siblings shows none.
+/// The view's nodes so far, each with its source node in the tree. A leaf that sums up truncated siblings has no source.
 struct Builder<'a, 'b> {
     tree: &'a Tree,
     totals: &'b [i64],
@@ -85,7 +85,7 @@ impl Builder<'_, '_> {
         self.sources.push(Some(node));
     }
 
-    /// Draws children in order of names; a real `other` comes last and takes what is cut beside it.
+    /// Appends children in name order. A real function named `other` comes last and absorbs `cut`, the total of the truncated siblings.
     fn push_children(&mut self, children: &[u32], cut: i64) {
         let real_other = children.iter().copied().find(|child| self.tree.name_of(*child) == OTHER);
         for &child in children.iter().filter(|child| Some(**child) != real_other) {
