@@ -1,24 +1,24 @@
-//! A number of bytes, written `64MiB`.
+//! Sizes in bytes, written as in `64MiB`.
 
 use std::fmt;
 
 use flamelake_model::decimal_times;
 
-/// Bytes. `KiB`, `MiB`, … (or `Ki`, `Mi`) are powers of 1024; `KB`, `MB`, … (or `K`, `M`) powers of 1000.
+/// A size in bytes. `KiB`, `MiB`, … (or `Ki`, `Mi`) are powers of 1024. `KB`, `MB`, … (or `K`, `M`) are powers of 1000.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(pub u64);
 
 const BINARY: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 impl ByteSize {
-    /// Reads `64MiB`, `1.5GiB`, `100MB` or plain bytes.
+    /// Parses `64MiB`, `1.5GiB`, `100MB` or a plain number of bytes.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
         decimal_times(number, unit_bytes(unit.trim())?).map(Self)
     }
 
-    /// As a number of bytes in memory.
+    /// The size as a `usize`, saturating on overflow.
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }

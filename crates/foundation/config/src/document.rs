@@ -1,7 +1,7 @@
-//! A YAML document as its author wrote it: keys stay text, numbers keep their spelling, and merge keys (`<<`) are resolved.
+//! Parses YAML while preserving how it was written: keys stay strings and numbers keep their spelling. Merge keys (`<<`) are resolved.
 //!
-//! A generic YAML value would turn the tenant `1.10` into the number 1.1. The library gives a scalar's text only to a reader that asks for
-//! text, so a first pass learns the shape, and a second pass asks for the text of every number.
+//! A generic YAML value would turn the tenant `1.10` into the number 1.1. The library returns a scalar's source text only if a string is
+//! requested. So a first pass learns the document's structure, and a second pass requests every scalar as a string.
 
 use std::fmt;
 
@@ -12,11 +12,11 @@ use crate::ConfigError;
 
 const MERGE_KEY: &str = "<<";
 
-/// A part of a document.
+/// A node of a YAML document.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Node {
     Nothing,
-    /// `value` is what YAML makes of `written`.
+    /// `written` is the source text, and `value` is its YAML interpretation.
     Scalar {
         written: String,
         value: Value,
@@ -25,7 +25,7 @@ pub(crate) enum Node {
     Map(Vec<(String, Node)>),
 }
 
-/// A whole file.
+/// A parsed YAML file.
 #[derive(Debug)]
 pub(crate) struct Document {
     pub(crate) root: Node,
@@ -37,10 +37,10 @@ impl Document {
     pub(crate) fn parse(text: &str, origin: &str) -> Result<Self, ConfigError> {
         let parse = || {
             let mut root: Node = serde_yaml_ng::from_str(text)?;
-            Spellings(&mut root).deserialize(serde_yaml_ng::Deserializer::from_str(text))?;
+            SpellingVisitor(&mut root).deserialize(serde_yaml_ng::Deserializer::from_str(text))?;
             let mut merged = Vec::new();
             root.merge(&mut merged).map_err(serde_yaml_ng::Error::custom)?;
-            // As in other tools, `x-…` at the top only holds anchors.
+            // As in other tools, top-level `x-…` keys exist only to hold anchors.
             if let Node::Map(entries) = &mut root {
                 entries.retain(|(key, _)| !key.starts_with("x-"));
             }
@@ -51,7 +51,7 @@ impl Document {
 }
 
 impl Node {
-    /// What it is, for messages.
+    /// Describes the kind of node, for error messages.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Nothing => "nothing",
@@ -74,7 +74,7 @@ impl Node {
         }
     }
 
-    /// A block's own keys win over merged ones, and earlier blocks of a list over later ones.
+    /// Resolves merge keys recursively. A block's own keys override merged ones, and earlier blocks in a merge list override later ones.
     fn merge(&mut self, merged: &mut Vec<Self>) -> Result<(), &'static str> {
         let entries = match self {
             Self::Nothing | Self::Scalar { .. } => return Ok(()),
@@ -110,14 +110,14 @@ impl Node {
 
 impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Shape)
+        deserializer.deserialize_any(ShapeVisitor)
     }
 }
 
-/// The first pass.
-struct Shape;
+/// The first pass, which builds the tree of nodes.
+struct ShapeVisitor;
 
-impl<'de> Visitor<'de> for Shape {
+impl<'de> Visitor<'de> for ShapeVisitor {
     type Value = Node;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -172,10 +172,10 @@ impl<'de> Visitor<'de> for Shape {
     }
 }
 
-/// The second pass, over a node of the first.
-struct Spellings<'a>(&'a mut Node);
+/// The second pass, which fills in the source text of the scalars below a node.
+struct SpellingVisitor<'a>(&'a mut Node);
 
-impl<'de> DeserializeSeed<'de> for Spellings<'_> {
+impl<'de> DeserializeSeed<'de> for SpellingVisitor<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -187,7 +187,7 @@ impl<'de> DeserializeSeed<'de> for Spellings<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Spellings<'_> {
+impl<'de> Visitor<'de> for SpellingVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -196,14 +196,14 @@ impl<'de> Visitor<'de> for Spellings<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
         let Node::List(items) = self.0 else { return Ok(()) };
-        items.iter_mut().try_for_each(|item| list.next_element_seed(Spellings(item)).map(drop))
+        items.iter_mut().try_for_each(|item| list.next_element_seed(SpellingVisitor(item)).map(drop))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let Node::Map(entries) = self.0 else { return Ok(()) };
         for (_, node) in entries {
             map.next_key::<IgnoredAny>()?;
-            map.next_value_seed(Spellings(node))?;
+            map.next_value_seed(SpellingVisitor(node))?;
         }
         Ok(())
     }

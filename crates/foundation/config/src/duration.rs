@@ -1,10 +1,10 @@
-//! Durations as Go and Prometheus write them: `1h30m`, `7d`, `1.5h`, `0`.
+//! Durations in the syntax of Go and Prometheus: `1h30m`, `7d`, `1.5h`, `0`.
 
 use std::time::Duration;
 
 use flamelake_model::decimal_times;
 
-/// Largest first, as they are written. `w` and `y` are only read.
+/// The units for formatting, largest first. `w` and `y` are accepted only as input.
 const UNITS: [(&str, u64); 7] = [
     ("d", 86_400_000_000_000),
     ("h", 3_600_000_000_000),
@@ -15,7 +15,7 @@ const UNITS: [(&str, u64); 7] = [
     ("ns", 1),
 ];
 
-/// Reads a duration up to 292 years; `None` = it is not one. A number without unit is not one, but for 0.
+/// Parses a duration of up to 292 years. `None` if the text is invalid. Every number except 0 needs a unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let mut rest = text.trim();
     if rest == "0" {
@@ -43,7 +43,7 @@ fn unit_nanos(unit: &str) -> Option<u64> {
     }
 }
 
-/// Writes a duration so that [`parse_duration`] reads the same: `1h30m`, `30d`, `0`.
+/// Formats a duration so that [`parse_duration`] reads it back: `1h30m`, `30d`, `0`.
 pub fn format_duration(duration: Duration) -> String {
     let mut nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
     if nanos == 0 {

@@ -1,23 +1,23 @@
-//! `${VAR}`, `${VAR:default}` and `${VAR:-default}` in the values of a file.
+//! Expands `${VAR}`, `${VAR:default}` and `${VAR:-default}` in the values of a configuration file.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Where variables come from: the process, or a table in tests.
+/// The source of environment variables: the process, or a table in tests.
 #[derive(Clone)]
 pub enum Environment {
     /// The variables of this process.
     Process,
-    /// These only.
+    /// Only the variables in this table.
     Table(BTreeMap<String, String>),
 }
 
 /// Why a text could not be expanded.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ExpandError {
-    /// Not set and no default.
+    /// The named variable is not set and has no default.
     Unset(String),
-    /// No closing brace, or no name.
+    /// The closing brace is missing, or the name is invalid.
     Broken,
 }
 
@@ -30,7 +30,7 @@ impl Environment {
         }
     }
 
-    /// Replaces every variable of `text`; an empty variable counts as unset where a default is given.
+    /// Expands all variables in `text`. A default also applies if the variable is empty. `$${` yields a literal `${`.
     pub(crate) fn expand(&self, text: &str) -> Result<String, ExpandError> {
         let mut out = String::new();
         let mut rest = text;
@@ -69,7 +69,7 @@ impl Environment {
     }
 }
 
-/// Names only: values may be secrets.
+/// Prints only the names, because the values may be secrets.
 impl fmt::Debug for Environment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

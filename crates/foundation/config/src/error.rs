@@ -1,11 +1,11 @@
-//! What can be wrong with a configuration; every text says what was given, where, and what to do.
+//! Configuration errors. Each message says what was given, where, and what to do.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use flamelake_model::{Coded, ErrorCode};
 
-/// A configuration that cannot be used.
+/// Why a configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// Keys that do not exist.
@@ -16,19 +16,19 @@ pub enum ConfigError {
     BadValue {
         /// The key.
         key: String,
-        /// The text that was given, quoted; asterisks for a secret.
+        /// The quoted value, or the word `wrong` if the value is a secret or came from a variable.
         given: String,
-        /// Where it was given.
+        /// The file or flag that set it.
         origin: String,
-        /// What would be right.
+        /// A description of the valid values.
         expected: String,
     },
-    /// One source gives the same key twice, perhaps under two names.
+    /// One source sets the same key twice, possibly under different names.
     #[error("{key} is given twice in {origin}: as {first} and as {second}; keep one")]
     GivenTwice {
         /// The key.
         key: String,
-        /// Where.
+        /// The source that sets it twice.
         origin: String,
         /// One spelling.
         first: String,
@@ -40,32 +40,32 @@ pub enum ConfigError {
     ReadFile {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// A file that is no YAML.
+    /// A file that is not valid YAML.
     #[error("{origin} is not valid YAML")]
     Yaml {
         /// The file.
         origin: String,
-        /// Where and why.
+        /// The parser's error, with the position.
         #[source]
         source: serde_yaml_ng::Error,
     },
-    /// YAML of a shape that is no configuration.
+    /// Valid YAML with the wrong structure, such as a list in place of a block.
     #[error("{path} in {origin} is {found}, expected {expected}")]
     Shape {
         /// The key.
         path: String,
         /// The file.
         origin: String,
-        /// What stands there.
+        /// The kind of node that was found.
         found: &'static str,
-        /// What should.
+        /// The kind of node that is required.
         expected: &'static str,
     },
-    /// `${VAR}` without default, and the variable is not set.
+    /// A `${VAR}` has no default, and the variable is not set.
     #[error(
         "{key} in {origin} needs the environment variable {variable}, which is not set; set it or write ${{{variable}:default}}"
     )]
@@ -77,7 +77,7 @@ pub enum ConfigError {
         /// The variable.
         variable: String,
     },
-    /// `${` without `}` or without a name.
+    /// A `${` lacks its closing brace or a valid name.
     #[error(
         "{key} in {origin} has a broken variable in {text:?}; write ${{VAR}} or ${{VAR:default}}, and $${{ for a plain ${{"
     )]
@@ -89,32 +89,32 @@ pub enum ConfigError {
         /// The text as written.
         text: String,
     },
-    /// A word on the command line that is no flag.
+    /// A command-line argument that is not a flag.
     #[error("{argument:?} is not a flag; flags are written --key=value, see --help-all")]
     NotAFlag {
-        /// The word.
+        /// The argument.
         argument: String,
     },
-    /// A flag at the end of the line that needs a value.
+    /// A flag that requires a value but has none.
     #[error("flag --{key} needs a value: --{key}={expected}")]
     NoValue {
         /// The key.
         key: String,
-        /// Its kind.
+        /// The type of its value.
         expected: &'static str,
     },
-    /// A tenant id in the runtime file that cannot be one.
+    /// An invalid tenant id in the runtime configuration file.
     #[error("overrides of {tenant:?} in {origin}: {source}")]
     Tenant {
-        /// As written.
+        /// The id as written.
         tenant: String,
         /// The file.
         origin: String,
-        /// Why not.
+        /// Why it is invalid.
         #[source]
         source: flamelake_model::TenantIdError,
     },
-    /// A value that is read but makes no sense here, alone or with others.
+    /// A value that parses but is not allowed, alone or in combination with others.
     #[error("{0}")]
     Invalid(String),
 }
@@ -128,11 +128,11 @@ impl Coded for ConfigError {
 /// A key that does not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownKey {
-    /// As written.
+    /// The key as written.
     pub key: String,
-    /// Where.
+    /// The file or flag that set it.
     pub origin: String,
-    /// The existing key that looks most like it.
+    /// The most similar existing key, as a suggestion.
     pub nearest: Option<String>,
 }
 

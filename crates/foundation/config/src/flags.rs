@@ -1,15 +1,15 @@
-//! Flags as existing manifests write them: one or two dashes, `=` or a space, booleans with or without a value.
+//! Parses flags in all the forms that existing manifests use: one or two dashes, `=` or a space, and booleans with or without a value.
 
 use crate::{ConfigError, KeySpec, normal};
 
-/// Flags in the order they were given, not yet checked against the keys that exist.
+/// Flags in command-line order, not yet checked against the known keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Flags {
-    /// Normal key and text.
+    /// The normalised key and the value of each flag.
     pub given: Vec<(String, String)>,
 }
 
-/// The key of `-key=value`, `--key` and the like, as normal text; `None` = no flag.
+/// The normalised key of an argument such as `-key=value` or `--key`. `None` if the argument is not a flag.
 pub fn flag_name(argument: &str) -> Option<String> {
     let bare = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'))?;
     let name = bare.split('=').next().unwrap_or_default();
@@ -17,7 +17,7 @@ pub fn flag_name(argument: &str) -> Option<String> {
 }
 
 impl Flags {
-    /// Reads a command line. `specs` tells which flags are booleans and so may stand alone.
+    /// Parses a command line. `specs` identifies the boolean flags, which need no value.
     pub fn parse(arguments: &[String], specs: &[KeySpec]) -> Result<Self, ConfigError> {
         let mut given = Vec::new();
         let mut rest = arguments.iter().peekable();
@@ -32,7 +32,7 @@ impl Flags {
                 None => match (rest.next_if(|next| flag_name(next).is_none()), spec) {
                     (Some(value), _) => value.clone(),
                     (None, Some(spec)) => return Err(ConfigError::NoValue { key, expected: spec.kind }),
-                    // Unknown: the check of keys says so and names the right one.
+                    // The flag is unknown. The later check of keys reports that, with a suggestion.
                     (None, None) => String::new(),
                 },
             };
@@ -41,7 +41,7 @@ impl Flags {
         Ok(Self { given })
     }
 
-    /// Takes a flag out; the last one counts.
+    /// Removes all occurrences of a flag and returns the last value.
     pub fn take(&mut self, key: &str) -> Option<String> {
         let last = self.given.iter().rev().find(|(name, _)| name == key).map(|(_, value)| value.clone());
         self.given.retain(|(name, _)| name != key);

@@ -1,29 +1,29 @@
-//! What is known of a key, and how keys are compared.
+//! The description of a configuration key, and how key names are normalised.
 
-/// All that is known of one key.
+/// The description of one configuration key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeySpec {
-    /// The flag and the dotted path in YAML (`server.http-listen-port`).
+    /// The flag's name, which is also the dotted path in YAML (`server.http-listen-port`).
     pub key: &'static str,
-    /// Other names the same value may be given under, dashes written.
+    /// Other names of the key, spelled with dashes.
     pub aliases: Vec<String>,
-    /// Name of the field; for limits also the YAML name under `limits:` and `overrides:`.
+    /// The name of the struct field. For limits, it is also the YAML name under `limits:` and `overrides:`.
     pub field: &'static str,
-    /// What the value looks like (`duration`, `size`, `bool`, …).
+    /// The type of the value, such as `duration`, `size` or `bool`.
     pub kind: &'static str,
-    /// The default as one would write it.
+    /// The default value, as a user would write it.
     pub default: String,
-    /// What it does, unit and meaning of 0.
+    /// The help text, including the unit and the meaning of 0.
     pub doc: String,
-    /// What the section is about.
+    /// The doc comment of the key's section.
     pub section: String,
-    /// Never printed.
+    /// If true, the value is never printed.
     pub secret: bool,
-    /// Its value may be a block of YAML.
+    /// If true, the value may be a YAML block.
     pub structured: bool,
 }
 
-/// A key as all keys are compared: lower case, `-` for `_`.
+/// Normalises a key for comparison: lower case, with `-` in place of `_`.
 pub fn normal(key: &str) -> String {
     key.to_ascii_lowercase().replace('_', "-")
 }

@@ -1,7 +1,7 @@
-//! Settings: one YAML file and flags, typed keys that document themselves, and the limits of tenants.
+//! Configuration from one YAML file and flags: typed, self-documenting keys, and per-tenant limits.
 //!
-//! A crate declares its keys with [`section!`]; the binary composes the sections. Knows no role and no network, starts no
-//! thread: whoever owns the clock calls [`TenantLimits::reload`].
+//! Each crate declares its keys with [`section!`], and the binary combines the sections. This crate does not depend on roles or the network
+//! and starts no thread, so the caller must run [`TenantLimits::reload`] periodically.
 
 mod key;
 mod section;
@@ -45,7 +45,7 @@ pub use text_file::read_text;
 pub use values::Values;
 pub use word::Word;
 
-/// What the expansion of [`section!`] uses.
+/// Helpers for the expansion of [`section!`].
 #[doc(hidden)]
 pub mod __private {
     pub use crate::section::{aliases, join_doc};

@@ -1,4 +1,4 @@
-//! What a tenant may do: keys for everyone, overridden for each tenant by the runtime file.
+//! Per-tenant limits. The keys set the defaults, and the runtime configuration file overrides them for single tenants.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::RulesPosition;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
-/// A shorter retention is probably a mistake: `6m` are six minutes.
+/// A shorter retention is probably a mistake, such as `6m`, which means six minutes rather than months.
 pub const RETENTION_PLAUSIBLE_MIN: Duration = HOUR;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -102,17 +102,17 @@ crate::section! {
     }
 }
 
-/// Where a role asks for a tenant's limits.
+/// Provides the roles with the limits of each tenant.
 pub trait LimitsSource: Debug + Send + Sync {
-    /// The limits that hold now.
+    /// The current limits of a tenant.
     fn for_tenant(&self, tenant: &TenantId) -> Arc<Limits>;
-    /// Tenants with limits of their own.
+    /// The tenants that have overrides.
     fn named(&self) -> Vec<TenantId>;
-    /// The limits of all others.
+    /// The limits of all tenants without overrides.
     fn for_others(&self) -> Arc<Limits>;
 }
 
-/// The same limits for everyone.
+/// Applies the same limits to all tenants.
 impl LimitsSource for Arc<Limits> {
     fn for_tenant(&self, _: &TenantId) -> Arc<Limits> {
         Self::clone(self)

@@ -7,24 +7,24 @@ use flamelake_model::StatusError;
 pub struct MaxNodes(pub Option<usize>);
 
 impl MaxNodes {
-    /// `asked` = 0 selects `default`. If `max` is not 0, values above it and negative values are refused.
-    pub fn check(asked: i64, default: i64, max: i64) -> Result<Self, StatusError> {
-        let asked = if asked == 0 { default } else { asked };
-        if max > 0 && asked > max {
+    /// `requested` = 0 selects `default`. If `max` is not 0, values above it and negative values are refused.
+    pub fn check(requested: i64, default: i64, max: i64) -> Result<Self, StatusError> {
+        let requested = if requested == 0 { default } else { requested };
+        if max > 0 && requested > max {
             return Err(StatusError::invalid_argument(format!(
-                "max flamegraph nodes limit {asked} is greater than allowed {max}"
+                "max flamegraph nodes limit {requested} is greater than allowed {max}"
             )));
         }
-        if max > 0 && asked < 0 {
+        if max > 0 && requested < 0 {
             return Err(StatusError::invalid_argument(format!(
                 "max flamegraph nodes limit must be set (max allowed {max})"
             )));
         }
-        Ok(Self::as_given(asked))
+        Ok(Self::as_given(requested))
     }
 
-    /// Without default and cap: 0 and less are unlimited.
-    pub fn as_given(asked: i64) -> Self {
-        Self(usize::try_from(asked).ok().filter(|nodes| *nodes > 0))
+    /// Applies no default and no maximum. 0 and negative values mean unlimited.
+    pub fn as_given(requested: i64) -> Self {
+        Self(usize::try_from(requested).ok().filter(|nodes| *nodes > 0))
     }
 }

@@ -1,25 +1,25 @@
-//! The types a key may have, and how each is written.
+//! The value types of configuration keys, and their text forms.
 
 use std::str::FromStr;
 use std::time::Duration;
 
 use crate::{ByteSize, Secret, format_duration, parse_duration};
 
-/// A value that a person writes as text.
+/// A configuration value with a text form.
 pub trait FromText: Sized {
-    /// What the documentation calls it.
+    /// The name of the type in the documentation.
     const KIND: &'static str;
-    /// What an error says is expected, with an example.
+    /// Describes valid input for error messages, with an example.
     const EXPECTED: &'static str;
-    /// Masked wherever it is shown.
+    /// If true, the value is masked wherever it is shown.
     const SECRET: bool = false;
-    /// In YAML it may be a block: a map, or a list of maps. As text it is JSON.
+    /// If true, YAML may give the value as a map or a list of maps. Its text form is JSON.
     const STRUCTURED: bool = false;
 
-    /// Reads it; `None` = it is not one.
+    /// Parses a value. `None` if the text is invalid.
     fn from_text(text: &str) -> Option<Self>;
 
-    /// Writes it so that [`FromText::from_text`] reads the same, secrets excepted.
+    /// Formats the value so that [`FromText::from_text`] reads it back. Secrets are masked instead.
     fn to_text(&self) -> String;
 }
 

@@ -1,4 +1,4 @@
-//! Recording rules as a value of the configuration: a list in YAML, JSON in a flag.
+//! Recording rules as a configuration value: a list in YAML, or JSON in a flag.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use flamelake_model::recording_rule::{RuleSpec, StaticRules};
 use serde::{Deserialize, Serialize};
 
 use crate::FromText;
-use crate::yaml::underscored;
+use crate::yaml::parse_with_underscores;
 
-/// A rule as it is written.
+/// A rule in the configuration's syntax, which rejects unknown fields.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct RuleConfig {
     metric_name: String,
     matchers: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -22,14 +22,14 @@ struct Written {
     function: Option<String>,
 }
 
-impl From<Written> for RuleSpec {
-    fn from(written: Written) -> Self {
-        let Written { metric_name, matchers, group_by, external_labels, function } = written;
+impl From<RuleConfig> for RuleSpec {
+    fn from(config: RuleConfig) -> Self {
+        let RuleConfig { metric_name, matchers, group_by, external_labels, function } = config;
         Self { metric_name, matchers, group_by, external_labels, function }
     }
 }
 
-impl From<&RuleSpec> for Written {
+impl From<&RuleSpec> for RuleConfig {
     fn from(rule: &RuleSpec) -> Self {
         let RuleSpec { metric_name, matchers, group_by, external_labels, function } = rule.clone();
         Self { metric_name, matchers, group_by, external_labels, function }
@@ -46,16 +46,16 @@ impl FromText for StaticRules {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        let written: Vec<Written> = serde_yaml_ng::from_value(underscored(text)?).ok()?;
-        Self::new(written.into_iter().map(RuleSpec::from)).ok()
+        let config: Vec<RuleConfig> = serde_yaml_ng::from_value(parse_with_underscores(text)?).ok()?;
+        Self::new(config.into_iter().map(RuleSpec::from)).ok()
     }
 
     fn to_text(&self) -> String {
         if self.is_empty() {
             return String::new();
         }
-        let written: Vec<Written> = self.iter().map(|(_, rule)| Written::from(rule)).collect();
-        serde_json::to_string(&written).expect("texts are JSON")
+        let config: Vec<RuleConfig> = self.iter().map(|(_, rule)| RuleConfig::from(rule)).collect();
+        serde_json::to_string(&config).expect("texts are JSON")
     }
 }
 

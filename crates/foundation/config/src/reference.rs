@@ -1,4 +1,4 @@
-//! The keys as people read them: `--help-all`, the reference page, and the resolved configuration.
+//! Renders the keys for people: `--help-all`, the reference page, and the resolved configuration.
 
 use std::fmt::Write;
 
@@ -18,19 +18,19 @@ fn sections(specs: &[KeySpec]) -> Vec<(&str, Vec<&KeySpec>)> {
     sections
 }
 
-/// `Ingester: the recent head` is a name and a sentence.
+/// Splits a section's description, such as `Ingester: the recent head`, into title and sentence.
 fn title(about: &str) -> (&str, &str) {
     about.split_once(": ").unwrap_or((about, ""))
 }
 
-/// The keys for a terminal of `columns`.
+/// Renders the help text for a terminal that is `columns` wide.
 pub fn help(specs: &[KeySpec], columns: usize) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
         let _ = writeln!(out, "{name}");
         if !sentence.is_empty() {
-            wrap(&mut out, &capital(sentence), 2, columns);
+            wrap(&mut out, &capitalise(sentence), 2, columns);
         }
         for spec in keys {
             let _ = writeln!(out, "  --{} {}{}", spec.key, spec.kind, default_of(spec));
@@ -45,7 +45,7 @@ fn default_of(spec: &KeySpec) -> String {
     if spec.default.is_empty() { String::new() } else { format!(" (default {})", spec.default) }
 }
 
-fn capital(sentence: &str) -> String {
+fn capitalise(sentence: &str) -> String {
     let mut chars = sentence.chars();
     chars.next().map(|first| first.to_uppercase().chain(chars).collect()).unwrap_or_default()
 }
@@ -68,14 +68,14 @@ fn wrap(out: &mut String, text: &str, indent: usize, columns: usize) {
     }
 }
 
-/// The keys as sections of a Markdown page.
+/// Renders the keys as sections of a Markdown page.
 pub fn markdown(specs: &[KeySpec]) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
         let _ = write!(out, "## {name}\n\n");
         if !sentence.is_empty() {
-            let _ = write!(out, "{}\n\n", capital(sentence));
+            let _ = write!(out, "{}\n\n", capitalise(sentence));
         }
         out.push_str("| Key | Type | Default | Meaning |\n|---|---|---|---|\n");
         for spec in keys {
@@ -92,7 +92,7 @@ pub fn markdown(specs: &[KeySpec]) -> String {
     out
 }
 
-/// Limits are known by their YAML names, with underscores.
+/// Spells an alias for the documentation. Limits are shown with underscores, as they are usually written in YAML.
 fn alias_text(alias: &str, spec: &KeySpec) -> String {
     match alias.strip_prefix("limits.") {
         Some(_) => format!("limits.{}", spec.field),
@@ -103,16 +103,16 @@ fn alias_text(alias: &str, spec: &KeySpec) -> String {
 /// Which keys to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Show {
-    /// All, as resolved.
+    /// All keys with their resolved values.
     All,
-    /// Those that differ from their default.
+    /// Only the keys that differ from their default.
     Diff,
-    /// All at their defaults.
+    /// All keys with their default values.
     Defaults,
 }
 
-/// The configuration as YAML that could be given again. Secrets are masked; values that came from variables are shown by the
-/// name of the variable, because variables hold secrets.
+/// Renders the configuration as YAML that can be loaded again. Secrets are masked. Values from environment variables are shown unexpanded,
+/// because variables often hold secrets.
 pub fn show<S: Section>(section: &S, values: &Values, which: Show) -> String {
     let mut root = Mapping::new();
     for (spec, text) in S::keys().into_iter().zip(section.texts()) {
@@ -121,7 +121,7 @@ pub fn show<S: Section>(section: &S, values: &Values, which: Show) -> String {
             Show::Diff if text == spec.default => continue,
             Show::All | Show::Diff => values.template(spec.key).map_or_else(|| without_passwords(&text), str::to_owned),
         };
-        insert(&mut root, spec.key, plain(&text, &spec));
+        insert(&mut root, spec.key, to_yaml(&text, &spec));
     }
     if root.is_empty() {
         return "# everything is at its default\n".to_owned();
@@ -129,9 +129,9 @@ pub fn show<S: Section>(section: &S, values: &Values, which: Show) -> String {
     serde_yaml_ng::to_string(&root).unwrap_or_else(|error| format!("# cannot be shown: {error}\n"))
 }
 
-fn plain(text: &str, spec: &KeySpec) -> Value {
+fn to_yaml(text: &str, spec: &KeySpec) -> Value {
     match spec.kind {
-        // As a block, what looks like a variable in it stays as it is when it is given again.
+        // Write a block rather than a string, so that a `${…}` inside it is not expanded when the output is loaded.
         _ if spec.structured && !text.is_empty() => serde_yaml_ng::from_str(text).unwrap_or_else(|_| Value::from(text)),
         "bool" | "number" | "decimal" => serde_yaml_ng::from_str(text).unwrap_or_else(|_| Value::from(text)),
         "list" if !text.contains("${") => {
@@ -149,7 +149,7 @@ fn insert(map: &mut Mapping, key: &str, value: Value) {
     let child = map.entry(Value::from(head)).or_insert_with(|| Value::Mapping(Mapping::new()));
     match child {
         Value::Mapping(child) => insert(child, rest, value),
-        // A key that is also a group: written out flat, which reads the same.
+        // The prefix is itself a key with a value. Write the dotted key, which is equivalent.
         _ => {
             map.insert(Value::from(key), value);
         }

@@ -1,9 +1,9 @@
-//! Relabelling rules as a value of the configuration: a list in YAML, JSON in a flag.
+//! Relabelling rules as a configuration value: a list in YAML, or JSON in a flag.
 
 use flamelake_model::relabel::{RelabelConfig, RelabelRules};
 
 use crate::FromText;
-use crate::yaml::underscored;
+use crate::yaml::parse_with_underscores;
 
 impl FromText for RelabelRules {
     const STRUCTURED: bool = true;
@@ -15,7 +15,7 @@ impl FromText for RelabelRules {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        Self::new(serde_yaml_ng::from_value::<Vec<RelabelConfig>>(underscored(text)?).ok()?).ok()
+        Self::new(serde_yaml_ng::from_value::<Vec<RelabelConfig>>(parse_with_underscores(text)?).ok()?).ok()
     }
 
     fn to_text(&self) -> String {
@@ -26,15 +26,15 @@ impl FromText for RelabelRules {
     }
 }
 
-/// Where the rules that every tenant has stand beside a tenant's own.
+/// When the built-in relabelling rules run, relative to a tenant's own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RulesPosition {
-    /// Before them.
+    /// Before the tenant's rules.
     #[default]
     First,
-    /// After them.
+    /// After the tenant's rules.
     Last,
-    /// Nowhere.
+    /// The built-in rules do not run.
     Disabled,
 }
 

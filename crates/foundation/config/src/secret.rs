@@ -1,25 +1,25 @@
-//! Text that no print may show.
+//! Secret values, and the masking of credentials in URLs.
 
 use std::fmt;
 
-/// A password or key. `Debug` and `Display` print asterisks; only [`Secret::expose`] gives it away.
+/// A password or key. `Debug` and `Display` print asterisks, and only [`Secret::expose`] reveals it.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(String);
 
 const MASK: &str = "********";
 
 impl Secret {
-    /// Keeps `text`.
+    /// Wraps `text` as a secret.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text itself, for the one place that needs it.
+    /// The secret itself. Call it only where the secret is used.
     pub fn expose(&self) -> &str {
         &self.0
     }
 
-    /// Was nothing given?
+    /// Whether the secret is empty, which means that it is not set.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -37,7 +37,7 @@ impl fmt::Display for Secret {
     }
 }
 
-/// URLs without what stands before their `@` and the values behind their `?`: people write passwords and tokens there.
+/// Masks the user information and the query values of all URLs in a text, because they often contain passwords and tokens.
 pub fn without_passwords(text: &str) -> String {
     let mut shown = String::new();
     let mut rest = text;
@@ -61,7 +61,7 @@ pub fn without_passwords(text: &str) -> String {
     shown + rest
 }
 
-/// A list has commas between URLs, and a URL may have some of its own.
+/// Finds the end of a URL. Commas separate URLs in a list but may also occur inside one, so a comma ends it only if a scheme follows.
 fn end_of_url(text: &str) -> usize {
     let is_scheme = |text: &str| {
         text.split_once("://")
@@ -72,7 +72,7 @@ fn end_of_url(text: &str) -> usize {
     text.char_indices().find(|found| ends(*found)).map_or(text.len(), |(at, _)| at)
 }
 
-/// `?name=********&…`: the names say what was given.
+/// Masks the values but keeps the names, which show what was set: `?name=********&…`.
 fn masked_query(query: &str) -> String {
     let mut shown = String::new();
     for part in query.split_inclusive(['?', '#', '&', ';']) {

@@ -1,53 +1,55 @@
-//! A section of the configuration: a struct whose fields are keys, written once with the `section!` macro.
+//! Configuration sections: structs whose fields are keys, declared once with the `section!` macro.
 
 use crate::{ConfigError, KeySpec, Values};
 
-/// A part of the configuration.
+/// A group of configuration keys. [`section!`](crate::section!) implements it.
 pub trait Section: Sized {
-    /// The block of the YAML file in which every field's name is an alias of its key.
+    /// A YAML block in which each field's name is an alias of its key.
     const BLOCK: Option<&'static str> = None;
 
     /// The keys in the order of their declaration.
     fn keys() -> Vec<KeySpec>;
 
-    /// Takes what is given and leaves the rest as it is in `base`.
+    /// Loads the keys that `values` sets, and keeps the others from `base`.
     fn load_over(base: Self, values: &mut Values) -> Result<Self, ConfigError>;
 
-    /// Takes what is given, the rest by default.
+    /// Loads the keys that `values` sets, and uses defaults for the others.
     fn load(values: &mut Values) -> Result<Self, ConfigError>;
 
-    /// Every key with its value as one would write it, secrets masked; in the order of [`Section::keys`].
+    /// The value of each key as text, in the order of [`Section::keys`]. Secrets are masked.
     fn texts(&self) -> Vec<String>;
 }
 
-/// Joins doc comment lines to one text.
+/// Joins the lines of a doc comment into one string.
 #[doc(hidden)]
 pub fn join_doc(lines: &[&str]) -> String {
     lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// The aliases of a key: those written out, and its field's name in the section's block.
+/// The aliases of a key: the explicit ones, and its field's name within the section's block.
 #[doc(hidden)]
 pub fn aliases(block: Option<&str>, field: &str, written: &[&str]) -> Vec<String> {
     let in_block = block.map(|block| crate::normal(&format!("{block}.{field}")));
     written.iter().map(|alias| (*alias).to_owned()).chain(in_block).collect()
 }
 
-/// Declares a section: its struct, `Default`, `Clone`, `Debug` and [`Section`].
+/// Declares a section: its struct, with `Default`, `Clone`, `Debug` and [`Section`].
 ///
 /// ```ignore
 /// flamelake_config::section! {
 ///     /// Oven: bakes.
 ///     pub struct OvenConfig {
-///         /// How long. 0 = until somebody looks.
+///         /// How long to bake. 0 = until the oven is stopped.
 ///         "oven.bake-time" => pub bake_time: std::time::Duration = std::time::Duration::from_secs(90),
 ///     }
 /// }
 /// assert_eq!(<OvenConfig as flamelake_config::Section>::keys()[0].default, "1m30s");
 /// ```
 ///
-/// Every key ends with a comma. `"key" | "other-name" =>` gives a key a second name, `struct Name in "block"` makes `block.field_name` one for every key, and
-/// `nested { pub part: PartConfig }` after the keys takes sections into a section.
+/// - Every key ends with a comma.
+/// - `"key" | "other-name" =>` gives a key an alias.
+/// - `struct Name in "block"` gives every key the alias `block.field_name`.
+/// - `nested { pub part: PartConfig }` after the keys embeds other sections.
 #[macro_export]
 macro_rules! section {
     (
@@ -109,7 +111,7 @@ macro_rules! section {
                 base: Self,
                 #[allow(unused_variables, reason = "as above")] values: &mut $crate::Values,
             ) -> ::core::result::Result<Self, $crate::ConfigError> {
-                // By name, so that every field is asked for.
+                // Destructure without `..`, so that no field can be skipped.
                 let Self { $( $field, )* $($( $nested, )*)? } = base;
                 ::core::result::Result::Ok(Self {
                     $( $field: values.get($key, $field)?, )*

@@ -1,4 +1,4 @@
-//! Limits for each tenant: the configured ones, overridden by a file that is read again when it changes.
+//! Per-tenant limits: the configured defaults, with overrides from a file that is reloaded when it changes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,30 +19,31 @@ pub struct TenantLimits {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The text that the overrides come from.
-    seen: Option<String>,
+    /// The file content that the overrides were parsed from.
+    content: Option<String>,
     overrides: Arc<BTreeMap<TenantId, Arc<Limits>>>,
 }
 
 impl TenantLimits {
-    /// Limits from `defaults` and the overrides in `file`, if there is one. A bad file is an error here, at start.
+    /// Loads the overrides from `file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server does not
+    /// start with it.
     pub fn open(defaults: Limits, file: Option<PathBuf>) -> Result<Self, ConfigError> {
         let limits = Self { defaults: Arc::new(defaults), file, state: RwLock::default() };
         limits.reload()?;
         Ok(limits)
     }
 
-    /// Reads the file again if it has changed: `true` = other limits hold from now on. On an error the last good ones stay.
+    /// Reloads the file, and returns true if its content has changed. On an error, the last valid limits stay in use.
     pub fn reload(&self) -> Result<bool, ConfigError> {
         let Some(path) = &self.file else { return Ok(false) };
         let text = read_text(path).map_err(|source| ConfigError::ReadFile { path: path.clone(), source })?;
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-        if state.seen.as_ref() == Some(&text) {
+        if state.content.as_ref() == Some(&text) {
             return Ok(false);
         }
         let parsed = parse(&text, &path.display().to_string(), &self.defaults);
         state.overrides = Arc::new(parsed?);
-        state.seen = Some(text);
+        state.content = Some(text);
         Ok(true)
     }
 
@@ -51,7 +52,7 @@ impl TenantLimits {
         &self.defaults
     }
 
-    /// Every tenant with limits of its own, sorted.
+    /// The limits of each tenant that has overrides.
     pub fn overrides(&self) -> Arc<BTreeMap<TenantId, Arc<Limits>>> {
         Arc::clone(&self.state.read().unwrap_or_else(PoisonError::into_inner).overrides)
     }
@@ -86,7 +87,7 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
     };
     let overrides = top.iter().find(|(key, _)| key == "overrides").map_or(&Node::Nothing, |(_, node)| node);
     let entries = if let Node::Map(entries) = overrides { &entries[..] } else { &[] };
-    // Tiers need a place for their anchors. A key whose blocks the tenants use is no misspelling.
+    // Users define tiers under other top-level keys, to hold YAML anchors. Such a key is not a typo if a tenant uses one of its blocks.
     let is_used = |node: &Node| merged.contains(node) || entries.iter().any(|(_, limits)| limits == node);
     let holds_tiers = |node: &Node| match node {
         Node::Map(tiers) => is_used(node) || tiers.iter().any(|(_, tier)| is_used(tier)),
@@ -96,7 +97,7 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
         let (key, origin, nearest) = (key.clone(), origin.to_owned(), Some("overrides".to_owned()));
         return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey { key, origin, nearest }]));
     }
-    // A file that is empty or cut off must not end every tenant's retention.
+    // An empty or truncated file must not silently reset every tenant's retention.
     if !matches!(overrides, Node::Map(_)) {
         return Err(shape("overrides", overrides, "a block of tenants; write `overrides: {}` for an empty one"));
     }
@@ -121,7 +122,7 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<Limits, Co
     Limits::load_over(defaults.clone(), &mut values)
 }
 
-/// Here the short name alone names a limit too.
+/// Makes the bare field name an alias, because overrides have no `limits.` prefix.
 fn by_field(spec: KeySpec) -> KeySpec {
     KeySpec { aliases: vec![crate::normal(spec.field)], ..spec }
 }

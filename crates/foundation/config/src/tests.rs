@@ -1,4 +1,4 @@
-//! The crate as its users see it: documents and flags in, typed values or an error text out.
+//! Tests of the public API: YAML and flags go in, and typed values or error messages come out.
 
 #![allow(unreachable_pub, reason = "the macro makes public structs")]
 
@@ -125,7 +125,8 @@ fn maps_are_values_of_their_keys() {
     assert!(error.contains("unknown key limits.max_profile_size_bytes.a"), "{error}");
 }
 
-/// Files of Pyroscope have underscores, ours mostly dashes: everywhere both are right, also below `limits:` and in values that are blocks.
+/// Grafana Pyroscope's files use underscores, and ours mostly dashes. Both must work everywhere, including under `limits:` and inside block
+/// values.
 #[test]
 fn dashes_and_underscores_are_the_same_everywhere() {
     let written = "oven:
@@ -250,7 +251,7 @@ fn overrides_start_from_the_defaults_and_a_bad_file_keeps_the_last() {
     assert!(limits.reload().is_err());
 }
 
-/// The retention of each tenant, in days, by a file with this text.
+/// Loads `text` as a runtime configuration file, and returns each tenant's retention in days.
 fn retentions(text: &str) -> Result<Vec<(String, u64)>, String> {
     let file = std::env::temp_dir().join(format!("flamelake-tiers-{}-{:p}.yaml", std::process::id(), text));
     std::fs::write(&file, text).unwrap();

@@ -1,9 +1,9 @@
-//! Files that people write: settings, tokens, passwords.
+//! Reads text files that users edit, such as settings, tokens and passwords.
 
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 
-/// The text of a file: UTF-8, or UTF-16 with a byte-order mark, as PowerShell writes it.
+/// Reads a file as UTF-8, or as UTF-16 with a byte-order mark, which is what PowerShell writes.
 pub fn read_text(path: &Path) -> Result<String> {
     let bytes = std::fs::read(path)?;
     match &*bytes {

@@ -1,9 +1,9 @@
-//! Usage groups and sampling as values of the configuration: YAML in a file, JSON in a flag.
+//! Usage groups and sampling as configuration values: YAML in a file, or JSON in a flag.
 
 use flamelake_model::usage_group::{Sampling, UsageGroups};
 
 use crate::FromText;
-use crate::yaml::underscored;
+use crate::yaml::parse_with_underscores;
 
 impl FromText for UsageGroups {
     const STRUCTURED: bool = true;
@@ -35,7 +35,7 @@ impl FromText for Sampling {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        serde_yaml_ng::from_value(underscored(text)?).ok().filter(Self::is_valid)
+        serde_yaml_ng::from_value(parse_with_underscores(text)?).ok().filter(Self::is_valid)
     }
 
     fn to_text(&self) -> String {

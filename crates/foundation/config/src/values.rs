@@ -1,4 +1,4 @@
-//! The given values in layers: defaults (in the sections) below the file below the flags. Each value knows where it came from.
+//! Layers the configured values: flags override the file, which overrides the sections' defaults. Each value remembers its origin.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,31 +7,31 @@ use crate::document::{Document, Node};
 use crate::yaml::{self, Entry};
 use crate::{ConfigError, Environment, Flags, FromText, KeySpec, UnknownKey, nearest, normal, read_text};
 
-/// What was given for which key.
+/// The values that files and flags have set, by key.
 #[derive(Clone, Debug)]
 pub struct Values {
     specs: Vec<KeySpec>,
-    /// Every accepted name, normal, and the key it stands for.
+    /// Maps every accepted name, normalised, to its key.
     names: BTreeMap<String, &'static str>,
-    given: BTreeMap<&'static str, Given>,
+    given: BTreeMap<&'static str, Setting>,
 }
 
 #[derive(Clone)]
-struct Given {
+struct Setting {
     text: String,
-    /// The spelling that was used.
+    /// The name under which the key was set.
     name: String,
     origin: String,
-    /// With variables, before they were replaced.
+    /// The text before its variables were expanded, if it had any.
     template: Option<String>,
-    /// What YAML makes of the text, if that is a number with another spelling.
+    /// The number that YAML parses the text as, if that is spelled differently.
     as_number: Option<String>,
-    /// The text is the name of a file that holds the value.
+    /// If true, `text` is the path of a file that holds the value.
     in_file: bool,
 }
 
-/// Without the text, which may be a secret.
-impl std::fmt::Debug for Given {
+/// Omits the value, which may be a secret.
+impl std::fmt::Debug for Setting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} in {}", self.name, self.origin)
     }
@@ -40,7 +40,7 @@ impl std::fmt::Debug for Given {
 const FILE_SUFFIX: &str = "-file";
 
 impl Values {
-    /// No values yet, for these keys.
+    /// Creates an empty set of values for these keys.
     pub fn new(specs: Vec<KeySpec>) -> Self {
         let mut names = BTreeMap::new();
         for spec in &specs {
@@ -55,23 +55,23 @@ impl Values {
         Self { specs, names, given: BTreeMap::new() }
     }
 
-    /// The keys that exist.
+    /// The known keys.
     pub fn specs(&self) -> &[KeySpec] {
         &self.specs
     }
 
-    /// Lays a file over what is there.
+    /// Adds a YAML file, overriding earlier values.
     pub fn add_file(&mut self, path: &Path, environment: &Environment) -> Result<(), ConfigError> {
         let text = read_text(path).map_err(|source| ConfigError::ReadFile { path: path.to_owned(), source })?;
         self.add_yaml(&text, &path.display().to_string(), environment)
     }
 
-    /// Lays a YAML document over what is there; `origin` names it in errors.
+    /// Adds a YAML document, overriding earlier values. `origin` names it in errors.
     pub fn add_yaml(&mut self, text: &str, origin: &str, environment: &Environment) -> Result<(), ConfigError> {
         self.add_parsed(&Document::parse(text, origin)?.root, origin, environment)
     }
 
-    /// The same with a part of a document that has been read already.
+    /// Like [`add_yaml`](Self::add_yaml), for a node that is already parsed.
     pub(crate) fn add_parsed(
         &mut self,
         document: &Node,
@@ -82,13 +82,13 @@ impl Values {
         self.add(entries, |_| origin.to_owned(), true)
     }
 
-    /// The key that a path names, in any of its spellings.
+    /// Looks up a key by any of its spellings.
     fn spec_of(&self, path: &str) -> Option<&KeySpec> {
         let key = self.names.get(&normal(path))?;
         self.specs.iter().find(|spec| spec.key == *key)
     }
 
-    /// Lays flags over what is there; of repeated ones the last counts.
+    /// Adds flags, overriding earlier values. If a flag is repeated, the last one wins.
     pub fn add_flags(&mut self, flags: Flags) -> Result<(), ConfigError> {
         let entries =
             flags.given.into_iter().map(|(path, text)| Entry { path, text, template: None, as_number: None }).collect();
@@ -101,7 +101,7 @@ impl Values {
         origin: impl Fn(&str) -> String,
         unique: bool,
     ) -> Result<(), ConfigError> {
-        let mut layer: BTreeMap<&'static str, Given> = BTreeMap::new();
+        let mut layer: BTreeMap<&'static str, Setting> = BTreeMap::new();
         let mut unknown = Vec::new();
         for Entry { path, text, template, as_number } in entries {
             let name = normal(&path);
@@ -111,7 +111,7 @@ impl Values {
                 continue;
             };
             let in_file = name.ends_with(FILE_SUFFIX) && self.is_secret(key);
-            let given = Given { text, name: path, origin, template, as_number, in_file };
+            let given = Setting { text, name: path, origin, template, as_number, in_file };
             if let Some(before) = layer.get(key).filter(|_| unique) {
                 return Err(given_twice(key, before, &given));
             }
@@ -129,12 +129,12 @@ impl Values {
     }
 
     fn nearest(&self, name: &str) -> Option<String> {
-        // The proper keys first: an alias is only offered when it fits better.
+        // Consider both the canonical keys and all their aliases.
         nearest(name, self.specs.iter().map(|spec| spec.key).chain(self.names.keys().map(String::as_str)))
             .map(str::to_owned)
     }
 
-    /// The value given for `key`, else `default`.
+    /// Parses the value of `key`, or returns `default` if the key is not set.
     pub fn get<T: FromText>(&self, key: &str, default: T) -> Result<T, ConfigError> {
         let Some(given) = self.given.get(key) else { return Ok(default) };
         let text = given.read()?;
@@ -146,41 +146,41 @@ impl Values {
         })
     }
 
-    /// Was the key given anywhere?
+    /// Whether a file or flag set the key.
     pub fn is_given(&self, key: &str) -> bool {
         self.given.contains_key(key)
     }
 
-    /// The text as written, and the number that YAML makes of it, if the two differ: `1.10` and `1.1`.
+    /// The value as written and as YAML parses it, if it is a number whose spellings differ: `1.10` and `1.1`.
     pub fn spellings(&self, key: &str) -> Option<(&str, &str)> {
         let given = self.given.get(key)?;
         Some((&given.text, given.as_number.as_deref()?))
     }
 
-    /// Where the key was given, for errors.
+    /// Where the key was set, for error messages.
     pub fn origin(&self, key: &str) -> String {
         self.given.get(key).map_or_else(|| "the defaults".to_owned(), |given| given.origin.clone())
     }
 
-    /// The text with its variables unreplaced, if it has any.
+    /// The value before its variables were expanded, if it has any.
     pub(crate) fn template(&self, key: &str) -> Option<&str> {
         self.given.get(key)?.template.as_deref()
     }
 }
 
-impl Given {
+impl Setting {
     fn read(&self) -> Result<String, ConfigError> {
         if !self.in_file {
             return Ok(self.text.clone());
         }
         let path = std::path::PathBuf::from(&self.text);
         let text = read_text(&path).map_err(|source| ConfigError::ReadFile { path, source })?;
-        // Editors end files with a line feed; no secret does.
+        // Editors add a trailing newline, which is never part of the secret.
         Ok(text.trim_end_matches(['\r', '\n']).to_owned())
     }
 }
 
-fn given_twice(key: &str, before: &Given, again: &Given) -> ConfigError {
+fn given_twice(key: &str, before: &Setting, again: &Setting) -> ConfigError {
     ConfigError::GivenTwice {
         key: key.to_owned(),
         origin: again.origin.clone(),

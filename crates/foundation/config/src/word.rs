@@ -1,11 +1,11 @@
-//! Values that are one of a few words.
+//! Case-insensitive keyword values.
 
 use std::fmt;
 use std::ops::Deref;
 
 use crate::FromText;
 
-/// One of a few words that a key allows, such as `s3`. People may write it in any letter case; it is kept in lower case.
+/// One of the keywords that a key allows, such as `s3`. It is accepted in any letter case and stored in lower case.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Word(String);
 

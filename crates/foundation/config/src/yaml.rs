@@ -1,4 +1,4 @@
-//! A YAML document as a flat list of dotted keys and texts.
+//! Flattens a YAML document into dotted keys and their values as text.
 
 use serde_yaml_ng::{Mapping, Value};
 
@@ -6,20 +6,20 @@ use crate::document::Node;
 use crate::environment::ExpandError;
 use crate::{ConfigError, Environment, KeySpec};
 
-/// A scalar of a document.
+/// One key of a document, with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     /// The path as written, parts joined by `.`.
     pub(crate) path: String,
-    /// The value after variables were replaced; lists joined by `,`.
+    /// The value with its variables expanded. Lists are joined with `,`.
     pub(crate) text: String,
-    /// The value as written, where it has variables.
+    /// The value as written, if it has variables.
     pub(crate) template: Option<String>,
-    /// For a key that takes text: the number that YAML makes of it, if that is spelt differently.
+    /// For a key that takes text: the number that YAML parses it as, if that is spelled differently.
     pub(crate) as_number: Option<String>,
 }
 
-/// The keys of a document. `spec_of` finds the key that a path names.
+/// Lists the keys of a document. `spec_of` looks up the key for a path.
 pub(crate) fn entries<'a>(
     document: &Node,
     origin: &'a str,
@@ -53,7 +53,8 @@ impl Reader<'_> {
 
     fn value(&mut self, path: String, node: &Node) -> Result<(), ConfigError> {
         let spec = (self.spec_of)(&path);
-        // Rules, groups and the like: what they hold is read by their own type, and their `$1` and `${labels.team}` are no variables.
+        // Structured values such as rules and groups are parsed by their own type. Their `$1` and `${labels.team}` must not be expanded as
+        // variables.
         let is_value = match node {
             Node::Map(_) => spec.is_some_and(|spec| spec.structured),
             Node::List(items) => items.iter().any(|item| matches!(item, Node::Map(_))),
@@ -66,7 +67,7 @@ impl Reader<'_> {
         }
         let takes_text = spec.is_none_or(|spec| matches!(spec.kind, "text" | "list" | "secret"));
         let (written, as_number) = match node {
-            // A template whose variable was empty leaves this, and the default is then seldom what was meant.
+            // An empty value usually comes from a template with an unset variable, and the default is rarely what was intended.
             Node::Nothing if !takes_text && spec.is_some_and(|spec| !spec.structured) => {
                 return Err(self.shape(&path, node, "a value; leave the key out to get its default"));
             }
@@ -104,9 +105,9 @@ impl Reader<'_> {
     }
 }
 
-/// A block as its own type reads it: the outermost keys, or those of a list's items, may have dashes for underscores. Deeper ones may be names that users
-/// chose.
-pub(crate) fn underscored(text: &str) -> Option<Value> {
+/// Parses a structured value, replacing dashes with underscores in its top-level keys, or in those of each list item. Deeper keys are left
+/// alone, because they may be names that users chose.
+pub(crate) fn parse_with_underscores(text: &str) -> Option<Value> {
     fn rename(value: Value) -> Option<Value> {
         match value {
             Value::Sequence(items) => items.into_iter().map(rename).collect::<Option<_>>().map(Value::Sequence),
@@ -114,7 +115,7 @@ pub(crate) fn underscored(text: &str) -> Option<Value> {
                 let mut renamed = Mapping::new();
                 for (key, value) in map {
                     let key = key.as_str().map(|key| Value::from(key.replace('-', "_"))).unwrap_or(key);
-                    // In both spellings: nobody knows which is meant.
+                    // The key appears in both spellings, which is ambiguous.
                     if renamed.insert(key, value).is_some() {
                         return None;
                     }
