@@ -9,7 +9,7 @@ use flamelake_runtime::clock::SharedClock;
 
 use crate::ObjectEntry;
 
-/// A lower bound of the store's clock: the time of an object that was listed, plus the monotonic time since then.
+/// A lower bound of the store's clock: the timestamp of a listed object, plus the monotonic time that has passed after the listing.
 #[derive(Debug)]
 pub struct StoreTime {
     clock: SharedClock,

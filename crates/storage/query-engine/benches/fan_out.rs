@@ -1,6 +1,8 @@
-//! What the root's merge costs beside the reading, over 1, 4 and 16 store-gateways with a block of a million samples each.
+//! Compares the cost of merging in the querier with the cost of reading, for 1, 4 and 16 store-gateways with one block of a million samples
+//! each.
 //!
-//! CPU time of one thread that does everything in turn: reading each block, writing and reading the partial tree as it travels, merging.
+//! It measures the CPU time of one thread that does everything in turn: reading each block, encoding and decoding each partial tree, and
+//! merging.
 #![expect(clippy::print_stdout, reason = "a table is what it is for")]
 #![expect(clippy::disallowed_methods, reason = "it measures")]
 
@@ -26,12 +28,12 @@ use rand::{Rng, SeedableRng};
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const SERIES: usize = 50;
 const PROFILES: usize = 200;
-/// Of a profile: a million in a block.
+/// Samples per profile, which gives a million per block.
 const SAMPLES: usize = 100;
 const STACKS: usize = 10_000;
 const RUNS: usize = 5;
 
-/// A block of one service, whose stacks are mostly those of the other blocks.
+/// Builds a block of one service. Most of its stacks also occur in the other blocks.
 fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     let mut random = StdRng::seed_from_u64(number);
     let mut frame = FrameBuilder::cpu("bench");
@@ -95,27 +97,27 @@ fn main() {
         let blocks: Vec<BlockReader> = (0..gateways).map(|number| block(&runtime, number + 1)).collect();
         let mut best = [Duration::MAX; 3];
         for _ in 0..RUNS {
-            let times = once(&runtime, &query, &blocks);
+            let times = run_once(&runtime, &query, &blocks);
             for (best, time) in best.iter_mut().zip(times) {
                 *best = (*best).min(time);
             }
         }
-        let [reading, travel, merging] = best.map(|time| time.as_secs_f64() * 1e3);
+        let [reading, round_trip, merging] = best.map(|time| time.as_secs_f64() * 1e3);
         println!(
-            "| {gateways} | {} M | {reading:.1} ms | {travel:.1} ms | {merging:.1} ms | {:.0} % |",
+            "| {gateways} | {} M | {reading:.1} ms | {round_trip:.1} ms | {merging:.1} ms | {:.0} % |",
             gateways as usize * SERIES * PROFILES * SAMPLES / 1_000_000,
-            merging / (reading + travel + merging) * 100.0
+            merging / (reading + round_trip + merging) * 100.0
         );
     }
 }
 
-/// Reading, travelling, merging.
-fn once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[BlockReader]) -> [Duration; 3] {
+/// Runs the query once. Returns the time for reading, for encoding and decoding, and for merging.
+fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[BlockReader]) -> [Duration; 3] {
     let started = Instant::now();
     let answers: Vec<PartialAnswer> =
         blocks.iter().map(|block| runtime.block_on(execute(block, query)).expect("an answer")).collect();
     let read = Instant::now();
-    let travelled: Vec<PartialAnswer> = answers.into_iter().map(travel).collect();
+    let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
     let mut merger = Merger::new(query);
     travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
@@ -123,7 +125,7 @@ fn once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[Block
     [read - started, arrived - read, arrived.elapsed()]
 }
 
-fn travel(answer: PartialAnswer) -> PartialAnswer {
+fn round_trip(answer: PartialAnswer) -> PartialAnswer {
     let PartialResult::Tree(tree) = answer.result else { return answer };
     let tree = Tree::decode(&tree.encode()).expect("written by us");
     PartialAnswer { result: PartialResult::Tree(tree), ..answer }

@@ -1,4 +1,5 @@
-//! Does a question about twice the profiles take twice the time? Each kernel at n and 2n; `make bench` prints the ratio.
+//! Checks that a query over twice as many profiles takes twice as long. Each kind of query runs at sizes `n` and `2n`, and `make bench`
+//! prints the ratio.
 #![allow(missing_docs, reason = "criterion's macros")]
 
 use std::hint::black_box;
@@ -24,11 +25,11 @@ use rand::{Rng, SeedableRng};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const SERIES: usize = 50;
-/// Profiles of a series at n.
+/// Profiles per series at the base size `n`.
 const PROFILES: usize = 100;
 const SAMPLES: usize = 40;
 
-/// `factor` times the profiles of n, in as many series, over as many stacks.
+/// Builds a block with `factor` times the base number of profiles. The number of series and stacks stays the same.
 fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     let mut random = StdRng::seed_from_u64(1);
     let mut frame = FrameBuilder::cpu("bench");
@@ -94,7 +95,7 @@ fn time_series(call_site: &[&str]) -> PartialQuery {
     })
 }
 
-/// Sixty points of all functions.
+/// A query for all functions, with sixty points each.
 fn function_series() -> PartialQuery {
     PartialQuery::FunctionSeries(FunctionSeriesQuery {
         selection: selection(),
@@ -129,7 +130,7 @@ fn growth(criterion: &mut Criterion) {
     merge(criterion, &runtime, &readers[0].2);
 }
 
-/// At the root: n and 2n answers to one question.
+/// Merges `n` and `2n` partial answers to one query, as the querier does.
 fn merge(criterion: &mut Criterion, runtime: &tokio::runtime::Runtime, reader: &BlockReader) {
     let query = time_series(&[]);
     let answer = runtime.block_on(execute(reader, &query)).expect("an answer");

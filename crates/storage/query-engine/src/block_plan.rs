@@ -1,5 +1,5 @@
-//! What a query will read of a block, known before it reads: a block that is far away is then fetched in few rounds, and its partitions can be
-//! summed side by side.
+//! Plans what a query will read of a block before it reads anything. A block in a remote store can then be fetched in a few round trips,
+//! and its partitions can be summed in parallel.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,29 +23,30 @@ use crate::{PartitionInfo, ProfileSource, SourceError};
 /// A series, a profile or a function takes roughly as long to read as this many samples.
 const ROW_WORK: u64 = 16;
 
-/// See the module.
+/// The partitions and tables of a block that one query reads.
 #[derive(Debug)]
 pub struct BlockPlan {
     /// Partitions that may hold rows of the answer, ascending.
     parts: Vec<u16>,
     needs: Needs,
-    /// Series, profiles and rollups, where labels had to tell which partitions match.
+    /// The prefetched series, profiles and rollups, if labels were needed to find the matching partitions.
     index: Option<ReadAhead>,
 }
 
 impl BlockPlan {
-    /// `None`: `block.json` has the answer. `has_names`: addresses get names, for which all detail of their partitions is read.
+    /// Plans a query on the whole block. Returns `None` if `block.json` is enough to answer it. Set `has_names` if native addresses will be
+    /// symbolised, which requires all symbol details of their partitions.
     ///
     /// # Errors
-    /// As [`execute`](crate::execute()).
+    /// Fails like [`execute`](crate::execute()).
     pub async fn new(reader: &BlockReader, query: &PartialQuery, has_names: bool) -> Result<Option<Self>, SourceError> {
         Self::of_partitions(reader, query, has_names, 0..usize::MAX).await
     }
 
-    /// The same for some of the block's partitions.
+    /// Like [`new`](Self::new), for a range of the block's partitions.
     ///
     /// # Errors
-    /// As [`execute`](crate::execute()).
+    /// Fails like [`execute`](crate::execute()).
     pub async fn of_partitions(
         reader: &BlockReader,
         query: &PartialQuery,
@@ -59,10 +60,10 @@ impl BlockPlan {
             let reads_symbols = needs.symbols.is_some() || needs.functions;
             needs.symbols = reads_symbols.then_some(SymbolDetail::Locations);
         }
-        // Parts of a block have 16 bits.
+        // Partition numbers in a block have 16 bits.
         let mut parts: Vec<u16> = admitted.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         let mut index = None;
-        if !filter.takes_partitions_whole() && needs != Needs::default() {
+        if !filter.selects_only_by_service() && needs != Needs::default() {
             index = Some(reader.read_index_ahead(&parts, needs).boxed().await?);
             let selected = select(&SomePartitions::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
@@ -73,7 +74,7 @@ impl BlockPlan {
     /// Estimates the work of the query in one partition, as a number of samples that take as long to add up.
     pub fn work(&self, reader: &BlockReader, part: u16) -> u64 {
         let Some(partition) = reader.meta().partitions.get(usize::from(part)) else { return 0 };
-        // Each share fetches its samples with a request of its own, which only many samples are worth.
+        // Each core's share fetches its samples with a separate request, which pays off only for many samples. So count nothing else.
         if self.needs.samples.is_some() {
             return partition.samples;
         }
@@ -85,18 +86,18 @@ impl BlockPlan {
         rows.saturating_mul(ROW_WORK)
     }
 
-    /// Its partitions in runs that can be read ahead.
+    /// Splits the plan's partitions into runs that can each be prefetched at once.
     ///
     /// # Errors
-    /// As [`execute`](crate::execute()).
+    /// Fails like [`execute`](crate::execute()).
     pub fn runs(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
         Ok(reader.runs_to_read_ahead(&self.parts, self.needs)?)
     }
 
-    /// Fetches what is known to be needed of one run. It stays in memory while the result is held.
+    /// Prefetches what one run is known to need. The bytes stay in memory while the result is held.
     ///
     /// # Errors
-    /// As [`execute`](crate::execute()).
+    /// Fails like [`execute`](crate::execute()).
     pub async fn read_ahead(
         &self,
         reader: &BlockReader,
@@ -107,7 +108,7 @@ impl BlockPlan {
         if self.index.is_none() && !reader.has_index(parts) {
             return Ok(([tables.await?, ReadAhead::default()], SamplePlan::default()));
         }
-        // With profiles at hand it is known which samples are needed, too. If they are too many, the caller fetches them in steps.
+        // The profiles are available, so the samples can be located too. If they are too large, the caller fetches them in steps.
         let samples = async {
             let plan = self.samples(reader, query, parts).await?;
             let fits = plan.fitting(reader, parts, AHEAD_BYTES_MAX).boxed().await? == parts;
@@ -118,10 +119,10 @@ impl BlockPlan {
         Ok(([tables, samples], plan))
     }
 
-    /// Finds the samples of the series and times in question that are not in memory.
+    /// Finds the samples that the query needs and that are not in memory.
     ///
     /// # Errors
-    /// As [`execute`](crate::execute()).
+    /// Fails like [`execute`](crate::execute()).
     pub async fn samples(
         &self,
         reader: &BlockReader,
@@ -141,7 +142,7 @@ impl BlockPlan {
     }
 }
 
-/// `None`: nothing but `block.json`.
+/// Returns the tables that a query reads, and its series filter. Returns `None` if `block.json` is enough.
 fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
     let functions = Some(SymbolDetail::Functions);
     let needs = match query {
@@ -152,9 +153,9 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
             let filter = SeriesFilter::for_labels(query, selection);
             return needs_series(query, &filter).then(|| (Needs::default(), filter));
         }
-        PartialQuery::Functions(asked) => {
+        PartialQuery::Functions(index_query) => {
             let needs = Needs { functions: true, ..Needs::default() };
-            return Some((needs, SeriesFilter::for_labels(query, &asked.selection)));
+            return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
         PartialQuery::Tree { filter, .. } => {
             Needs { profiles: true, symbols: functions, samples: Some(samples(filter)), functions: false }
@@ -185,10 +186,10 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
 
 fn samples(filter: &SampleFilter) -> SampleNeeds {
     let rows = RowFilter::new(filter);
-    if rows.takes_all() { SampleNeeds::Summed } else { SampleNeeds::Each(rows.columns()) }
+    if rows.accepts_all() { SampleNeeds::Summed } else { SampleNeeds::Each(rows.columns()) }
 }
 
-/// Some partitions of a source.
+/// A view of a source that has only some of its partitions.
 pub struct SomePartitions<'a> {
     source: &'a dyn ProfileSource,
     parts: &'a [u16],
@@ -201,7 +202,7 @@ impl std::fmt::Debug for SomePartitions<'_> {
 }
 
 impl<'a> SomePartitions<'a> {
-    /// `parts`: ascending.
+    /// `parts` must be ascending.
     pub fn new(source: &'a dyn ProfileSource, parts: &'a [u16]) -> Self {
         Self { source, parts }
     }

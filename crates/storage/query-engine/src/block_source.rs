@@ -1,4 +1,4 @@
-//! A block is a source as it is: names and errors are translated, nothing else.
+//! Implements [`ProfileSource`] for a block. Only partition numbers and errors have to be translated.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl ProfileSource for BlockReader {
     }
 
     async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
-        Ok(Self::series(self, in_block(part)?).await?)
+        Ok(Self::series(self, block_part(part)?).await?)
     }
 
     async fn profiles(
@@ -34,7 +34,7 @@ impl ProfileSource for BlockReader {
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
     ) -> Result<(), SourceError> {
-        Ok(Self::profiles(self, in_block(part)?, series, from, to, sink).await?)
+        Ok(Self::profiles(self, block_part(part)?, series, from, to, sink).await?)
     }
 
     async fn samples(
@@ -46,7 +46,7 @@ impl ProfileSource for BlockReader {
         columns: SampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
-        Ok(Self::samples(self, in_block(part)?, series, from, to, columns, sink).await?)
+        Ok(Self::samples(self, block_part(part)?, series, from, to, columns, sink).await?)
     }
 
     async fn summed(
@@ -57,11 +57,11 @@ impl ProfileSource for BlockReader {
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
-        Ok(Self::summed(self, in_block(part)?, series, from, to, sink).await?)
+        Ok(Self::summed(self, block_part(part)?, series, from, to, sink).await?)
     }
 
     async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
-        Ok(Self::symbols(self, in_block(part)?, detail).await?)
+        Ok(Self::symbols(self, block_part(part)?, detail).await?)
     }
 
     async fn functions(
@@ -69,12 +69,12 @@ impl ProfileSource for BlockReader {
         part: u32,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
     ) -> Result<(), SourceError> {
-        Ok(Self::functions(self, in_block(part)?, sink).await?)
+        Ok(Self::functions(self, block_part(part)?, sink).await?)
     }
 }
 
-/// Blocks number their partitions in 16 bits (docs/formats/block.md); a head has no such bound.
-fn in_block(part: u32) -> Result<u16, SourceError> {
+/// Converts a partition number. Blocks use 16 bits (docs/formats/block.md), while a head can have more partitions.
+fn block_part(part: u32) -> Result<u16, SourceError> {
     u16::try_from(part).map_err(|_| StatusError::internal(format!("no partition {part} in a block")).into())
 }
 
@@ -96,8 +96,8 @@ impl From<ReadError> for SourceError {
 }
 
 impl From<&ReadError> for SourceError {
-    /// A missing file may be the work of a compaction: plan again. A damaged one sets its block aside. A store that does not answer
-    /// is neither: the caller tries again.
+    /// A missing file may have been removed by a compaction, so the query is planned again. A damaged file excludes its block from the
+    /// answer. Any other storage error is passed on, and the caller can retry.
     fn from(error: &ReadError) -> Self {
         match error {
             ReadError::Damaged { file, block, reason } => {

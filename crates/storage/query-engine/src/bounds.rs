@@ -1,4 +1,4 @@
-//! The bounds of answers where sources are read: what is too much already is not read to its end.
+//! Checks the size limits of answers while a source is being read, so that an oversized query fails early.
 
 use flamelake_model::merge::Bounds;
 
@@ -9,7 +9,7 @@ pub(crate) fn check_strings(count: usize) -> Result<(), SourceError> {
     Ok(Bounds::of_process().check_labels(count)?)
 }
 
-/// See [`Bounds::labels`]: values of labels are sometimes read as sets of one.
+/// See [`Bounds::labels`]. Label sets share that limit, because label values are sometimes read as sets with one label.
 pub(crate) fn check_label_sets(count: usize) -> Result<(), SourceError> {
     check_strings(count)
 }

@@ -1,6 +1,6 @@
-//! The call-site filter: which function nodes lie at or below a path of names.
+//! The call-site filter, which finds the function nodes at or below a path of names.
 //!
-//! The path is resolved once per partition, in one pass over the function tree; afterwards a stack is tested by one look-up of its
+//! The path is resolved once per partition, in one pass over the function tree. After that, testing a stack takes one lookup of its
 //! function node. Names are compared only along the path.
 
 use flamelake_symbols::SymbolSource;
@@ -9,17 +9,17 @@ use flamelake_symbols::SymbolSource;
 pub(crate) enum CallSite {
     /// No filter.
     Everything,
-    /// One entry a function node.
+    /// For each function node, whether it is at or below the call site.
     Below(Vec<bool>),
 }
 
 impl CallSite {
-    /// Resolves a path, root first. An empty path is no filter.
+    /// Resolves a path of names, root first. An empty path matches everything.
     pub(crate) fn resolve(symbols: &dyn SymbolSource, path: &[String]) -> Self {
         if path.is_empty() {
             return Self::Everything;
         }
-        // How many names of the path lead to the node, or -1 when another name was met.
+        // For each node, how many names of the path it has matched, or -1 if it has left the path.
         let mut matched: Vec<i32> = vec![-1; symbols.function_node_count() as usize];
         if let Some(root) = matched.first_mut() {
             *root = 0;
@@ -37,15 +37,15 @@ impl CallSite {
         Self::Below(matched.into_iter().map(|count| count == whole).collect())
     }
 
-    /// Does a stack that ends in this function node pass?
-    pub(crate) fn takes(&self, function_node: u32) -> bool {
+    /// Whether a stack that ends in this function node passes the filter.
+    pub(crate) fn accepts(&self, function_node: u32) -> bool {
         match self {
             Self::Everything => true,
             Self::Below(below) => below.get(function_node as usize).copied().unwrap_or(false),
         }
     }
 
-    /// No stack at all can pass.
+    /// Whether the filter rejects every stack.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(self, Self::Below(below) if !below.contains(&true))
     }

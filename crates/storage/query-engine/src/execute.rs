@@ -1,13 +1,13 @@
-//! The door: one question to one source.
+//! The engine's entry point, which runs one query on one source.
 
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 
 use crate::select::SeriesFilter;
 use crate::{ProfileSource, SourceError, function_series, functions, heatmap, labels, pprof, time_series, tree};
 
-/// Answers a question from one source. Dropping the future cancels it at its next pause or read.
+/// Answers a query from one source. Dropping the future cancels the query at its next pause or read.
 ///
-/// Errors: [`SourceError::Damaged`] when the source cannot be read, `resource_exhausted` when the answer would pass a bound.
+/// Fails with [`SourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
 pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result<PartialAnswer, SourceError> {
     let mut stats = QueryStats::default();
     let result = match query {
@@ -28,7 +28,9 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
         PartialQuery::FunctionSeries(series) => {
             PartialResult::FunctionSeries(function_series::function_series(source, query, series, &mut stats).await?)
         }
-        PartialQuery::Functions(asked) => PartialResult::Functions(functions::functions(source, query, asked).await?),
+        PartialQuery::Functions(index_query) => {
+            PartialResult::Functions(functions::functions(source, query, index_query).await?)
+        }
         PartialQuery::Heatmap(heatmap) => {
             PartialResult::Heatmap(heatmap::heatmap(source, query, heatmap, &mut stats).await?)
         }
@@ -37,7 +39,7 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
     Ok(PartialAnswer { result, stats })
 }
 
-/// From what partitions say of themselves: no series is looked at.
+/// Computes the time span from the partitions' metadata, without reading any series.
 fn time_span(source: &dyn ProfileSource, query: &PartialQuery, selection: &Selection) -> Option<TimeSpan> {
     let filter = SeriesFilter::for_labels(query, selection);
     let spans = source.partitions().into_iter().filter(|partition| filter.admits(partition));

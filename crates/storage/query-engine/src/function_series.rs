@@ -1,8 +1,8 @@
-//! Totals of functions over time: samples summed by bucket and function node, then each bucket propagated once over the nodes that it
-//! touched. Stacks are never walked sample by sample.
+//! Totals of functions over time. Samples are summed by bucket and function node, and then each bucket's sums are propagated once over the
+//! nodes that it touched. Stacks are never walked per sample.
 //!
-//! A partition is read in slices, see `slices`, so that the sums in memory stay few whatever the range is. Steps that may hold whole
-//! rollups are read bucket by bucket, because a rollup counts only where it lies in one bucket whole.
+//! A partition is read in slices (see `slices`), so that memory stays bounded for any time range. If the step is long enough for rollups,
+//! each bucket is read separately, because a rollup can be used only if it fits completely in one bucket.
 
 mod slices;
 mod fold;
@@ -24,39 +24,47 @@ use crate::call_site::CallSite;
 use crate::grid::Grid;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
-use crate::stack_sums::{StackSums, foreign_stack};
+use crate::stack_sums::{StackSums, unknown_stack_error};
 use crate::{ProfileSource, SourceError};
 
-/// Steps from here on may have whole rollups in a bucket: the shortest sum five minutes and begin at an edge, which belongs to the
-/// bucket before.
+/// The smallest step for which rollups are used. The shortest rollups cover five minutes, but a five-minute bucket cannot hold one: the
+/// rollup starts on the edge, which belongs to the previous bucket.
 const ROLLUP_STEP_MS: i64 = 600_000;
 
-/// The points of every function and group, and the totals that they have shares of.
+/// Computes the points of every function and group, and each group's totals, from which shares are calculated.
 pub(crate) async fn function_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    asked: &FunctionSeriesQuery,
+    series_query: &FunctionSeriesQuery,
     stats: &mut QueryStats,
 ) -> Result<FunctionSeries, SourceError> {
     let filter = SeriesFilter::for_values(query);
-    let grid = Grid::new(asked.selection.range, asked.step_ms);
-    let rows = RowFilter::new(&asked.filter);
-    let by_rollups = reads_rollups(asked);
+    let grid = Grid::new(series_query.selection.range, series_query.step_ms);
+    let rows = RowFilter::new(&series_query.filter);
+    let by_rollups = reads_rollups(series_query);
     let mut cells = Cells::new(grid);
     for partition in select(source, &filter).await? {
         let symbols = source.symbols(partition.part, SymbolDetail::Functions).await?;
-        let site = CallSite::resolve(&*symbols, &asked.filter.call_site);
+        let site = CallSite::resolve(&*symbols, &series_query.filter.call_site);
         if site.is_empty() {
             continue;
         }
-        let groups = Groups::of(&partition, &asked.group_by, &mut cells);
+        let groups = Groups::of(&partition, &series_query.group_by, &mut cells);
         let slices = Slices::plan(source, &partition, &filter, &rows, grid, &groups, by_rollups).await?;
-        let reading =
-            Reading { source, partition: &partition, symbols: &*symbols, site, rows: &rows, grid, groups, by_rollups };
-        let mut fold = Fold::new(&*symbols, &asked.functions);
-        cells.enter(&*symbols);
+        let reader = SliceReader {
+            source,
+            partition: &partition,
+            symbols: &*symbols,
+            site,
+            rows: &rows,
+            grid,
+            groups,
+            by_rollups,
+        };
+        let mut fold = Fold::new(&*symbols, &series_query.functions);
+        cells.start_partition(&*symbols);
         for slice in slices {
-            let sums = reading.sum(&slice, stats).await?;
+            let sums = reader.sum(&slice, stats).await?;
             let mut since_pause = 0;
             for (cell, sums) in slice.cells.iter().zip(sums) {
                 since_pause += fold.run(&sums);
@@ -72,12 +80,12 @@ pub(crate) async fn function_series(
     cells.finish()
 }
 
-/// Whether samples are read as sums where there are any.
-pub(crate) fn reads_rollups(asked: &FunctionSeriesQuery) -> bool {
-    asked.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&asked.filter).takes_all()
+/// Whether the query uses rollups where a source has them.
+pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
+    series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
 }
 
-/// Number of the group of each selected series of a partition.
+/// Maps each selected series of a partition to the number of its group.
 struct Groups(HashMap<u32, u32>);
 
 impl Groups {
@@ -94,8 +102,8 @@ impl Groups {
     }
 }
 
-/// How one partition is read.
-struct Reading<'a> {
+/// Everything that is needed to read the slices of one partition.
+struct SliceReader<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
     symbols: &'a dyn SymbolSource,
@@ -106,8 +114,8 @@ struct Reading<'a> {
     by_rollups: bool,
 }
 
-impl Reading<'_> {
-    /// Sums of the slice's cells by function node, in the order of its cells.
+impl SliceReader<'_> {
+    /// Returns the sums by function node for each cell of the slice, in order.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, SourceError> {
         let (stacks, nodes) = (self.symbols.stack_count(), self.symbols.function_node_count());
         let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(nodes)).collect();
@@ -117,7 +125,7 @@ impl Reading<'_> {
         for series in series.chunks(SERIES_PER_CALL) {
             let mut sink = |batch: SampleBatch<'_>| {
                 let Some(group) = self.groups.get(batch.series) else { return };
-                for profile in batch.profiles.iter().filter(|profile| self.rows.takes_profile(profile)) {
+                for profile in batch.profiles.iter().filter(|profile| self.rows.accepts_profile(profile)) {
                     let bucket = self.grid.bucket(profile.time_ns);
                     let Some(cell) = bucket.and_then(|bucket| slice.find(Cell { bucket, group })) else { continue };
                     stats.profiles += 1;
@@ -128,8 +136,8 @@ impl Reading<'_> {
                             return;
                         }
                         let node = self.symbols.function_node(stack);
-                        // Stacks without any name end in the root: they are in no flame graph.
-                        if node != 0 && self.site.takes(node) {
+                        // A stack without any name ends in the root, and flame graphs leave it out.
+                        if node != 0 && self.site.accepts(node) {
                             sums[cell].add(node, value);
                         }
                     });
@@ -143,6 +151,6 @@ impl Reading<'_> {
             }
             pause().await;
         }
-        if in_range { Ok(sums) } else { Err(foreign_stack(self.source)) }
+        if in_range { Ok(sums) } else { Err(unknown_stack_error(self.source)) }
     }
 }

@@ -1,4 +1,4 @@
-//! Which services run a function: from the tables of functions alone, and from partition summaries where those suffice.
+//! Finds the services that run a function. It reads no samples, only the tables of functions and, if the selector requires it, the series.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +10,17 @@ use flamelake_runtime::pause;
 use crate::select::{SelectedPartition, SeriesFilter, select};
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
-/// The functions whose names match, with the partitions they lie in as places.
+/// Returns the functions whose names match, each with the services, profile types and time range of the partitions that contain it.
 pub(crate) async fn functions(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    asked: &FunctionIndexQuery,
+    index_query: &FunctionIndexQuery,
 ) -> Result<FunctionIndex, SourceError> {
-    // It stops growing by itself; its bound is one of whole answers, which a single source cannot judge.
-    let mut index = FunctionIndex::new(asked.limit);
-    for place in places(source, query, asked).await? {
+    // The index stops growing at its limit. Size limits apply to the merged answer, so a single source does not check them.
+    let mut index = FunctionIndex::new(index_query.limit);
+    for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {
-            if asked.functions.is_match(name) && index.admits(name) {
+            if index_query.functions.is_match(name) && index.admits(name) {
                 let mut at = place.at.clone();
                 at.add_file(file.to_owned());
                 index.add(name, &place.service, at);
@@ -32,43 +32,43 @@ pub(crate) async fn functions(
     Ok(index)
 }
 
-/// A partition as a place of the functions in it.
-struct Place {
+/// A partition, with the details that are reported for each function in it.
+struct PartitionDetails {
     part: u32,
     service: String,
     at: FunctionPlace,
 }
 
-async fn places(
+async fn partition_details(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    asked: &FunctionIndexQuery,
-) -> Result<Vec<Place>, SourceError> {
-    let filter = SeriesFilter::for_labels(query, &asked.selection);
+    index_query: &FunctionIndexQuery,
+) -> Result<Vec<PartitionDetails>, SourceError> {
+    let filter = SeriesFilter::for_labels(query, &index_query.selection);
     let partitions = source.partitions();
-    if filter.is_of_services() {
-        return Ok(partitions.iter().filter(|partition| filter.admits(partition)).map(of_summary).collect());
+    if filter.matches_whole_partitions() {
+        return Ok(partitions.iter().filter(|partition| filter.admits(partition)).map(details_from_summary).collect());
     }
     let service = |part: u32| {
         let found = partitions.iter().find(|partition| partition.part == part);
         found.map(|partition| partition.service_name.to_string()).unwrap_or_default()
     };
     let selected = select(source, &filter).await?;
-    Ok(selected.iter().map(|partition| of_series(partition, service(partition.part))).collect())
+    Ok(selected.iter().map(|partition| details_from_series(partition, service(partition.part))).collect())
 }
 
-fn of_summary(partition: &PartitionInfo) -> Place {
+fn details_from_summary(partition: &PartitionInfo) -> PartitionDetails {
     let at = FunctionPlace {
         profile_types: partition.profile_types.iter().map(ToString::to_string).collect(),
         files: BTreeSet::new(),
         first: partition.min_time,
         last: partition.max_time,
     };
-    Place { part: partition.part, service: partition.service_name.to_string(), at }
+    PartitionDetails { part: partition.part, service: partition.service_name.to_string(), at }
 }
 
-/// Of the matching series only.
-fn of_series(partition: &SelectedPartition, service: String) -> Place {
+/// Computes the details from the matching series only.
+fn details_from_series(partition: &SelectedPartition, service: String) -> PartitionDetails {
     let entries = || partition.series.iter().map(|series| &partition.entries[*series as usize]);
     let at = FunctionPlace {
         profile_types: entries()
@@ -80,5 +80,5 @@ fn of_series(partition: &SelectedPartition, service: String) -> Place {
         first: entries().map(|entry| entry.min_time).min().unwrap_or_default(),
         last: entries().map(|entry| entry.max_time).max().unwrap_or_default(),
     };
-    Place { part: partition.part, service, at }
+    PartitionDetails { part: partition.part, service, at }
 }

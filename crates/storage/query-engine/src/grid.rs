@@ -1,8 +1,9 @@
-//! Instants to buckets and back. Times compare in milliseconds, as in all ranges: a bucket holds whole ones.
+//! Maps instants to time buckets and back. As in all ranges, times are compared in whole milliseconds.
 
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 
-/// Points `start, start + step, …` up to the last one that is not after the end. Wide integers: steps of years are legal.
+/// The points `start, start + step, …`, up to the last one that is not after the end. It uses 128-bit integers, because a step can be years
+/// long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grid {
     start_ms: i128,
@@ -16,23 +17,23 @@ impl Grid {
         Self { start_ms, step_ms, last: (i128::from(range.end().0) - start_ms) / step_ms }
     }
 
-    /// Number of the bucket that an instant lies in; `None` outside the grid.
+    /// Returns the number of the bucket that contains an instant, or `None` outside the grid.
     pub(crate) fn bucket(&self, time_ns: i64) -> Option<u64> {
         let after_start = i128::from(TimestampNs(time_ns).to_ms().0) - self.start_ms;
         if after_start < -self.step_ms {
             return None;
         }
-        // Rounded up: `(t - step, t]` belongs to `t`.
+        // Round up, because `(t - step, t]` belongs to `t`.
         let bucket = if after_start <= 0 { 0 } else { (after_start - 1) / self.step_ms + 1 };
         if bucket <= self.last { u64::try_from(bucket).ok() } else { None }
     }
 
-    /// Right edge of a bucket.
+    /// Returns the right edge of a bucket.
     pub(crate) fn timestamp(&self, bucket: u64) -> TimestampMs {
         TimestampMs(i64::try_from(self.start_ms + i128::from(bucket) * self.step_ms).unwrap_or(i64::MAX))
     }
 
-    /// First and last instant of a bucket.
+    /// Returns the first and last instant of a bucket.
     pub(crate) fn instants(&self, bucket: u64) -> (TimestampNs, TimestampNs) {
         let right = self.start_ms + i128::from(bucket) * self.step_ms;
         let left = right - self.step_ms + i128::from(bucket > 0);

@@ -1,4 +1,5 @@
-//! Heatmaps: profiles or spans to dots, grouped by label values. Cells are counted at the root, which alone knows the rows.
+//! Heatmaps: converts profiles or spans to dots, grouped by label values. The querier counts the cells, because the value ranges of the
+//! rows are known only after merging.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 
-/// The dots of every group, sorted by group.
+/// Returns the dots of every group, sorted by group.
 pub(crate) async fn heatmap(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -24,7 +25,7 @@ pub(crate) async fn heatmap(
     let filter = SeriesFilter::for_values(query);
     let mut groups = Groups::new(heatmap_query);
     for partition in select(source, &filter).await? {
-        groups.enter(&partition);
+        groups.start_partition(&partition);
         match heatmap_query.kind {
             DotKind::Profile => profiles(source, &partition, &filter, &mut groups, stats).await?,
             DotKind::Span => spans(source, &partition, &filter, &mut groups, stats).await?,
@@ -83,7 +84,7 @@ async fn spans(
     Ok(())
 }
 
-/// Calls `take` for each sample of a profile that was taken in a span: 0 is no span.
+/// Calls `take` for each sample of a profile that has a span. The span id 0 means no span.
 fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(DotKey, i64)) {
     for at in profile.samples_start as usize..profile.samples_end as usize {
         let (Some(&span_id), Some(&value)) = (batch.spans.get(at), batch.values.get(at)) else { return };
@@ -95,13 +96,13 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
     }
 }
 
-/// All groups so far, and the series of the partition at hand.
+/// All groups so far, and the series of the current partition.
 struct Groups<'a> {
     query: &'a HeatmapQuery,
     groups: HashMap<Vec<Option<String>>, usize>,
     dots: Vec<BTreeMap<DotKey, Dot>>,
     count: usize,
-    /// Group of each series of the partition at hand, and the labels of its dots.
+    /// For each series of the current partition, its group and the labels of its dots.
     series: HashMap<u32, (usize, Labels)>,
 }
 
@@ -111,7 +112,7 @@ impl<'a> Groups<'a> {
     }
 
     /// Assigns the partition's series to groups.
-    fn enter(&mut self, partition: &SelectedPartition) {
+    fn start_partition(&mut self, partition: &SelectedPartition) {
         self.series.clear();
         let entries: &Arc<[SeriesEntry]> = &partition.entries;
         for &series in &partition.series {
@@ -133,7 +134,7 @@ impl<'a> Groups<'a> {
         let dot = Dot { key, value, labels: labels.clone() };
         match self.dots[*group].get_mut(&key) {
             Some(known) => known.add(&dot),
-            // One too many is enough to refuse the question after this call.
+            // Stop collecting: one dot above the limit is enough to fail the query after this call.
             None if self.count > DOTS_MAX => {}
             None => {
                 self.count += 1;

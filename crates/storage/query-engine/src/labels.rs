@@ -1,6 +1,6 @@
-//! Questions about labels: answered from metadata, and from partition summaries alone where those suffice.
+//! Label queries. They are answered from the series' metadata, or from partition summaries if those are enough.
 //!
-//! Granularity is the series' time span, not its rows (docs/compatibility/query.md#time-ranges): a series whose span touches the range counts.
+//! A series counts if its time span overlaps the range, even if it has no profile in it (docs/compatibility/query.md#time-ranges).
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::bounds::{check_label_sets, check_strings};
 use crate::select::{SeriesFilter, select};
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
-/// Names of labels on matching series.
+/// Returns the label names of the matching series.
 pub(crate) async fn names(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -23,7 +23,7 @@ pub(crate) async fn names(
     .await
 }
 
-/// Values of one label on matching series.
+/// Returns the values of one label in the matching series.
 pub(crate) async fn values(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -46,7 +46,7 @@ pub(crate) async fn values(
     .await
 }
 
-/// Distinct label sets of matching series.
+/// Returns the distinct label sets of the matching series.
 pub(crate) async fn series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -70,12 +70,12 @@ pub(crate) async fn series(
     Ok(sets)
 }
 
-/// Whether summaries of partitions do not suffice for a question about labels.
+/// Whether a label query has to read series, because the partition summaries are not enough.
 pub(crate) fn needs_series(query: &PartialQuery, filter: &SeriesFilter<'_>) -> bool {
     let is_known = match query {
-        PartialQuery::LabelValues { name, .. } => is_annotation(name) || (filter.takes_all() && is_summarised(name)),
+        PartialQuery::LabelValues { name, .. } => is_annotation(name) || (filter.accepts_all() && is_summarised(name)),
         PartialQuery::Series { label_names, .. } => {
-            filter.takes_all() && !label_names.is_empty() && label_names.iter().all(|name| is_summarised(name))
+            filter.accepts_all() && !label_names.is_empty() && label_names.iter().all(|name| is_summarised(name))
         }
         _ => false,
     };
@@ -112,13 +112,13 @@ fn reduce(labels: &Labels, names: &[String]) -> Labels {
     Labels::from_pairs(names.filter_map(|name| labels.get(name).map(|value| (name, value))))
 }
 
-/// Labels that a partition's summary knows: its service and what a type id spells out.
+/// Whether the label can be derived from a partition's summary, that is, from its service name or a profile type id.
 fn is_summarised(name: &str) -> bool {
     use label_name::{NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT};
     [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT].contains(&name)
 }
 
-/// The fast path of the calls that Grafana makes all the time: no series is opened.
+/// The fast path for the requests that Grafana sends all the time. It does not read any series.
 fn summaries(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
@@ -152,23 +152,23 @@ fn summary(partition: &PartitionInfo, type_id: &str) -> Labels {
     Labels::from_pairs(service.into_iter().chain(named))
 }
 
-/// Labels common to both sets with equal values, without the named ones.
+/// Returns the labels that have the same value in both sets.
 pub(crate) fn intersect(left: &Labels, right: &Labels) -> Labels {
     pairs(left.iter().filter(|label| right.get(&label.name) == Some(&*label.value)))
 }
 
-/// The label that is an annotation in truth (`label_name::SAMPLED_BY`).
+/// Whether the label is really an annotation that is stored as a label (`label_name::SAMPLED_BY`).
 fn is_annotation(name: &str) -> bool {
     name == label_name::SAMPLED_BY
 }
 
-/// What was noted at the push of a series, as clients know it.
+/// Returns the sampling annotation of a series, under the name that clients know.
 pub(crate) fn annotation(labels: &Labels) -> Option<Label> {
     let value = labels.get(label_name::SAMPLED_BY)?;
     Some(Label { name: "pyroscope.ingest.sampled".into(), value: value.into() })
 }
 
-/// The set without annotations.
+/// Returns the labels without annotations.
 pub(crate) fn public(labels: &Labels) -> Labels {
     match labels.get(label_name::SAMPLED_BY) {
         Some(_) => pairs(labels.iter().filter(|label| !is_annotation(&label.name))),
@@ -176,7 +176,7 @@ pub(crate) fn public(labels: &Labels) -> Labels {
     }
 }
 
-/// The set without the named labels.
+/// Returns the labels without the named ones.
 pub(crate) fn without(labels: &Labels, names: &[String]) -> Labels {
     pairs(labels.iter().filter(|label| !names.iter().any(|name| **name == *label.name)))
 }

@@ -1,8 +1,10 @@
-//! One engine over any source of profiles, head or block: select series, filter rows, aggregate by integer ids, name last.
+//! One query engine for every source of profiles, whether head or block. It selects series, filters rows, aggregates by integer ids, and
+//! resolves names last.
 //!
-//! No I/O of its own, no wire types; answers are exact partial results of `model::query`: they do not depend on how the rows are
-//! spread over sources (promise P8). Work is proportional to the rows in range plus the function nodes of the touched partitions,
-//! never to samples times depth, and label questions never open rows (docs/design/queries.md#queries-that-read-no-samples).
+//! The engine does no I/O of its own and has no wire types. Its answers are the exact partial results of `model::query`, so they do not
+//! depend on how rows are spread over sources (promise P8). The work is proportional to the rows in range plus the function nodes of the
+//! touched partitions, never to samples times stack depth. Label queries never read rows
+//! (docs/design/queries.md#queries-that-read-no-samples).
 
 mod source;
 mod block_source;

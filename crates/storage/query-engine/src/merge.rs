@@ -1,7 +1,7 @@
-//! The merger for who reads sources: that of `model`, which cannot read profiles, with a sum that can.
+//! Combines the merger of `model`, which cannot parse pprof, with an implementation that adds up pprof profiles.
 
 use flamelake_model::merge;
 use flamelake_pprof::PprofSum;
 
-/// Collects the answers of several sources to one question, as if their rows had lain in one.
+/// Merges the answers of several sources to one query. The result is the same as if all rows were in one source.
 pub type Merger = merge::Merger<PprofSum>;

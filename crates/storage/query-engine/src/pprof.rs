@@ -1,4 +1,4 @@
-//! Merged profiles: sums by stack id, then the locations of the stacks that have a value.
+//! Builds merged pprof profiles: sums by stack id, then the locations of the stacks that have a value.
 
 use std::collections::HashSet;
 
@@ -18,7 +18,7 @@ use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::Charge;
 
-/// An uncompressed `google.v1.Profile`; no bytes when nothing matched.
+/// Returns an uncompressed `google.v1.Profile`, or no bytes if nothing matched.
 pub(crate) async fn pprof(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -27,9 +27,9 @@ pub(crate) async fn pprof(
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, SourceError> {
     let series_filter = SeriesFilter::for_values(query);
-    let (mut builder, mut covered) = (PprofBuilder::with_go_pgo(go_pgo), Covered::default());
+    let (mut builder, mut covered) = (PprofBuilder::with_go_pgo(go_pgo), CoverageCollector::default());
     let mut charge = Charge::empty();
-    // Shaping for PGO looks at whole profiles (docs/compatibility/query.md#flame-graphs).
+    // A PGO export uses whole profiles and ignores the call site (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select(source, &series_filter).await? {
         let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
@@ -39,19 +39,19 @@ pub(crate) async fn pprof(
         }
         let stacks = symbols.stack_count();
         let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, false, stats).await?;
-        // Stacks share their nodes in a block, and are spelt out in a profile. So one partition can become very large.
+        // Stacks share their nodes in a block, but pprof lists each one in full. A single partition can therefore need a lot of memory.
         charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
-        Translation::new(&*symbols).add(&sums, &site, &mut builder);
+        SymbolTranslator::new(&*symbols).add(&sums, &site, &mut builder);
         covered.add(source, &partition, &series_filter, filter).await?;
         pause().await;
     }
     builder.cover(covered.coverage);
-    // The encoded profile is smaller than the tables that it is written from.
+    // Reserve half as much again for the encoded profile, which is smaller than the tables that it is written from.
     charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
 }
 
-/// The locations of all stacks with a value together, if the partition has enough stacks for them to matter.
+/// Returns the total depth of all stacks with a value. Returns 0 if the partition has too few stacks for their memory to matter.
 fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -> usize {
     const STACKS_MIN: u32 = 4096;
     if symbols.stack_count() < STACKS_MIN {
@@ -64,22 +64,22 @@ fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -
     }
     let mut frames = 0;
     sums.each(|stack, _| {
-        frames += if site.takes(symbols.function_node(stack)) { depths[stack as usize] as usize } else { 0 }
+        frames += if site.accepts(symbols.function_node(stack)) { depths[stack as usize] as usize } else { 0 }
     });
     frames
 }
 
-/// Profiles of an answer that are told apart; beyond, each series of a profile counts.
+/// Maximum number of profile ids that are remembered. Above it, a profile counts once for each of its series.
 const PROFILES_SEEN_MAX: usize = 1 << 20;
 
-/// The profiles that were met: those of several series, as labels of samples make them, count once.
+/// The time that the matching profiles cover. A profile that sample labels have split into several series counts once.
 #[derive(Default)]
-struct Covered {
+struct CoverageCollector {
     coverage: Coverage,
     seen: HashSet<ProfileId, foldhash::fast::RandomState>,
 }
 
-impl Covered {
+impl CoverageCollector {
     async fn add(
         &mut self,
         source: &dyn ProfileSource,
@@ -91,7 +91,7 @@ impl Covered {
         let SeriesFilter { from, to, .. } = *series_filter;
         for series in partition.series.chunks(SERIES_PER_CALL) {
             let mut sink = |_: u32, profiles: &[ProfileRow]| {
-                for profile in profiles.iter().filter(|profile| rows.takes_profile(profile)) {
+                for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                     if self.seen.len() >= PROFILES_SEEN_MAX || self.seen.insert(profile.id) {
                         let ProfileRow { time_ns, duration_ns, period, .. } = *profile;
                         self.coverage.add(Coverage { time_nanos: time_ns, duration_nanos: duration_ns, period });
@@ -105,15 +105,15 @@ impl Covered {
     }
 }
 
-/// Ids of one partition's symbols to those of a builder, each translated when it is first met.
-struct Translation<'a> {
+/// Maps the symbol ids of one partition to those of a builder. Each is translated on first use.
+struct SymbolTranslator<'a> {
     symbols: &'a dyn SymbolSource,
     mappings: Vec<Option<MappingRef>>,
     functions: Vec<Option<u32>>,
     locations: Vec<Option<u32>>,
 }
 
-impl<'a> Translation<'a> {
+impl<'a> SymbolTranslator<'a> {
     fn new(symbols: &'a dyn SymbolSource) -> Self {
         Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new() }
     }
@@ -121,7 +121,7 @@ impl<'a> Translation<'a> {
     fn add(&mut self, sums: &StackSums, site: &CallSite, builder: &mut PprofBuilder) {
         let mut locations = Vec::new();
         sums.each(|stack, sum| {
-            if !site.takes(self.symbols.function_node(stack)) {
+            if !site.accepts(self.symbols.function_node(stack)) {
                 return;
             }
             locations.clear();

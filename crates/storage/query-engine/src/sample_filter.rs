@@ -4,7 +4,7 @@ use flamelake_model::ProfileId;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
 
-/// The row part of a [`SampleFilter`], ready for look-ups. The call site is tested per stack, not per row.
+/// The part of a [`SampleFilter`] that applies to rows, sorted for lookups. The call site is tested per stack instead.
 pub(crate) struct RowFilter {
     profiles: Vec<ProfileId>,
     spans: Vec<u64>,
@@ -20,34 +20,34 @@ impl RowFilter {
         }
     }
 
-    /// Columns to read.
+    /// Returns the optional columns that the filter needs.
     pub(crate) fn columns(&self) -> SampleColumns {
         SampleColumns { spans: !self.spans.is_empty(), traces: !self.traces.is_empty() }
     }
 
-    /// Is this profile one of the wanted?
-    pub(crate) fn takes_profile(&self, profile: &ProfileRow) -> bool {
+    /// Whether the profile passes the filter.
+    pub(crate) fn accepts_profile(&self, profile: &ProfileRow) -> bool {
         self.profiles.is_empty() || self.profiles.binary_search(&profile.id).is_ok()
     }
 
-    /// Is nothing left out?
-    pub(crate) fn takes_all(&self) -> bool {
-        self.profiles.is_empty() && self.takes_every_sample()
+    /// Whether every profile and sample passes.
+    pub(crate) fn accepts_all(&self) -> bool {
+        self.profiles.is_empty() && self.accepts_every_sample()
     }
 
-    fn takes_every_sample(&self) -> bool {
+    fn accepts_every_sample(&self) -> bool {
         self.spans.is_empty() && self.traces.is_empty()
     }
 
-    /// An absent column means that no sample has such an id, and 0 is no id: neither ever matches.
-    fn takes_sample(&self, batch: &SampleBatch<'_>, at: usize) -> bool {
+    /// Whether a sample passes. An absent column or a zero id means that the sample has no such id, so it never matches an id filter.
+    fn accepts_sample(&self, batch: &SampleBatch<'_>, at: usize) -> bool {
         let span = self.spans.is_empty()
             || batch.spans.get(at).is_some_and(|id| *id != 0 && self.spans.binary_search(id).is_ok());
         span && (self.traces.is_empty()
             || batch.traces.get(at).is_some_and(|id| *id != [0; 16] && self.traces.binary_search(id).is_ok()))
     }
 
-    /// Stacks and values of a profile of which all samples pass.
+    /// Returns the stacks and values of a profile, or `None` if its samples have to be filtered one by one.
     pub(crate) fn every_sample<'b>(
         &self,
         batch: &SampleBatch<'b>,
@@ -55,7 +55,7 @@ impl RowFilter {
     ) -> Option<(&'b [u32], &'b [i64])> {
         let rows = profile.samples_start as usize..profile.samples_end as usize;
         let samples = batch.stacks.get(rows.clone()).zip(batch.values.get(rows));
-        samples.filter(|_| self.takes_every_sample())
+        samples.filter(|_| self.accepts_every_sample())
     }
 
     /// Calls `take(stack, value)` for the samples of a profile that pass.
@@ -66,10 +66,10 @@ impl RowFilter {
             return;
         };
         let rows = (start..).zip(stacks.iter().zip(values));
-        if self.takes_every_sample() {
+        if self.accepts_every_sample() {
             rows.for_each(|(_, (&stack, &value))| take(stack, value));
         } else {
-            rows.filter(|(at, _)| self.takes_sample(batch, *at)).for_each(|(_, (&stack, &value))| take(stack, value));
+            rows.filter(|(at, _)| self.accepts_sample(batch, *at)).for_each(|(_, (&stack, &value))| take(stack, value));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which partitions and series a question touches: time, profile type and labels, from metadata alone.
+//! Selects the partitions and series that a query touches, by time, profile type and labels. It reads only metadata.
 
 use std::sync::Arc;
 
@@ -9,57 +9,58 @@ use flamelake_runtime::pause;
 
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
-/// Series handed to a source in one call. Between calls the query gives the thread back.
+/// Number of series that are passed to a source in one call. Between calls, the query yields to other tasks.
 pub(crate) const SERIES_PER_CALL: usize = 256;
 
-/// A question's selection with what is computed once.
+/// A query's selection, with precomputed values for matching series.
 pub(crate) struct SeriesFilter<'a> {
     selection: &'a Selection,
-    /// Text of the profile type, as label `__profile_type__` has it.
+    /// The profile type as it appears in the label `__profile_type__`.
     type_id: Option<String>,
-    /// Series that sampling stripped of their stacks answer label questions only.
+    /// Whether to include series whose stacks were stripped by sampling. By default, only label queries include them.
     stripped: bool,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
 
 impl<'a> SeriesFilter<'a> {
-    /// For questions about labels: every series counts.
+    /// The filter for label queries, which includes stripped series.
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
         let (from, to) = query.rows();
         Self { selection, type_id: selection.profile_type.as_ref().map(ToString::to_string), stripped: true, from, to }
     }
 
-    /// For questions about values: series marked `__sampled__="true"` are left out, unless the selector has something to say of that label.
+    /// The filter for queries about values. It excludes series with `__sampled__="true"`, unless the selector has a matcher for that label.
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
         let stripped = selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED);
         Self { stripped, ..Self::for_labels(query, selection) }
     }
 
-    /// No matcher, no type: every series of the range.
-    pub(crate) fn takes_all(&self) -> bool {
+    /// Whether the query has neither matchers nor a profile type, so that every series in the range matches.
+    pub(crate) fn accepts_all(&self) -> bool {
         self.type_id.is_none() && self.selection.selector.is_empty()
     }
 
-    /// Nothing but services is asked for: partitions match whole or not at all.
-    pub(crate) fn is_of_services(&self) -> bool {
-        self.type_id.is_none() && self.takes_partitions_whole()
+    /// Whether the query selects only by service, so that a partition matches completely or not at all.
+    pub(crate) fn matches_whole_partitions(&self) -> bool {
+        self.type_id.is_none() && self.selects_only_by_service()
     }
 
-    /// Labels other than the service do not matter: what a partition says of itself tells whether it has series of the question, times aside.
-    pub(crate) fn takes_partitions_whole(&self) -> bool {
+    /// Whether the selector matches only on the service. A partition's metadata then shows whether it has matching series, apart from their
+    /// times.
+    pub(crate) fn selects_only_by_service(&self) -> bool {
         self.selection.selector.matchers().iter().all(|matcher| matcher.name() == label_name::SERVICE_NAME)
     }
 
-    /// Can the partition hold a series of the question?
+    /// Whether the partition can have a matching series.
     pub(crate) fn admits(&self, partition: &PartitionInfo) -> bool {
         self.overlaps(partition.min_time, partition.max_time)
             && self.type_id.as_ref().is_none_or(|id| holds(&partition.profile_types, id))
             && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
     }
 
-    /// Does the series belong to the question?
+    /// Whether the series matches.
     pub(crate) fn matches(&self, entry: &SeriesEntry) -> bool {
         self.overlaps(entry.min_time, entry.max_time)
             && self.type_id.as_ref().is_none_or(|id| entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id)
@@ -88,7 +89,7 @@ pub(crate) struct SelectedPartition {
     pub(crate) series: Vec<u32>,
 }
 
-/// Partitions with at least one matching series.
+/// Returns the partitions that have at least one matching series.
 pub(crate) async fn select(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,

@@ -1,4 +1,4 @@
-//! The one view of stored profiles that the engine has. Implemented here for blocks and in `ingester` for the head.
+//! The engine's only view of stored profiles. This crate implements it for blocks, and `ingester` implements it for the head.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,31 +13,31 @@ use flamelake_symbols::SymbolSource;
 /// One partition of a source.
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
-    /// How the source's methods name it.
+    /// The number by which the source's methods identify the partition.
     pub part: u32,
-    /// Label `service_name`.
+    /// Value of the label `service_name`.
     pub service_name: Arc<str>,
-    /// Distinct profile type ids, sorted; lets a planner skip the partition.
+    /// The distinct profile type ids, sorted. They let a planner skip the partition.
     pub profile_types: Vec<Arc<str>>,
-    /// Build ids, as mappings have them, of binaries with locations that have no lines.
+    /// Build ids of the binaries that have locations without lines, spelled as in the mappings.
     pub native_build_ids: Vec<Arc<str>>,
-    /// Earliest profile.
+    /// Time of the earliest profile.
     pub min_time: TimestampNs,
-    /// Latest profile.
+    /// Time of the latest profile.
     pub max_time: TimestampNs,
 }
 
 /// Why a source could not answer.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
-    /// This block is damaged or gone; the rest can still answer. `name` says which.
+    /// A block is damaged or missing. The query can still be answered from the other sources.
     #[error("{name} is left out: {reason}")]
     Damaged {
-        /// The block.
+        /// Name of the block.
         name: String,
         /// What is wrong.
         reason: String,
-        /// True when the object was missing (a compaction may have removed it: plan again).
+        /// True if a file is missing. A compaction may have removed it, so the query should be planned again.
         missing: bool,
     },
     /// Any other failure.
@@ -45,17 +45,17 @@ pub enum SourceError {
     Status(#[from] StatusError),
 }
 
-/// Rows of one tenant: an immutable snapshot of a head, or one block. All methods take `part` from [`ProfileSource::partitions`].
-/// The methods mirror [`flamelake_block::reader::BlockReader`]; see there for shapes.
+/// The rows of one tenant in an immutable snapshot of a head, or in one block. Every `part` argument comes from
+/// [`ProfileSource::partitions`]. The methods mirror those of [`flamelake_block::reader::BlockReader`], which describes their results.
 #[async_trait]
 pub trait ProfileSource: Send + Sync {
-    /// Name for logs and for `set_aside` (a ULID, or `head`).
+    /// Returns the source's name for logs and for reports of excluded blocks: a ULID, or `head`.
     fn name(&self) -> String;
-    /// Its partitions.
+    /// Returns the source's partitions.
     fn partitions(&self) -> Vec<PartitionInfo>;
-    /// Series of a partition.
+    /// Returns the series of a partition.
     async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError>;
-    /// Profiles of some series in `[from, to]`.
+    /// Passes the profiles of some series in `[from, to]` to `sink`.
     async fn profiles(
         &self,
         part: u32,
@@ -64,7 +64,7 @@ pub trait ProfileSource: Send + Sync {
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
     ) -> Result<(), SourceError>;
-    /// Samples of some series in `[from, to]`.
+    /// Passes the samples of some series in `[from, to]` to `sink`.
     async fn samples(
         &self,
         part: u32,
@@ -74,7 +74,8 @@ pub trait ProfileSource: Send + Sync {
         columns: SampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError>;
-    /// Samples without optional columns for who adds them up by stack: several profiles of a series may come as one, without their ids.
+    /// Like `samples` without the optional columns, for callers that sum by stack. Several profiles of a series may be passed as one,
+    /// without their ids.
     async fn summed(
         &self,
         part: u32,
@@ -85,9 +86,9 @@ pub trait ProfileSource: Send + Sync {
     ) -> Result<(), SourceError> {
         self.samples(part, series, from, to, SampleColumns::default(), sink).await
     }
-    /// Symbols of a partition.
+    /// Returns the symbols of a partition.
     async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError>;
-    /// Name and source file of each function of a partition, some of them maybe more than once, in no particular order.
+    /// Calls `sink` with the name and source file of each function of a partition, in no particular order and possibly more than once.
     async fn functions(
         &self,
         part: u32,
@@ -99,10 +100,10 @@ pub trait ProfileSource: Send + Sync {
     }
 }
 
-/// Calls `sink(name, file)` once for each function that some location has, then for the addresses that flame graphs show in place of one.
-/// The symbols have all detail.
+/// Calls `sink(name, file)` once for each function that a location refers to. Then calls it for each address that flame graphs show instead
+/// of a function name. The symbols must have been read with [`SymbolDetail::Locations`].
 pub async fn each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send)) {
-    let (mut locations, mut functions) = (Seen::default(), Seen::default());
+    let (mut locations, mut functions) = (IdSet::default(), IdSet::default());
     let (mut names, mut has_unnamed) = (HashSet::new(), false);
     for stack in 1..symbols.stack_count() {
         if (stack as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
@@ -134,11 +135,11 @@ pub async fn each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> F
     }
 }
 
-/// Ids that were met.
+/// A set of ids that grows on demand.
 #[derive(Default)]
-struct Seen(Vec<bool>);
+struct IdSet(Vec<bool>);
 
-impl Seen {
+impl IdSet {
     fn is_new(&mut self, id: u32) -> bool {
         let id = id as usize;
         if self.0.len() <= id {

@@ -1,4 +1,4 @@
-//! Sums by stack id: a hash while few stacks were met, a dense array as soon as that is cheaper.
+//! Sums by stack id. They start in a hash table, and move to a dense array as soon as that is cheaper.
 
 use std::collections::HashMap;
 
@@ -9,58 +9,59 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 
-/// A dense array is taken once one stack in this many was met (docs/design/queries.md#adding-up-samples).
+/// Switch to a dense array once one in this many stacks has a sum (docs/design/queries.md#adding-up-samples).
 const DENSE_SHARE: u32 = 16;
 
-/// So many places of a dense array are cleared and read in the time of one look-up in the hash table.
-const PLACES_PER_SAMPLE: u64 = 4;
+/// Number of array slots that can be cleared and read in the time of one hash table lookup.
+const SLOTS_PER_SAMPLE: u64 = 4;
 
 /// Wrapping sums of sample values by stack.
 pub(crate) enum StackSums {
-    Few { sums: HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32 },
+    Sparse { sums: HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32 },
     Dense(Vec<i64>),
 }
 
 impl StackSums {
-    /// For stack ids below `stacks`.
+    /// Creates empty sums for stack ids below `stacks`.
     pub(crate) fn new(stacks: u32) -> Self {
-        Self::Few { sums: HashMap::default(), stacks }
+        Self::Sparse { sums: HashMap::default(), stacks }
     }
 
-    /// Continues with a dense array if that is cheaper for so many samples. Profiles of a service repeat the same few stacks.
+    /// Switches to a dense array if that is cheaper for this number of samples. Counting distinct stacks is not enough, because the
+    /// profiles of a service repeat the same few.
     fn fit_to(&mut self, samples: u64) {
-        if let Self::Few { sums, stacks } = self
-            && samples > u64::from(*stacks) / PLACES_PER_SAMPLE
+        if let Self::Sparse { sums, stacks } = self
+            && samples > u64::from(*stacks) / SLOTS_PER_SAMPLE
         {
-            *self = Self::Dense(spread(sums, *stacks));
+            *self = Self::Dense(to_dense(sums, *stacks));
         }
     }
 
-    /// Adds a value; false when the stack id is out of range, which only damaged data has.
+    /// Adds a value. Returns false if the stack id is out of range, which happens only with damaged data.
     pub(crate) fn add(&mut self, stack: u32, value: i64) -> bool {
         match self {
             Self::Dense(sums) => match sums.get_mut(stack as usize) {
                 Some(sum) => *sum = sum.wrapping_add(value),
                 None => return false,
             },
-            Self::Few { sums, stacks } => {
+            Self::Sparse { sums, stacks } => {
                 if stack >= *stacks {
                     return false;
                 }
                 let sum = sums.entry(stack).or_insert(0);
                 *sum = sum.wrapping_add(value);
                 if sums.len() > (*stacks / DENSE_SHARE) as usize {
-                    *self = Self::Dense(spread(sums, *stacks));
+                    *self = Self::Dense(to_dense(sums, *stacks));
                 }
             }
         }
         true
     }
 
-    /// Adds many; `positive` leaves out values that are not above 0. False as [`add`](Self::add).
+    /// Adds many values, or only the positive ones if `positive` is set. Returns false like [`add`](Self::add).
     pub(crate) fn add_all(&mut self, stacks: &[u32], values: &[i64], positive: bool) -> bool {
         let mut samples = stacks.iter().zip(values).filter(|(_, value)| !positive || **value > 0);
-        while let Self::Few { .. } = self {
+        while let Self::Sparse { .. } = self {
             let Some((stack, value)) = samples.next() else { return true };
             if !self.add(*stack, *value) {
                 return false;
@@ -76,7 +77,7 @@ impl StackSums {
     /// Calls `take(stack, sum)` for every sum other than 0, in no particular order.
     pub(crate) fn each(&self, mut take: impl FnMut(u32, i64)) {
         match self {
-            Self::Few { sums, .. } => {
+            Self::Sparse { sums, .. } => {
                 sums.iter().filter(|(_, sum)| **sum != 0).for_each(|(stack, sum)| take(*stack, *sum))
             }
             Self::Dense(sums) => {
@@ -86,7 +87,7 @@ impl StackSums {
     }
 }
 
-fn spread(few: &HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32) -> Vec<i64> {
+fn to_dense(few: &HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32) -> Vec<i64> {
     let mut dense = vec![0; stacks as usize];
     for (stack, sum) in few {
         dense[*stack as usize] = *sum;
@@ -94,7 +95,7 @@ fn spread(few: &HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32) -> V
     dense
 }
 
-/// Sums the samples of a partition's selected series. `positive` leaves out values that are not above 0, as trees do.
+/// Sums the samples of a partition's selected series. With `positive`, only positive values count, as in flame graphs.
 pub(crate) async fn sum_stacks(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -110,7 +111,7 @@ pub(crate) async fn sum_stacks(
     let samples_before = stats.samples;
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |batch: flamelake_model::rows::SampleBatch<'_>| {
-            for profile in batch.profiles.iter().filter(|profile| rows.takes_profile(profile)) {
+            for profile in batch.profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                 stats.profiles += 1;
                 stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
                 if let Some((stacks, values)) = rows.every_sample(&batch, profile) {
@@ -126,18 +127,18 @@ pub(crate) async fn sum_stacks(
             }
         };
         let SeriesFilter { from, to, .. } = *series_filter;
-        if rows.takes_all() {
+        if rows.accepts_all() {
             source.summed(partition.part, series, from, to, &mut sink).await?;
         } else {
             source.samples(partition.part, series, from, to, rows.columns(), &mut sink).await?;
         }
         pause().await;
     }
-    if in_range { Ok(sums) } else { Err(foreign_stack(source)) }
+    if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }
 
-/// What a stack id outside the partition's symbols means.
-pub(crate) fn foreign_stack(source: &dyn ProfileSource) -> SourceError {
+/// Returns the error for a stack id that the partition's symbols do not have.
+pub(crate) fn unknown_stack_error(source: &dyn ProfileSource) -> SourceError {
     let reason = "a sample names a stack that the symbols do not have".to_owned();
     SourceError::Damaged { name: source.name(), reason, missing: false }
 }

@@ -1,4 +1,4 @@
-//! The engine over sources in memory: single answers, and the law that layout does not matter (promise P8).
+//! Tests the engine on in-memory sources, with single examples and the property that answers do not depend on the layout (promise P8).
 
 mod double;
 mod function_index;
@@ -59,7 +59,7 @@ fn folded(answer: &PartialAnswer) -> Vec<String> {
     tree.stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
 }
 
-/// What of a pprof tells its samples.
+/// The fields of a pprof profile that describe its samples.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Profile {
     #[prost(message, repeated, tag = "2")]
@@ -115,7 +115,7 @@ impl Profile {
     }
 }
 
-/// Samples of a pprof as stacks, leaf first, inlined functions innermost first, with lines; sorted.
+/// Renders the samples of a pprof profile as sorted stacks with line numbers. The leaf and the innermost inlined function come first.
 fn pprof_meaning(bytes: &[u8]) -> Vec<String> {
     let profile = <Profile as prost::Message>::decode(bytes).unwrap();
     let sample = |sample: &Sample| {
@@ -237,7 +237,7 @@ fn summaries_and_series_give_the_same_label_sets() {
         strings(ask(&fleet(), &PartialQuery::Series { selection: untyped(selector, 0, 1000), label_names }))
     };
     for names in [vec!["service_name", "__profile_type__"], vec!["__name__"], vec!["service_name"]] {
-        // The second selector is as wide, but opens the series.
+        // The second selector matches the same series, but forces them to be read.
         assert_eq!(sets("{}", &names), sets("{service_name=~\".+\"}", &names), "{names:?}");
     }
     assert_eq!(sets("{}", &["zone", "nope"]), ["{zone=\"z\"}"], "empty sets are left out");
@@ -291,7 +291,7 @@ fn a_profile_of_a_state_counts_once_however_many_series_it_has() {
     check(&two, &["thread"], &["x: 100=7/2", "y: 100=5/1"]);
     let stored_twice = [part(1, "a", "x", 3), part(1, "a", "y", 5), part(1, "a", "x", 3), part(1, "a", "y", 5)];
     check(&stored_twice, &[], &[": 100=16/2"]);
-    // Two services can be on two ingesters, so they count apart on one as well.
+    // Two services can be on different ingesters, so they must also count separately within one source.
     check(&[part(1, "a", "x", 3), part(1, "b", "x", 5)], &[], &[": 100=8/2"]);
 }
 
@@ -479,7 +479,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
     (selector, any_filter(), range, 0_u8..13, 1_i64..400, any::<bool>(), function_series::any_functions()).prop_map(
         |(selector, filter, (start, length), kind, step_ms, flag, functions)| {
             let typed = selection(selector, start, start + length);
-            // Label answers are as fine as a series' time span, which the layout changes: ask them for all time.
+            // Label answers depend on the time spans of series, which the layout changes. So query the whole time range.
             let all = untyped(selector, 0, 10_000);
             match kind {
                 0 => PartialQuery::LabelNames(all),
@@ -512,7 +512,8 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     group_by: if flag { vec!["pod".to_owned()] } else { Vec::new() },
                     step_ms,
                 }),
-                // Functions are as fine as partitions: with a selector of series the layout may change which are found.
+                // Functions are found per partition. With a selector on series, the result could depend on the layout, so select by
+                // service.
                 11 => PartialQuery::Functions(FunctionIndexQuery {
                     selection: untyped("{service_name=~\"s[01]\"}", 0, 10_000),
                     functions: FunctionRegex::containing(if flag { "" } else { "B" }).unwrap(),
@@ -530,12 +531,12 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
     )
 }
 
-/// An answer as text that is equal for equal answers.
+/// Renders an answer as canonical text, for comparisons.
 fn meaning(answer: &PartialAnswer) -> String {
     match &answer.result {
         PartialResult::Tree(_) => folded(answer).join("\n"),
         PartialResult::Pprof(bytes) => pprof_meaning(bytes).join("\n"),
-        // Types and times are those of the partitions that a function lies in.
+        // Leave out types and times, which depend on the partitions that contain a function.
         PartialResult::Functions(index) => {
             let places = index.functions().iter().map(|(name, places)| (name, places.keys().collect::<Vec<_>>()));
             format!("{:?} {}", places.collect::<Vec<_>>(), index.more)

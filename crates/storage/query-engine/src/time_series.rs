@@ -1,7 +1,7 @@
-//! Totals over time: profiles to buckets, grouped by label values; exemplars on request.
+//! Totals over time: sums profiles into buckets, grouped by label values, with exemplars on request.
 //!
-//! A bucket is named by its right edge `t` and holds `(t - step, t]`, the first one `[start - step, start]` (docs/compatibility/query.md#time-series).
-//! Times are compared in whole milliseconds.
+//! A bucket is identified by its right edge `t` and covers `(t - step, t]`. The first one covers `[start - step, start]`
+//! (docs/compatibility/query.md#time-series). Times are compared in whole milliseconds.
 
 mod points;
 
@@ -21,11 +21,11 @@ use crate::grid::Grid;
 use crate::labels::annotation;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
-use crate::stack_sums::foreign_stack;
+use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 
-/// The points of every group, sorted by group.
+/// Returns the points of every group, sorted by group.
 pub(crate) async fn time_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -35,7 +35,7 @@ pub(crate) async fn time_series(
     let filter = SeriesFilter::for_values(query);
     let mut buckets = Buckets::new(series_query);
     for partition in select(source, &filter).await? {
-        buckets.enter(&partition);
+        buckets.start_partition(&partition);
         if series_query.filter.call_site.is_empty() {
             sum_profiles(source, &partition, &filter, &mut buckets, stats).await?;
         } else {
@@ -45,7 +45,7 @@ pub(crate) async fn time_series(
     Ok(buckets.finish())
 }
 
-/// Adds profile totals: samples are not touched.
+/// Adds the totals of profiles, without reading samples.
 async fn sum_profiles(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -65,7 +65,7 @@ async fn sum_profiles(
     Ok(())
 }
 
-/// Adds the samples below the call site; profiles without any do not count.
+/// Adds the samples below the call site. A profile with no such samples does not count.
 async fn sum_samples(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -89,7 +89,7 @@ async fn sum_samples(
                 let mut sum = None;
                 rows.each_sample(&batch, profile, |stack, value| {
                     in_range &= stack < stacks;
-                    if stack < stacks && site.takes(symbols.function_node(stack)) {
+                    if stack < stacks && site.accepts(symbols.function_node(stack)) {
                         sum = Some(sum.unwrap_or(0_i64).wrapping_add(value));
                     }
                 });
@@ -102,29 +102,30 @@ async fn sum_samples(
         buckets.check()?;
         pause().await;
     }
-    if in_range { Ok(()) } else { Err(foreign_stack(source)) }
+    if in_range { Ok(()) } else { Err(unknown_stack_error(source)) }
 }
 
-/// All groups so far, and the series of the partition at hand.
+/// All groups so far, and the series of the current partition.
 struct Buckets<'a> {
     query: &'a TimeSeriesQuery,
     grid: Grid,
     groups: HashMap<Vec<Option<String>>, usize>,
     points: Vec<Points>,
-    /// Of the partition at hand.
+    /// The series of the current partition.
     entries: std::sync::Arc<[SeriesEntry]>,
-    /// Group of each of its series.
+    /// The group of each selected series.
     group_of: HashMap<u32, usize, RandomState>,
-    /// What was noted at the push of those of its series that are not simply kept.
+    /// The sampling annotation of each selected series that has one.
     annotation_of: HashMap<u32, Label>,
-    /// Whether the profile type of the query is a state; `None` if the query names no type.
+    /// Whether the query's profile type is a state, such as memory in use. `None` if the query has no profile type.
     all_states: Option<bool>,
-    /// Series of the partition that hold states. Sample labels split a profile into series, and the average of a state is that of whole profiles.
+    /// The partition's series that hold states. Sample labels split a profile into several series, but a state must be averaged over whole
+    /// profiles.
     states: HashSet<u32, RandomState>,
-    /// For each group, the series in which a profile of states is counted. A retry that was stored twice is in that series twice, so it counts as
-    /// often as it is summed. A service's part of a profile is always in one partition.
+    /// For each group and profile of states, the one series in which the profile is counted. A retry that was stored twice occurs twice in
+    /// that series, so it is counted as often as it is summed. A service's part of a profile is always in one partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
-    /// Number of the labels kept for exemplars of each of its series.
+    /// Whether the query requests exemplars.
     exemplars: bool,
 }
 
@@ -146,7 +147,7 @@ impl<'a> Buckets<'a> {
     }
 
     /// Assigns the partition's series to groups.
-    fn enter(&mut self, partition: &SelectedPartition) {
+    fn start_partition(&mut self, partition: &SelectedPartition) {
         self.entries = partition.entries.clone();
         self.group_of.clear();
         self.annotation_of.clear();
@@ -183,7 +184,7 @@ impl<'a> Buckets<'a> {
             points.annotate(bucket, annotation);
         }
         if self.exemplars {
-            points.nominate(bucket, profile, value, &self.entries[series as usize].labels);
+            points.add_exemplar_candidate(bucket, profile, value, &self.entries[series as usize].labels);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Flame graphs: stack sums folded into function nodes, propagated once, names last.
+//! Flame graphs: folds stack sums into function nodes, propagates them once, and resolves names last.
 
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::tree::Tree;
@@ -12,7 +12,7 @@ use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::Charge;
 
-/// The exact tree of function names over all matching samples above 0.
+/// Returns the exact tree of function names over all matching samples with a positive value.
 pub(crate) async fn tree(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -37,10 +37,10 @@ pub(crate) async fn tree(
     Ok(tree)
 }
 
-/// Self values of function nodes, dense.
+/// The self value of each function node.
 struct FunctionNodes {
     selfs: Vec<i64>,
-    /// The node or one below it has a value.
+    /// Whether the node or one of its descendants has a value.
     live: Vec<bool>,
 }
 
@@ -50,13 +50,13 @@ impl FunctionNodes {
         let mut nodes = Self { selfs: vec![0; count], live: vec![false; count] };
         sums.each(|stack, sum| {
             let node = symbols.function_node(stack);
-            // Stacks without any name end in the root: they are in no flame graph.
-            if node != 0 && site.takes(node) {
+            // A stack without any name ends in the root, and flame graphs leave it out.
+            if node != 0 && site.accepts(node) {
                 nodes.selfs[node as usize] = nodes.selfs[node as usize].wrapping_add(sum);
                 nodes.live[node as usize] = true;
             }
         });
-        // Parents have smaller ids, so one pass down reaches every ancestor.
+        // Parents have smaller ids, so one pass in descending order reaches every ancestor.
         for node in (1..count).rev() {
             if nodes.live[node] {
                 nodes.live[symbols.function_node_parent(node as u32) as usize] = true;

@@ -1,4 +1,4 @@
-//! Functions over time are the same with rollups and without, whatever the step and wherever the grid begins.
+//! Functions over time give the same result with and without rollups, for any step and any start of the grid.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
@@ -24,10 +24,10 @@ use rand::rngs::StdRng;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const MINUTE_MS: i64 = 60_000;
-/// A whole number of days after the epoch, so that hours are rollups.
+/// A whole number of days after the epoch, so that the data is aligned with hourly rollups.
 const START_MS: i64 = 1_699_920_000_000;
 const SERIES: usize = 3;
-/// Of a series, one each 30 seconds: five hours.
+/// Profiles per series: one every 30 seconds for five hours.
 const PROFILES: i64 = 600;
 
 fn partition(random: &mut StdRng) -> PartitionRows {
@@ -56,7 +56,7 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
                 rows.values.push(random.random_range(1..100));
             }
         }
-        // Some lie on edges of buckets to the nanosecond.
+        // Every tenth profile is exactly on the edge of a bucket.
         let jitter = if profile % 10 == 0 { 0 } else { random.random_range(0..1_000_000_000) };
         rows.profiles.push(ProfileRow {
             time_ns: (START_MS + profile * 30_000) * 1_000_000 + jitter,

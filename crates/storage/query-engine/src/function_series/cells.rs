@@ -1,4 +1,4 @@
-//! The answer as it grows: points by group and function.
+//! Accumulates the answer: points by group and function.
 
 use std::collections::HashMap;
 
@@ -13,25 +13,25 @@ use crate::SourceError;
 use crate::bounds::check_function_points;
 use crate::grid::Grid;
 
-/// Not met in the partition at hand.
+/// Marks a name that has not been seen in the current partition.
 const UNKNOWN: u32 = u32::MAX;
 
-/// See the module.
+/// The points of all partitions so far, by group and function.
 pub(super) struct Cells {
     grid: Grid,
     groups: HashMap<Vec<Option<String>>, u32>,
     functions: HashMap<String, u32>,
-    /// Function of each name id of the partition at hand.
-    of_name: Vec<u32>,
+    /// Maps each name id of the current partition to its number in `functions`.
+    function_of_name: Vec<u32>,
     /// Points by group and function.
     points: HashMap<(u32, u32), Points<(i64, i64)>, foldhash::fast::RandomState>,
-    /// By group.
+    /// The totals of each group.
     totals: Vec<Points<i64>>,
-    /// How many there are; those of equal buckets are counted apart until they are put together.
+    /// Number of points. Points of the same bucket count separately until they are merged.
     count: usize,
 }
 
-/// Values by bucket, in the order in which partitions are read: there may be several of one bucket.
+/// Values by bucket, in the order in which partitions are read. A bucket may occur several times.
 type Points<T> = Vec<(u64, T)>;
 
 impl Cells {
@@ -40,14 +40,14 @@ impl Cells {
             grid,
             groups: HashMap::new(),
             functions: HashMap::new(),
-            of_name: Vec::new(),
+            function_of_name: Vec::new(),
             points: HashMap::default(),
             totals: Vec::new(),
             count: 0,
         }
     }
 
-    /// Number of a group.
+    /// Returns the number of a group, and adds the group if it is new.
     pub(super) fn group(&mut self, values: Vec<Option<String>>) -> u32 {
         let next = self.groups.len() as u32;
         let group = *self.groups.entry(values).or_insert(next);
@@ -57,13 +57,13 @@ impl Cells {
         group
     }
 
-    /// The next partition has other name ids.
-    pub(super) fn enter(&mut self, symbols: &dyn SymbolSource) {
-        self.of_name.clear();
-        self.of_name.resize(symbols.name_count() as usize, UNKNOWN);
+    /// Starts a new partition, which has its own name ids.
+    pub(super) fn start_partition(&mut self, symbols: &dyn SymbolSource) {
+        self.function_of_name.clear();
+        self.function_of_name.resize(symbols.name_count() as usize, UNKNOWN);
     }
 
-    /// Adds the cell that was folded last. `resource_exhausted` at the bound.
+    /// Adds the cell that was folded last. Fails with `resource_exhausted` if there are too many points.
     pub(super) fn add(&mut self, cell: Cell, fold: &Fold<'_>, symbols: &dyn SymbolSource) -> Result<(), SourceError> {
         let Cell { bucket, group } = cell;
         if fold.total() != 0 {
@@ -76,14 +76,14 @@ impl Cells {
             self.count += 1;
         }
         if self.count > 2 * FUNCTION_POINTS_MAX {
-            self.tidy();
+            self.merge_buckets();
             check_function_points(self.count)?;
         }
         Ok(())
     }
 
     fn function(&mut self, name: u32, symbols: &dyn SymbolSource) -> u32 {
-        let known = &mut self.of_name[name as usize];
+        let known = &mut self.function_of_name[name as usize];
         if *known == UNKNOWN {
             let (text, next) = (symbols.name(name), self.functions.len() as u32);
             *known = match self.functions.get(text) {
@@ -94,24 +94,24 @@ impl Cells {
         *known
     }
 
-    /// Puts together what belongs to one bucket.
-    fn tidy(&mut self) {
+    /// Merges points that belong to the same bucket.
+    fn merge_buckets(&mut self) {
         for points in self.points.values_mut() {
-            tidy(points, |left, right| {
+            merge_buckets(points, |left, right| {
                 left.0 = left.0.wrapping_add(right.0);
                 left.1 = left.1.wrapping_add(right.1);
             });
         }
         for points in &mut self.totals {
-            tidy(points, |left, right| *left = left.wrapping_add(*right));
+            merge_buckets(points, |left, right| *left = left.wrapping_add(*right));
         }
         self.count =
             self.points.values().map(Vec::len).sum::<usize>() + self.totals.iter().map(Vec::len).sum::<usize>();
     }
 
-    /// The answer. `resource_exhausted` above the bound.
+    /// Builds the answer. Fails with `resource_exhausted` if there are too many points.
     pub(super) fn finish(mut self) -> Result<FunctionSeries, SourceError> {
-        self.tidy();
+        self.merge_buckets();
         check_function_points(self.count)?;
         let Self { grid, groups, functions, points, totals, .. } = self;
         let (groups, names) = (by_number(groups), by_number(functions));
@@ -144,8 +144,8 @@ impl Cells {
     }
 }
 
-/// In order of bucket, each once, without what sums to 0.
-fn tidy<T: Copy + Default + PartialEq>(points: &mut Points<T>, mut add: impl FnMut(&mut T, &T)) {
+/// Sorts points by bucket, merges those of the same bucket, and drops those that sum to 0.
+fn merge_buckets<T: Copy + Default + PartialEq>(points: &mut Points<T>, mut add: impl FnMut(&mut T, &T)) {
     points.sort_by_key(|(bucket, _)| *bucket);
     points.dedup_by(|(bucket, value), (kept, sum)| {
         let same = bucket == kept;

@@ -1,19 +1,19 @@
-//! Sums of function nodes to sums of functions, one cell at a time.
+//! Converts sums per function node to sums per function, one cell at a time.
 //!
-//! A function's total in a cell is the sum of what hangs below those of its nodes that have no node of the same name above them: so
-//! recursion counts once. Work is proportional to the nodes at and above those that have a sum.
+//! A function's total is the sum over the subtrees of its outermost nodes, which are those without an ancestor of the same name. Recursion
+//! therefore counts once. The work is proportional to the number of nodes with a sum, plus their ancestors.
 
 use flamelake_model::function_series::FunctionMatch;
 use flamelake_symbols::SymbolSource;
 
 use crate::stack_sums::StackSums;
 
-/// Once one node in this many is met, going through all of them is cheaper than sorting those that were.
+/// Once one in this many nodes has been visited, scanning all nodes is cheaper than sorting the visited ones.
 const SCAN_SHARE: usize = 16;
-/// No slot.
+/// Marks a missing slot or node.
 const NONE: u32 = u32::MAX;
 
-/// What one function has in the cell at hand.
+/// The sums of one function in the current cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FunctionSum {
     /// Name id.
@@ -22,23 +22,23 @@ pub(super) struct FunctionSum {
     pub(super) total: i64,
 }
 
-/// The functions of one partition, and the cell that was folded last.
+/// Folds the cells of one partition, and holds the result of the last one.
 pub(super) struct Fold<'a> {
     symbols: &'a dyn SymbolSource,
     functions: &'a FunctionMatch,
-    /// Of each name id; looked at when it is first met.
+    /// For each name id, whether the query wants the function. It is evaluated on first use.
     wanted: Vec<Option<bool>>,
-    /// Of each node: no node of the same name is above it.
+    /// For each node, true if no ancestor has the same name.
     outermost: Vec<bool>,
-    /// Of each node, 0 between cells.
+    /// The sum of each node. All are 0 between cells.
     sums: Vec<i64>,
-    /// Of each node, false between cells.
-    met: Vec<bool>,
-    /// The nodes that were met.
+    /// For each node, whether it has been visited. All are false between cells.
+    visited: Vec<bool>,
+    /// The visited nodes.
     nodes: Vec<u32>,
-    /// Of each name id: its place in `found`, [`NONE`] between cells.
+    /// For each name id, its index in `found`. All are [`NONE`] before a cell is folded.
     slots: Vec<u32>,
-    /// Of the last cell.
+    /// The result of the last cell.
     found: Vec<FunctionSum>,
     total: i64,
 }
@@ -52,7 +52,7 @@ impl<'a> Fold<'a> {
             wanted: vec![None; names],
             outermost: outermost(symbols),
             sums: vec![0; nodes],
-            met: vec![false; nodes],
+            visited: vec![false; nodes],
             nodes: Vec::new(),
             slots: vec![NONE; names],
             found: Vec::new(),
@@ -60,33 +60,33 @@ impl<'a> Fold<'a> {
         }
     }
 
-    /// The wanted functions of the last cell.
+    /// Returns the sums of the wanted functions in the last cell.
     pub(super) fn found(&self) -> &[FunctionSum] {
         &self.found
     }
 
-    /// Sum of the last cell over all functions.
+    /// Returns the last cell's sum over all functions.
     pub(super) fn total(&self) -> i64 {
         self.total
     }
 
-    /// Folds a cell, whose own sums are by function node; tells how many nodes it took.
+    /// Folds a cell, given its self values by function node. Returns the number of visited nodes.
     pub(super) fn run(&mut self, own: &StackSums) -> usize {
         self.clear();
         own.each(|node, sum| {
             self.total = self.total.wrapping_add(sum);
             self.sums[node as usize] = sum;
-            self.meet(node);
+            self.visit(node);
             if let Some(found) = self.function(node) {
                 found.self_value = sum.wrapping_add(found.self_value);
             }
         });
-        self.sort_down();
+        self.sort_descending();
         let nodes = std::mem::take(&mut self.nodes);
-        // Parents have smaller ids, so each node's sum is whole when it is reached.
+        // Parents have smaller ids, so each node's sum is complete when it is reached.
         for &node in &nodes {
             let sum = std::mem::take(&mut self.sums[node as usize]);
-            self.met[node as usize] = false;
+            self.visited[node as usize] = false;
             let parent = self.symbols.function_node_parent(node);
             if parent != 0 {
                 let above = &mut self.sums[parent as usize];
@@ -110,27 +110,27 @@ impl<'a> Fold<'a> {
         self.total = 0;
     }
 
-    /// Notes a node and those above it.
-    fn meet(&mut self, node: u32) {
+    /// Marks a node and its ancestors as visited.
+    fn visit(&mut self, node: u32) {
         let mut at = node;
-        while at != 0 && !std::mem::replace(&mut self.met[at as usize], true) {
+        while at != 0 && !std::mem::replace(&mut self.visited[at as usize], true) {
             self.nodes.push(at);
             at = self.symbols.function_node_parent(at);
         }
     }
 
-    /// Puts the nodes that were met in order, the largest id first.
-    fn sort_down(&mut self) {
-        if self.nodes.len() < self.met.len() / SCAN_SHARE {
+    /// Sorts the visited nodes by descending id.
+    fn sort_descending(&mut self) {
+        if self.nodes.len() < self.visited.len() / SCAN_SHARE {
             self.nodes.sort_unstable_by_key(|node| std::cmp::Reverse(*node));
             return;
         }
         self.nodes.clear();
-        let met = &self.met;
-        self.nodes.extend((0..met.len() as u32).rev().filter(|node| met[*node as usize]));
+        let visited = &self.visited;
+        self.nodes.extend((0..visited.len() as u32).rev().filter(|node| visited[*node as usize]));
     }
 
-    /// The sums of a node's function, if it is wanted.
+    /// Returns the sums of a node's function, or `None` if the query does not want it.
     fn function(&mut self, node: u32) -> Option<&mut FunctionSum> {
         let name = self.symbols.function_node_name(node);
         let wanted = self.wanted[name as usize];
@@ -150,7 +150,7 @@ impl<'a> Fold<'a> {
     }
 }
 
-/// Of each node: no node of the same name is above it. One walk over the tree, whose nodes need not be in preorder.
+/// Returns, for each node, true if no ancestor has the same name. This takes one walk over the tree, whose nodes need not be in preorder.
 fn outermost(symbols: &dyn SymbolSource) -> Vec<bool> {
     let count = symbols.function_node_count();
     let (mut first_child, mut next_sibling) = (vec![NONE; count as usize], vec![NONE; count as usize]);
@@ -158,7 +158,7 @@ fn outermost(symbols: &dyn SymbolSource) -> Vec<bool> {
         let first = &mut first_child[symbols.function_node_parent(node) as usize];
         next_sibling[node as usize] = std::mem::replace(first, node);
     }
-    // How many nodes of the path have each name.
+    // For each name, how many nodes on the current path have it.
     let mut above = vec![0_u32; symbols.name_count() as usize];
     let mut outermost = vec![false; count as usize];
     let mut path: Vec<u32> = Vec::new();

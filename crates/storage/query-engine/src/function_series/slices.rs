@@ -1,7 +1,7 @@
-//! How a partition is read: which buckets of which groups at a time.
+//! Splits the reading of a partition into slices of buckets and groups.
 //!
-//! Profile rows tell how many samples each cell has before any sample is read. Neighbouring cells, in order of time, are read together
-//! until they have [`SLICE_SAMPLES_MAX`] samples; a cell alone holds at most a sum for each function node, however many samples it has.
+//! The profile rows show how many samples each cell has before any sample is read. Consecutive cells, in order of time, are read together
+//! up to [`SLICE_SAMPLES_MAX`] samples. A single cell may have more samples, because it holds at most one sum per function node.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,18 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
 
-/// Samples of a slice of several cells: their sums take 64 MiB at the very most. Tests have more slices than one.
+/// Maximum number of samples in a slice of several cells, so that their sums take at most 64 MiB. It is tiny in tests, so that they use
+/// several slices.
 const SLICE_SAMPLES_MAX: u64 = if cfg!(test) { 8 } else { 512 * 1024 };
 
-/// One bucket of one group.
+/// One time bucket of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cell {
     pub(super) bucket: u64,
     pub(super) group: u32,
 }
 
-/// Cells that are read together: neighbours in order of time.
+/// Cells that are consecutive in time and are read together.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Slice {
     /// Sorted, never empty.
@@ -34,7 +35,7 @@ pub(super) struct Slice {
 }
 
 impl Slice {
-    /// Number of a cell in the slice.
+    /// Returns the index of a cell in the slice.
     pub(super) fn find(&self, cell: Cell) -> Option<usize> {
         self.cells.binary_search(&cell).ok()
     }
@@ -47,7 +48,7 @@ impl Slice {
         }
     }
 
-    /// First and last instant.
+    /// Returns the slice's first and last instant.
     pub(super) fn instants(&self, grid: Grid) -> (TimestampNs, TimestampNs) {
         let edge = |cell: Option<&Cell>| grid.instants(cell.map_or(0, |cell| cell.bucket));
         (edge(self.cells.first()).0, edge(self.cells.last()).1)
@@ -56,9 +57,9 @@ impl Slice {
 
 /// The slices of one partition, in order of time.
 pub(super) struct Slices {
-    /// Samples of each cell.
+    /// The number of samples in each cell.
     cells: std::iter::Peekable<std::collections::btree_map::IntoIter<Cell, u64>>,
-    /// Slices never have more than one bucket.
+    /// If true, a slice never spans several buckets.
     by_bucket: bool,
 }
 
@@ -77,7 +78,7 @@ impl Slices {
         for series in partition.series.chunks(SERIES_PER_CALL) {
             let mut sink = |series: u32, profiles: &[ProfileRow]| {
                 let Some(group) = groups.get(series) else { return };
-                for profile in profiles.iter().filter(|profile| rows.takes_profile(profile)) {
+                for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                     if let Some(bucket) = grid.bucket(profile.time_ns) {
                         let samples = u64::from(profile.samples_end.saturating_sub(profile.samples_start));
                         *cells.entry(Cell { bucket, group }).or_default() += samples;
@@ -117,7 +118,7 @@ impl Iterator for Slices {
 mod tests {
     use super::*;
 
-    /// Slices as `bucket.group` lists.
+    /// Renders each slice as a list of `bucket.group`.
     fn slices(cells: &[(u64, u32, u64)], by_bucket: bool) -> Vec<String> {
         let cells = cells.iter().map(|&(bucket, group, samples)| (Cell { bucket, group }, samples)).collect();
         let cell = |cell: &Cell| format!("{}.{}", cell.bucket, cell.group);

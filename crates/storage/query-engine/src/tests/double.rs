@@ -1,4 +1,4 @@
-//! A source in memory, made of profiles written as text values: what heads and blocks must behave like.
+//! An in-memory source that is built from profiles written as text. It is the reference for how heads and blocks must behave.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, Symbo
 
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
-/// One sample: its stack, root first; each location lists its functions outermost first, joined by `+`.
+/// One sample. Its stack is root first, and each location lists its functions outermost first, joined by `+`.
 #[derive(Clone, Debug)]
 pub(super) struct TestSample {
     pub(super) stack: Vec<String>,
@@ -99,7 +99,7 @@ fn position_or_push<T: PartialEq>(list: &mut Vec<T>, item: T) -> u32 {
     (list.len() - 1) as u32
 }
 
-/// As [`position_or_push`], but never the root.
+/// Like [`position_or_push`], but never matches the root.
 fn position_or_push_node(list: &mut Vec<(u32, u32)>, node: (u32, u32)) -> u32 {
     if let Some(at) = list.iter().skip(1).position(|known| *known == node) {
         return at as u32 + 1;
@@ -165,13 +165,13 @@ struct Partition {
     symbols: Arc<Symbols>,
 }
 
-/// See the module.
+/// A [`ProfileSource`] over test profiles in memory.
 pub(super) struct MemorySource {
     partitions: Vec<Partition>,
 }
 
 impl MemorySource {
-    /// A partition a service.
+    /// Builds one partition per service.
     pub(super) fn new(profiles: &[TestProfile]) -> Self {
         let mut services: BTreeMap<&str, Vec<&TestProfile>> = BTreeMap::new();
         for profile in profiles {

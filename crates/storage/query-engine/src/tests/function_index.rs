@@ -1,4 +1,4 @@
-//! Functions by name: where they run, from partitions and from series.
+//! Tests the search for functions by name, from partition summaries and from series.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ fn found(selection: Selection, text: &str, limit: usize) -> FunctionIndex {
     }
 }
 
-/// A line a function: its services, each with types and times in milliseconds.
+/// Renders one line per function, listing its services with their profile types, files and times in milliseconds.
 fn lines(index: &FunctionIndex) -> Vec<String> {
     let place = |(service, place): (&String, &FunctionPlace)| {
         let types: Vec<&str> = place.profile_types.iter().map(|id| id.split(':').next().unwrap()).collect();

@@ -1,4 +1,4 @@
-//! Functions over time: single answers, and equality with sums taken stack by stack.
+//! Tests functions over time, with single examples and against a brute-force sum over the stacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ fn group_text(group: &[Option<String>]) -> String {
     group.iter().map(|value| value.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(",")
 }
 
-/// A line a function as `group/function time=self/total`, then the totals.
+/// Renders one line per function as `group/function time=self/total`, followed by the totals.
 fn lines(series: &FunctionSeries) -> Vec<String> {
     let function = |series: &PartialFunctionSeries| {
         let points = series.points.iter().map(|at| format!(" {}={}/{}", at.timestamp, at.self_value, at.total));
@@ -105,7 +105,7 @@ fn filters_restrict_functions_and_totals() {
     assert_eq!(id, ["/main 300=0/11", "/other 300=11/11", " 300=11"]);
 }
 
-/// The sums, stack by stack.
+/// Computes the expected sums, stack by stack.
 fn brute_force(profiles: &[TestProfile], query: &FunctionSeriesQuery) -> Vec<String> {
     let (start, last, step) = (query.selection.range.start().0, query.last_point().0, query.step_ms);
     let mut functions: BTreeMap<(String, String), BTreeMap<i64, (i64, i64)>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The points of one group.
+//! The points of one group of a time series query.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -9,7 +9,7 @@ use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
 use crate::grid::Grid;
 use crate::labels::{intersect, public, without};
 
-/// Buckets with data, and who may become their exemplars.
+/// The buckets that have data, and the candidates for their exemplars.
 #[derive(Default)]
 pub(super) struct Points {
     sums: BTreeMap<u64, (i64, u64)>,
@@ -17,7 +17,7 @@ pub(super) struct Points {
     annotations: BTreeMap<u64, BTreeSet<Label>>,
 }
 
-/// One profile in one bucket: summed over its series, with the labels that these have in common.
+/// One profile in one bucket, summed over its series, with the labels that these series have in common.
 struct Candidate {
     time_ns: i64,
     value: i64,
@@ -25,7 +25,7 @@ struct Candidate {
 }
 
 impl Points {
-    /// `is_new`: no other series of this profile has been added.
+    /// Adds a value to a bucket. `is_new` is true unless the profile has already been counted in another series.
     pub(super) fn add(&mut self, bucket: u64, value: i64, is_new: bool) {
         let (sum, profiles) = self.sums.entry(bucket).or_default();
         *sum = sum.wrapping_add(value);
@@ -39,7 +39,7 @@ impl Points {
         }
     }
 
-    pub(super) fn nominate(&mut self, bucket: u64, profile: &ProfileRow, value: i64, labels: &Labels) {
+    pub(super) fn add_exemplar_candidate(&mut self, bucket: u64, profile: &ProfileRow, value: i64, labels: &Labels) {
         self.candidates
             .entry((bucket, profile.id))
             .and_modify(|candidate| {
@@ -50,17 +50,17 @@ impl Points {
             .or_insert_with(|| Candidate { time_ns: profile.time_ns, value, labels: labels.clone() });
     }
 
-    /// Number of points.
+    /// Returns the number of points.
     pub(super) fn len(&self) -> usize {
         self.sums.len()
     }
 
-    /// Number of profiles that may become exemplars.
+    /// Returns the number of exemplar candidates.
     pub(super) fn candidates(&self) -> usize {
         self.candidates.len()
     }
 
-    /// Points in order of time; exemplars lose the labels that the group is named by.
+    /// Returns the points in order of time. The labels of `group_by` are removed from the exemplars.
     pub(super) fn finish(mut self, grid: &Grid, group_by: &[String]) -> Vec<PartialPoint> {
         let mut exemplars: HashMap<u64, Vec<PartialExemplar>> = HashMap::new();
         for ((bucket, profile_id), candidate) in self.candidates {
