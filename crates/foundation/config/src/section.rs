@@ -2,7 +2,7 @@
 
 use crate::{ConfigError, KeySpec, Values};
 
-/// A group of configuration keys. [`section!`](crate::section!) implements it.
+/// A group of configuration keys. The `section!` macro implements it.
 pub trait Section: Sized {
     /// A YAML block in which each field's name is an alias of its key.
     const BLOCK: Option<&'static str> = None;

@@ -9,7 +9,7 @@ use crate::{ByteSize, Environment, Flags, Limits, LimitsSource, Secret, Section,
 crate::section! {
     /// Oven: bakes things.
     pub struct Oven {
-        /// How long. 0 = until somebody looks.
+        /// How long to bake. 0 = no limit.
         "oven.bake-time" => pub bake_time: Duration = Duration::from_secs(5400),
         /// How much fits in.
         "oven.room" | "room" => pub room: ByteSize = ByteSize(64 << 20),
@@ -211,7 +211,7 @@ fn what_is_shown_can_be_given_again() {
 fn keys_document_themselves() {
     let help = crate::help(&Oven::keys(), 80);
     assert!(help.starts_with(
-        "Oven\n  Bakes things.\n  --oven.bake-time duration (default 1h30m)\n        How long. 0 = until somebody looks.\n"
+        "Oven\n  Bakes things.\n  --oven.bake-time duration (default 1h30m)\n        How long to bake. 0 = no limit.\n"
     ), "{help}");
     let page = crate::markdown(&Oven::keys());
     assert!(page.contains("| `oven.room` | size | `64MiB` | How much fits in. Also `room`. |"), "{page}");
