@@ -8,14 +8,13 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use flamelake_api::roles::{Alone, AppendRequest, IngesterApi, IngesterQuery, Member};
+use flamelake_api::roles::{IngesterAdminApi, Member, SingleIngester};
 use flamelake_block::meta::LogRange;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, OwnsAll};
 use flamelake_config::Limits;
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDeps};
@@ -43,15 +42,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 struct NoIngester;
 
 #[async_trait::async_trait]
-impl IngesterApi for NoIngester {
-    async fn append(&self, _: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("no pushes here"))
-    }
-
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("no queries here"))
-    }
-
+impl IngesterAdminApi for NoIngester {
     async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
         Ok(())
     }
@@ -144,7 +135,10 @@ async fn merge(folder: &Path) -> (f64, u64) {
         bucket,
         catalog: Arc::clone(&catalog),
         ownership: Arc::new(OwnsAll),
-        ingesters: Arc::new(Alone(Member { name: "one".to_owned(), api: Arc::new(NoIngester) as _ })),
+        ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(Member {
+            name: "one".to_owned(),
+            api: Arc::new(NoIngester) as _,
+        })),
         limits: Arc::new(Arc::new(Limits::default())),
         clock: SystemClock::shared(),
         registry: Registry::new(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_api::roles::Ingesters;
+use flamelake_api::roles::AdminTargets;
 use flamelake_catalog::{CatalogError, CatalogStore, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
@@ -31,7 +31,7 @@ pub struct CompactorDeps {
     /// Decides which tenants this process works for.
     pub ownership: Arc<dyn Ownership>,
     /// The ingesters, which may hold rows that are not in blocks yet. A delete involves all of them.
-    pub ingesters: Arc<dyn Ingesters>,
+    pub ingesters: Arc<dyn AdminTargets>,
     /// Provides each tenant's retention.
     pub limits: Arc<dyn LimitsSource>,
     /// The source of time.

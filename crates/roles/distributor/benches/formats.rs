@@ -11,12 +11,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
     Content, Distributor, DistributorConfig, DistributorDeps, Distributors, PushBatch, PushSeries, read_body, read_otlp,
 };
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_testkit::profile::{gunzip, gzip};
 use flamelake_testkit::wire::varint;
@@ -34,17 +33,9 @@ const DEPTH: usize = 25;
 struct Nowhere;
 
 #[async_trait]
-impl IngesterApi for Nowhere {
+impl IngesterAppendApi for Nowhere {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         Ok(vec![Ok(()); request.frames.len()])
-    }
-
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("not asked here"))
-    }
-
-    async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
-        Ok(())
     }
 }
 

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
     Content, Distributor, DistributorConfig, DistributorDeps, Distributors, PushBatch, PushSeries, RawProfile,
 };
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_testkit::profile::gunzip;
 use flamelake_testkit::{FakeClock, ProfileBuilder, shared_file};
@@ -19,17 +18,9 @@ use flamelake_testkit::{FakeClock, ProfileBuilder, shared_file};
 struct Nowhere;
 
 #[async_trait]
-impl IngesterApi for Nowhere {
+impl IngesterAppendApi for Nowhere {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         Ok(vec![Ok(()); request.frames.len()])
-    }
-
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("not asked here"))
-    }
-
-    async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
-        Ok(())
     }
 }
 

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flamelake_api::roles::AppendFrame;
 use flamelake_formats::Content;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::Frame;
@@ -28,12 +29,8 @@ use crate::usage::Fate;
 /// A profile ready for the ingester.
 #[derive(Clone, Debug)]
 pub(crate) struct Prepared {
-    /// Encoded; one a service name.
-    pub(crate) frames: Vec<Bytes>,
-    /// The same, if it came alone: those of many profiles would take too much memory at a time.
-    pub(crate) decoded: Vec<Arc<Frame>>,
-    /// Hash of the labels that it came with.
-    pub(crate) spread: u64,
+    /// One frame per service name.
+    pub(crate) frames: Vec<AppendFrame>,
     /// Of all frames.
     pub(crate) samples: u64,
 }
@@ -269,10 +266,14 @@ impl Passage<'_> {
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
             frames.iter_mut().for_each(|frame| version.write_into(frame));
         }
-        let encoded = frames.iter().map(encoded).collect();
-        let decoded = if self.job.is_alone { frames.into_iter().map(Arc::new).collect() } else { Vec::new() };
-        let spread = labels::hash(&self.job.labels);
-        Ok(Prepared { frames: encoded, decoded, spread, samples: samples as u64 })
+        let shard_key = labels::hash(&self.job.labels);
+        let to_append = |frame: Frame| AppendFrame {
+            encoded: encoded(&frame),
+            shard_key,
+            // The decoded frames of many profiles would take too much memory at once.
+            decoded: self.job.is_alone.then(|| Arc::new(frame)),
+        };
+        Ok(Prepared { frames: frames.into_iter().map(to_append).collect(), samples: samples as u64 })
     }
 }
 

@@ -108,17 +108,19 @@ impl Distributor {
     }
 
     /// One append for all frames; a profile without samples is a success that stores nothing.
-    async fn store(&self, tenant: &TenantId, mut prepared: Vec<Result<Option<Prepared>, PushError>>) -> Vec<Outcome> {
-        let decoded = prepared.iter_mut().filter_map(|one| one.as_mut().ok()?.as_mut());
-        let decoded = decoded.flat_map(|one| std::mem::take(&mut one.decoded)).collect();
-        let good = prepared.iter().filter_map(|one| one.as_ref().ok()?.as_ref());
-        let frames = good.flat_map(|one| one.frames.iter().map(|frame| (frame.clone(), one.spread)));
-        let (frames, spread): (Vec<_>, Vec<_>) = frames.unzip();
-        let request = AppendRequest { tenant: tenant.clone(), frames, spread, decoded };
+    async fn store(&self, tenant: &TenantId, prepared: Vec<Result<Option<Prepared>, PushError>>) -> Vec<Outcome> {
+        let mut frames = Vec::new();
+        let mut take_frames = |mut profile: Prepared| {
+            let count = profile.frames.len();
+            frames.append(&mut profile.frames);
+            count
+        };
+        let counts: Vec<_> = prepared.into_iter().map(|one| one.map(|one| one.map_or(0, &mut take_frames))).collect();
+        let request = AppendRequest { tenant: tenant.clone(), frames };
         let mut appended = if request.frames.is_empty() { Vec::new() } else { self.append(request).await }.into_iter();
         let mut next = || appended.next().unwrap_or_else(|| Err(missing_outcome())).map_err(PushError::Storage);
         let mut outcome = |frames: usize| (0..frames).map(|_| next()).fold(Ok(()), Result::and);
-        prepared.into_iter().map(|one| outcome(one?.map_or(0, |prepared| prepared.frames.len()))).collect()
+        counts.into_iter().map(|count| outcome(count?)).collect()
     }
 
     /// One outcome a frame: a failure of the whole call is the outcome of each.

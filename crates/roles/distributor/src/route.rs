@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery, Ingesters, Member};
-use flamelake_model::query::PartialAnswer;
+use flamelake_api::roles::{AppendFrame, AppendRequest, AppendTargets, IngesterAppendApi, Member};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::Frame;
 use flamelake_runtime::clock::SharedClock;
@@ -27,7 +26,7 @@ const INGESTERS_MAX: usize = 3;
 /// What routing needs from others.
 pub struct RouteDeps {
     /// The members of a ring.
-    pub members: Arc<dyn Ingesters>,
+    pub members: Arc<dyn AppendTargets>,
     /// Time.
     pub clock: SharedClock,
     /// Among whom a service's pushes are divided.
@@ -44,7 +43,7 @@ impl std::fmt::Debug for RouteDeps {
 
 /// The write side of a cluster behind the face of one ingester.
 pub struct RoutedIngesters {
-    members: Arc<dyn Ingesters>,
+    members: Arc<dyn AppendTargets>,
     heat: Heat,
     passed_on: IntCounterVec,
 }
@@ -62,7 +61,7 @@ struct Pending {
     /// Its place in the request.
     at: usize,
     frame: Bytes,
-    candidates: Arc<[Member<dyn IngesterApi>]>,
+    candidates: Arc<[Member<dyn IngesterAppendApi>]>,
     /// Which of them is asked first.
     first: usize,
     /// Candidates that surely did not store it.
@@ -71,7 +70,7 @@ struct Pending {
 
 impl Pending {
     /// Whom to ask now: from the first one on, around.
-    fn candidate(&self) -> Option<&Member<dyn IngesterApi>> {
+    fn candidate(&self) -> Option<&Member<dyn IngesterAppendApi>> {
         let in_reach = self.tried < self.candidates.len().min(INGESTERS_MAX);
         in_reach.then(|| &self.candidates[(self.first + self.tried) % self.candidates.len()])
     }
@@ -79,7 +78,7 @@ impl Pending {
 
 /// Who takes a service: its shards first, then their neighbours.
 struct Candidates {
-    members: Arc<[Member<dyn IngesterApi>]>,
+    members: Arc<[Member<dyn IngesterAppendApi>]>,
     shards: usize,
 }
 
@@ -113,11 +112,11 @@ impl RoutedIngesters {
     }
 
     fn pending(&self, request: AppendRequest) -> (Vec<Pending>, Vec<Option<Outcome>>) {
-        let AppendRequest { tenant, frames, spread, .. } = request;
+        let AppendRequest { tenant, frames } = request;
         let mut outcomes = vec![None; frames.len()];
         let mut known: BTreeMap<String, Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
-        for (at, frame) in frames.into_iter().enumerate() {
+        for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
             let service = match Frame::peek_header(&frame) {
                 Ok(header) => header.service_name.to_owned(),
                 Err(error) => {
@@ -130,7 +129,7 @@ impl RoutedIngesters {
                 members: self.members.for_service(&tenant, service, shards + INGESTERS_MAX - 1).into(),
                 shards,
             });
-            let first = candidates.first(spread.get(at).copied().unwrap_or_default());
+            let first = candidates.first(shard_key);
             pending.push(Pending { at, frame, candidates: Arc::clone(&candidates.members), first, tried: 0 });
         }
         (pending, outcomes)
@@ -139,7 +138,7 @@ impl RoutedIngesters {
     /// One call an ingester, all at once. Frames that go to nobody, or were refused by all, come back with their error.
     async fn round(&self, tenant: &TenantId, pending: Vec<Pending>) -> Vec<(Pending, Outcome)> {
         let mut settled = Vec::new();
-        let mut groups: BTreeMap<String, (Arc<dyn IngesterApi>, Vec<Pending>)> = BTreeMap::new();
+        let mut groups: BTreeMap<String, (Arc<dyn IngesterAppendApi>, Vec<Pending>)> = BTreeMap::new();
         for one in pending {
             match one.candidate() {
                 Some(member) => {
@@ -163,7 +162,7 @@ impl RoutedIngesters {
 }
 
 /// Asks once more after an unclear outcome. One outcome a frame.
-async fn append_surely(api: &dyn IngesterApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
+async fn append_surely(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
     let first = append(api, tenant, frames.clone()).await;
     if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_clear)) {
         return first;
@@ -179,7 +178,7 @@ async fn append_surely(api: &dyn IngesterApi, tenant: &TenantId, frames: Vec<Byt
     outcomes
 }
 
-async fn append(api: &dyn IngesterApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
+async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
     let count = frames.len();
     match api.append(AppendRequest::new(tenant.clone(), frames)).await {
         Ok(outcomes) if outcomes.len() == count => outcomes,
@@ -210,7 +209,7 @@ pub(crate) fn told(outcome: Outcome) -> Outcome {
 }
 
 #[async_trait]
-impl IngesterApi for RoutedIngesters {
+impl IngesterAppendApi for RoutedIngesters {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
         self.members.until_writable().await;
         let tenant = request.tenant.clone();
@@ -233,16 +232,6 @@ impl IngesterApi for RoutedIngesters {
             }
         }
         Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(|| Err(nobody()))).collect())
-    }
-
-    async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("the write side does not read"))
-    }
-
-    async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
-        let members = self.members.all().members;
-        let flushed = join_all(members.iter().map(|member| member.api.flush(tenant.clone()))).await;
-        flushed.into_iter().collect()
     }
 }
 

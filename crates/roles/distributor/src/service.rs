@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::IngesterApi;
+use flamelake_api::roles::IngesterAppendApi;
 use flamelake_config::LimitsSource;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_runtime::clock::SharedClock;
@@ -26,7 +26,7 @@ pub struct DistributorDeps {
     /// Limits of each tenant.
     pub limits: Arc<dyn LimitsSource>,
     /// Who makes frames durable.
-    pub ingester: Arc<dyn IngesterApi>,
+    pub ingester: Arc<dyn IngesterAppendApi>,
     /// Among whom a tenant's rate is divided.
     pub distributors: Distributors,
     /// Where metrics are registered.
@@ -44,7 +44,7 @@ pub struct Distributor {
     pub(crate) config: DistributorConfig,
     pub(crate) clock: SharedClock,
     pub(crate) limits: Arc<dyn LimitsSource>,
-    pub(crate) ingester: Arc<dyn IngesterApi>,
+    pub(crate) ingester: Arc<dyn IngesterAppendApi>,
     pub(crate) metrics: Metrics,
     pub(crate) workers: Workers,
     pub(crate) inflight: InflightBytes,

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_api::roles::AppendRequest;
+use flamelake_api::roles::{AppendFrame, AppendRequest};
 use flamelake_journal::{JournalEntry, JournalError};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::Frame;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
+use crate::decoded_frames::DecodedFrames;
 use crate::dedup::{Begin, DedupKey, Ticket, outcome_of};
 use crate::error::IngesterError;
 use crate::head::memory::Reservation;
@@ -34,6 +35,7 @@ struct Settled {
 struct Batch {
     tenant: TenantId,
     frames: Vec<Bytes>,
+    decoded: DecodedFrames,
     tickets: Vec<Ticket>,
     _room: Reservation,
 }
@@ -43,8 +45,8 @@ struct Batch {
 /// If a peer took this process for dead and sealed its log, the request is written to the next log. By then it is known what the sealed one holds of
 /// it, so nothing counts twice.
 pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
-    let AppendRequest { tenant, frames, .. } = &request;
-    let again = AppendRequest::new(tenant.clone(), frames.clone());
+    let AppendRequest { tenant, frames } = &request;
+    let again = AppendRequest::new(tenant.clone(), frames.iter().map(|frame| frame.encoded.clone()).collect());
     let Settled { outcomes, sealed } = append_once(shared, request).await?;
     let Some(log) = sealed else { return Ok(outcomes) };
     let is_open = tokio::select! {
@@ -62,17 +64,22 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<Set
     }
     shared.bucket.check_room().map_err(|error| StatusError::from_coded(&error))?;
     shared.open_tenant(&request.tenant).await.map_err(to_status)?;
-    let bytes: u64 = request.frames.iter().map(|frame| frame.len() as u64).sum();
+    let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
     let room = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();
         shared.flush_wanted.notify_one();
         to_status(error)
     })?;
-    let mut batch = Batch { tenant: request.tenant.clone(), frames: Vec::new(), tickets: Vec::new(), _room: room };
+    let mut batch = Batch {
+        tenant: request.tenant.clone(),
+        frames: Vec::new(),
+        decoded: Vec::new(),
+        tickets: Vec::new(),
+        _room: room,
+    };
     let mut outcomes = Vec::with_capacity(request.frames.len());
-    let mut decoded = request.decoded.into_iter();
     for frame in request.frames {
-        outcomes.push(begin(shared, &mut batch, frame, decoded.next()));
+        outcomes.push(begin(shared, &mut batch, frame));
     }
     let span = tracing::trace_span!(target: "flamelake::span", "append", frames = batch.frames.len(), bytes);
     let tenant = batch.tenant.clone();
@@ -104,8 +111,8 @@ enum Started {
     Retry(tokio::sync::watch::Receiver<Option<Outcome>>),
 }
 
-fn begin(shared: &Shared, batch: &mut Batch, frame: Bytes, decoded: Option<Arc<Frame>>) -> Started {
-    let header = match Frame::peek_header(&frame) {
+fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> Started {
+    let header = match Frame::peek_header(&frame.encoded) {
         Ok(header) => header,
         Err(source) => {
             let error = IngesterError::Frame { tenant: batch.tenant.clone(), source };
@@ -114,10 +121,10 @@ fn begin(shared: &Shared, batch: &mut Batch, frame: Bytes, decoded: Option<Arc<F
     };
     match shared.dedup.begin(DedupKey::new(&batch.tenant, header.service_name, header.id)) {
         Begin::First(ticket) => {
-            if let Some(decoded) = decoded {
-                shared.apply.handed.put(&frame, decoded);
-            }
-            batch.frames.push(frame);
+            batch
+                .decoded
+                .push(frame.decoded.and_then(|decoded| shared.decoded_budget.keep(decoded, frame.encoded.len())));
+            batch.frames.push(frame.encoded);
             batch.tickets.push(ticket);
             Started::First
         }
@@ -139,14 +146,13 @@ async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) 
     }
     let shared = Arc::clone(shared);
     let work = async move {
-        let frames = batch.frames.clone();
         let entry = JournalEntry { tenant: batch.tenant, frames: batch.frames };
         let result = match shared.journal() {
-            Ok(journal) => journal.append(entry).await.map(drop).map_err(IngesterError::from),
+            Ok(journal) => {
+                journal.append_with(entry, Some(Box::new(batch.decoded))).await.map(drop).map_err(IngesterError::from)
+            }
             Err(error) => Err(error),
         };
-        // Those of a segment that was not applied.
-        frames.iter().for_each(|frame| drop(shared.apply.handed.take(frame)));
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),
             _ => None,

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flamelake_journal::{Apply, JournalEntry};
+use flamelake_journal::{Apply, Attachment, JournalEntry};
 use flamelake_model::TenantId;
 use flamelake_pprof::frame::Frame;
 use flamelake_runtime::clock::SharedClock;
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::error;
 
-use crate::handed::Handed;
+use crate::decoded_frames::DecodedFrames;
 use crate::head::Head;
 use crate::head::generation::Scratch;
 use crate::metrics::Metrics;
@@ -27,7 +27,6 @@ pub(crate) struct ApplyToHead {
     flush_bytes: u64,
     flush_wanted: Arc<Notify>,
     scratch: Mutex<Scratch>,
-    pub(crate) handed: Handed,
     epochs: Mutex<Vec<AppliedEpoch>>,
 }
 
@@ -44,15 +43,18 @@ impl Apply for ApplyToHead {
         self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0 });
     }
 
-    fn apply(&self, seq: u64, entries: Vec<JournalEntry>) {
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>) {
         let Some(log) = self.epochs.lock().last().map(|epoch| epoch.log.clone()) else {
             error!(seq, "a segment came before its epoch");
             return;
         };
         let mut by_tenant: Vec<(TenantId, Vec<Arc<Frame>>)> = Vec::new();
-        for entry in entries {
-            let frames = entry.frames.iter().filter_map(|bytes| {
-                self.handed.take(bytes).or_else(|| self.decode(&entry.tenant, bytes).map(Arc::new))
+        for (entry, attachment) in entries {
+            let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
+            let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
+            let frames = entry.frames.iter().filter_map(|bytes| match decoded.next().flatten() {
+                Some(kept) => Some(kept.frame),
+                None => self.decode(&entry.tenant, bytes).map(Arc::new),
             });
             match by_tenant.iter_mut().find(|(tenant, _)| *tenant == entry.tenant) {
                 Some((_, known)) => known.extend(frames),
@@ -76,16 +78,7 @@ impl ApplyToHead {
         flush_bytes: u64,
         flush_wanted: Arc<Notify>,
     ) -> Self {
-        Self {
-            head,
-            clock,
-            metrics,
-            flush_bytes,
-            flush_wanted,
-            scratch: Mutex::default(),
-            handed: Handed::default(),
-            epochs: Mutex::default(),
-        }
+        Self { head, clock, metrics, flush_bytes, flush_wanted, scratch: Mutex::default(), epochs: Mutex::default() }
     }
 
     /// The logs that this process opened and has not forgotten, oldest first; the last one is open.

@@ -12,7 +12,7 @@ mod open_log;
 mod keep_log;
 mod append;
 mod apply;
-mod handed;
+mod decoded_frames;
 mod dedup;
 mod head;
 mod flush;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
 use flamelake_journal::{JournalConfig, LogId, OldEpoch};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
@@ -153,11 +153,14 @@ impl Ingester {
 }
 
 #[async_trait]
-impl IngesterApi for Ingester {
+impl IngesterAppendApi for Ingester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         append::append(&self.shared, request).await
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for Ingester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         query::query(&self.shared, request).await
     }
@@ -169,7 +172,10 @@ impl IngesterApi for Ingester {
         }
         self.side_heads.query(&self.shared, &self.deps.logs, missing, request, || self.apart()).await
     }
+}
 
+#[async_trait]
+impl IngesterAdminApi for Ingester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         let mut heads = self.shared.head.tenants();
         heads.retain(|head| tenant.as_ref().is_none_or(|wanted| *wanted == head.tenant));

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::apply::ApplyToHead;
 use crate::config::IngesterConfig;
+use crate::decoded_frames::DecodedBudget;
 use crate::dedup::DedupWindow;
 use crate::deps::IngesterDeps;
 use crate::error::IngesterError;
@@ -60,6 +61,7 @@ pub(crate) struct Shared {
     /// Logs with damage that this process met: what they held is missing in every answer.
     damaged_logs: Mutex<BTreeSet<String>>,
     pub(crate) apply: Arc<ApplyToHead>,
+    pub(crate) decoded_budget: DecodedBudget,
     pub(crate) log_bytes_max: u64,
 }
 
@@ -103,6 +105,7 @@ impl Shared {
             damaged_logs: Mutex::default(),
             log_bytes_max,
             apply,
+            decoded_budget: DecodedBudget::default(),
         }
     }
 

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing, RemoteIngester, ingester_service};
@@ -126,18 +128,32 @@ impl Drop for Guard {
 }
 
 #[async_trait]
-impl IngesterApi for Slow {
+impl IngesterAppendApi for Slow {
     async fn append(&self, _: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         Ok(Vec::new())
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for Slow {
     async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         let _guard = Guard(Arc::clone(&self.given_up));
         std::future::pending().await
     }
 
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
+    }
+}
+
+#[async_trait]
+impl IngesterAdminApi for Slow {
     async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
+        Ok(())
+    }
+
+    async fn purge_log(&self) -> Result<(), StatusError> {
         Ok(())
     }
 }

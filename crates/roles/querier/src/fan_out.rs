@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterSet, Ingesters, StoreGatewayApi};
+use flamelake_api::roles::{IngesterSet, QueryTargets, StoreGatewayApi};
 use flamelake_catalog::{CatalogState, LogRange};
 use flamelake_model::merge::Bounds;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
@@ -51,7 +51,7 @@ impl ReplanCause {
 #[derive(Clone)]
 pub(crate) struct FanOut {
     pub(crate) catalog: Arc<dyn Catalog>,
-    pub(crate) ingesters: Arc<dyn Ingesters>,
+    pub(crate) ingesters: Arc<dyn QueryTargets>,
     pub(crate) gateways: Arc<dyn StoreGatewayApi>,
     /// `querier.partial-results`.
     pub(crate) partial: bool,

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterApi, IngesterQuery, Member, StoreGatewayApi, StoreGatewayQuery, StoreGateways};
+use flamelake_api::roles::{
+    IngesterQuery, IngesterQueryApi, Member, StoreGatewayApi, StoreGatewayQuery, StoreGateways,
+};
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 use futures::future::join_all;
@@ -18,7 +20,7 @@ const GATEWAYS_MAX: usize = 3;
 /// The ingesters of a moment. Any of them may hold rows of any series, so a question must hear from all.
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
-    pub(crate) members: Vec<Member<dyn IngesterApi>>,
+    pub(crate) members: Vec<Member<dyn IngesterQueryApi>>,
     /// Who cannot be reached is named in the answer instead of failing it.
     pub(crate) partial: bool,
     /// For members that do not answer; `None`: the question fails at once, naming them.

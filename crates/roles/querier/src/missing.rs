@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterApi, IngesterQuery, Ingesters, Member};
+use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member, QueryTargets};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_runtime::Backoff;
@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// How long a query waits for a member, and how it learns that this is in vain.
 #[derive(Clone)]
 pub(crate) struct Patience {
-    pub(crate) ring: Arc<dyn Ingesters>,
+    pub(crate) ring: Arc<dyn QueryTargets>,
     /// Of the ring that the query was planned with.
     pub(crate) epoch: u64,
     pub(crate) clock: SharedClock,
@@ -48,7 +48,7 @@ impl Patience {
     /// The member's answer. `unavailable` if it does not come in time, and as soon as the ring goes on without the member.
     pub(crate) async fn ask(
         &self,
-        member: &Member<dyn IngesterApi>,
+        member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         tokio::select! {
@@ -64,7 +64,7 @@ impl Patience {
 
     async fn persist(
         &self,
-        member: &Member<dyn IngesterApi>,
+        member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
@@ -87,7 +87,7 @@ impl Patience {
     /// The member's own answer, or that of a stand-in once the member cannot be reached or keeps silent.
     async fn ask_either(
         &self,
-        member: &Member<dyn IngesterApi>,
+        member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         let is_unavailable = |answer: &Result<_, StatusError>| {
@@ -133,7 +133,7 @@ impl Patience {
     /// What the first that can answers in the member's place; `None` if nobody can.
     async fn ask_stand_ins(
         &self,
-        member: &Member<dyn IngesterApi>,
+        member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
@@ -168,7 +168,7 @@ fn cannot_stand_in(code: ErrorCode) -> bool {
 
 /// Once more if the member could not be reached: a connection may have been an old one.
 pub(crate) async fn ask_twice(
-    member: &Member<dyn IngesterApi>,
+    member: &Member<dyn IngesterQueryApi>,
     request: &IngesterQuery,
 ) -> Result<PartialAnswer, StatusError> {
     match member.api.query(request.clone()).await {

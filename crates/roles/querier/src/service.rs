@@ -15,7 +15,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{Ingesters, StoreGatewayApi};
+use flamelake_api::roles::{QueryTargets, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
 pub(crate) use flamelake_model::Answer;
@@ -41,7 +41,7 @@ use crate::plan::Catalog;
 #[derive(Clone)]
 pub struct QuerierDeps {
     /// The recent side.
-    pub ingesters: Arc<dyn Ingesters>,
+    pub ingesters: Arc<dyn QueryTargets>,
     /// The committed side.
     pub gateways: Arc<dyn StoreGatewayApi>,
     /// Which blocks are live.
@@ -97,7 +97,7 @@ impl Querier {
 
     pub(crate) fn with_catalog(
         config: QuerierConfig,
-        ingesters: Arc<dyn Ingesters>,
+        ingesters: Arc<dyn QueryTargets>,
         gateways: Arc<dyn StoreGatewayApi>,
         catalog: Arc<dyn Catalog>,
         limits: Arc<dyn LimitsSource>,

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_ring::RingHandle;
@@ -58,7 +60,7 @@ pub(crate) struct GatedAlone {
 }
 
 #[async_trait]
-impl IngesterApi for GatedAlone {
+impl IngesterAppendApi for GatedAlone {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         match self.gate.read_only_since_ms() {
             Some(_) => {
@@ -67,11 +69,21 @@ impl IngesterApi for GatedAlone {
             None => self.inner.append(request).await,
         }
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for GatedAlone {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.inner.query(request).await
     }
 
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        self.inner.query_for(missing, request).await
+    }
+}
+
+#[async_trait]
+impl IngesterAdminApi for GatedAlone {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.inner.flush(tenant).await
     }
@@ -89,13 +101,16 @@ pub(crate) struct Gated {
 }
 
 #[async_trait]
-impl IngesterApi for Gated {
+impl IngesterAppendApi for Gated {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         // Refused means surely not stored: another ingester may take it.
         self.gate.check()?;
         self.inner.append(request).await
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for Gated {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.inner.query(request).await?;
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.epoch());
@@ -107,7 +122,10 @@ impl IngesterApi for Gated {
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.epoch());
         Ok(answer)
     }
+}
 
+#[async_trait]
+impl IngesterAdminApi for Gated {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.inner.flush(tenant).await
     }
@@ -131,16 +149,30 @@ mod tests {
     struct Stores;
 
     #[async_trait]
-    impl IngesterApi for Stores {
+    impl IngesterAppendApi for Stores {
         async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
             Ok(vec![Ok(()); request.frames.len()])
         }
+    }
 
+    #[async_trait]
+    impl IngesterQueryApi for Stores {
         async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
             Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
         }
 
+        async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+            IngesterQueryApi::query(self, request).await
+        }
+    }
+
+    #[async_trait]
+    impl IngesterAdminApi for Stores {
         async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
+            Ok(())
+        }
+
+        async fn purge_log(&self) -> Result<(), StatusError> {
             Ok(())
         }
     }

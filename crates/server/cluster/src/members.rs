@@ -5,7 +5,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterApi, IngesterSet, Ingesters, Member, StoreGatewayApi, StoreGateways};
+use flamelake_api::roles::{
+    AdminTargets, AppendTargets, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQueryApi, IngesterSet,
+    Member, QueryTargets, StoreGatewayApi, StoreGateways,
+};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_ring::{self as ring, MemberId, RingHandle, RingKey, Role, Seen};
 use flamelake_runtime::clock::SharedClock;
@@ -125,12 +128,13 @@ impl RingMembers {
         }
     }
 
-    fn ingester(&self, name: &str, address: &str) -> Member<dyn IngesterApi> {
+    /// `narrow` casts the ingester to the part of its API that the caller needs.
+    fn ingester<T: ?Sized>(&self, name: &str, address: &str, narrow: fn(Arc<dyn IngesterApi>) -> Arc<T>) -> Member<T> {
         let api = match self.ingester.get() {
             Some(own) if name == self.own.as_str() => Arc::clone(own),
             _ => self.remote.ingester(name, address),
         };
-        Member { name: name.to_owned(), api }
+        Member { name: name.to_owned(), api: narrow(api) }
     }
 
     fn gateway(&self, member: &ring::Member) -> Member<dyn StoreGatewayApi> {
@@ -143,20 +147,30 @@ impl RingMembers {
 }
 
 #[async_trait]
-impl Ingesters for RingMembers {
-    fn all(&self) -> IngesterSet {
-        let RingView { epoch, ingesters } = self.view();
-        let members = ingesters.iter().map(|known| self.ingester(&known.name, &known.address)).collect();
-        IngesterSet { epoch, members }
-    }
-
-    fn for_service(&self, tenant: &TenantId, service_name: &str, count: usize) -> Vec<Member<dyn IngesterApi>> {
+impl AppendTargets for RingMembers {
+    fn for_service(&self, tenant: &TenantId, service_name: &str, count: usize) -> Vec<Member<dyn IngesterAppendApi>> {
         let members = self.ring.snapshot().ingesters_for(RingKey::of_service(tenant, service_name), count);
-        members.iter().map(|member| self.ingester(member.id.as_str(), &member.address)).collect()
+        members.iter().map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _)).collect()
     }
 
     async fn until_writable(&self) {
         self.until_any(Role::Ingester, Seen::takes_writes).await;
+    }
+}
+
+impl AdminTargets for RingMembers {
+    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
+        self.view().ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect()
+    }
+}
+
+#[async_trait]
+impl QueryTargets for RingMembers {
+    fn all(&self) -> IngesterSet {
+        let RingView { epoch, ingesters } = self.view();
+        let members =
+            ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect();
+        IngesterSet { epoch, members }
     }
 
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError> {
@@ -181,9 +195,13 @@ impl Ingesters for RingMembers {
         self.ring.until(|snapshot| snapshot.epoch() > epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<Member<dyn IngesterApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
         let members = heirs(&self.ring.snapshot(), missing);
-        members.iter().take(CANDIDATES).map(|member| self.ingester(member.id.as_str(), &member.address)).collect()
+        members
+            .iter()
+            .take(CANDIDATES)
+            .map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _))
+            .collect()
     }
 
     async fn is_there(&self, name: &str) -> bool {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use flamelake_api::roles::IngesterApi as _;
+use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_ingester::Ingester;
 use flamelake_journal::{JournalConfig, JournalError, LogPlaces, LogStore, log_folder, open_log_store};
 use flamelake_object_storage::Bucket;

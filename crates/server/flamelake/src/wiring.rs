@@ -10,7 +10,10 @@ mod distributor;
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{Alone, IngesterApi, Ingesters, Member, StoreGatewayApi};
+use flamelake_api::roles::{
+    AdminTargets, IngesterAdminApi, IngesterApi, IngesterQueryApi, Member, QueryTargets, SingleIngester,
+    StoreGatewayApi,
+};
 use flamelake_cluster::{Cluster, member_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
@@ -86,11 +89,23 @@ struct LocalRoles {
 }
 
 impl LocalRoles {
-    /// The ingesters that queries and deletes go to. Without a ring, that is the ingester of this process.
-    fn ingesters(&self, cluster: &Cluster) -> Arc<dyn Ingesters> {
+    /// The ingesters that queries go to. Without a ring, that is only the ingester of this process.
+    fn query_targets(&self, cluster: &Cluster) -> Arc<dyn QueryTargets> {
         match &self.ingester {
             Some(ingester) if cluster.is_alone() => {
-                Arc::new(Alone(Member { name: cluster.own_id().to_string(), api: Arc::clone(ingester) }))
+                let api: Arc<dyn IngesterQueryApi> = Arc::clone(ingester) as _;
+                Arc::new(SingleIngester(Member { name: cluster.own_id().to_string(), api }))
+            }
+            _ => cluster.members(),
+        }
+    }
+
+    /// The ingesters that deletes flush. Without a ring, that is only the ingester of this process.
+    fn admin_targets(&self, cluster: &Cluster) -> Arc<dyn AdminTargets> {
+        match &self.ingester {
+            Some(ingester) if cluster.is_alone() => {
+                let api: Arc<dyn IngesterAdminApi> = Arc::clone(ingester) as _;
+                Arc::new(SingleIngester(Member { name: cluster.own_id().to_string(), api }))
             }
             _ => cluster.members(),
         }

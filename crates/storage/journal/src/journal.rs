@@ -33,6 +33,9 @@ const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
 /// Maximum number of durable segments that wait to be applied.
 const APPLY_QUEUE: usize = 4;
 
+/// A value that follows an entry to [`Apply::apply`] in memory. It is never written to the log.
+pub type Attachment = Box<dyn std::any::Any + Send + Sync>;
+
 /// Receives the entries that have become durable. The ingester implements it to fill its head.
 pub trait Apply: Send + Sync + 'static {
     /// Called when the epoch `<ingester>/<epoch>` begins. Later calls of `apply` belong to it, and `seq` restarts. The first call happens
@@ -40,13 +43,14 @@ pub trait Apply: Send + Sync + 'static {
     fn epoch_began(&self, _log_name: &str) {}
 
     /// Called in order of `seq`, after the segment is durable and before its pushes are acknowledged. Runs on a blocking thread.
-    fn apply(&self, seq: u64, entries: Vec<JournalEntry>);
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>);
 }
 
 /// A push that waits for its segment.
 #[derive(Debug)]
 struct PendingPush {
     entry: JournalEntry,
+    attachment: Option<Attachment>,
     done: oneshot::Sender<Result<u64, JournalError>>,
     /// The push's share of `log.queue-bytes`, held until it is applied.
     bytes_permit: OwnedSemaphorePermit,
@@ -154,16 +158,25 @@ impl Journal {
     /// Makes an entry durable, applies it, and returns its `seq`. An accepted entry is written even if the caller is cancelled. After an
     /// error, the entry is not acknowledged, but it may still reappear in a replay unless the code is `resource_exhausted`.
     pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
+        self.append_with(entry, None).await
+    }
+
+    /// Like [`append`](Self::append). The attachment is passed to [`Apply::apply`] with the entry, or dropped if the entry is not applied.
+    pub async fn append_with(&self, entry: JournalEntry, attachment: Option<Attachment>) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
-        let done = self.enqueue(entry)?;
+        let done = self.enqueue(entry, attachment)?;
         let result = done.await.unwrap_or(Err(JournalError::Closed));
         let taken = clock.monotonic().saturating_sub(started);
         self.shared.store.metrics().append_seconds.observe(taken.as_secs_f64());
         result
     }
 
-    fn enqueue(&self, entry: JournalEntry) -> Result<oneshot::Receiver<Result<u64, JournalError>>, JournalError> {
+    fn enqueue(
+        &self,
+        entry: JournalEntry,
+        attachment: Option<Attachment>,
+    ) -> Result<oneshot::Receiver<Result<u64, JournalError>>, JournalError> {
         let bytes = entry.bytes();
         if bytes > ENTRY_BYTES_MAX {
             return Err(JournalError::TooLarge { bytes, bytes_max: ENTRY_BYTES_MAX });
@@ -182,7 +195,7 @@ impl Journal {
         let (reply, done) = oneshot::channel();
         // The channel has as much capacity as there are slots, so this fails only if it is closed.
         self.queue
-            .try_send(PendingPush { entry, done: reply, bytes_permit, slot_permit })
+            .try_send(PendingPush { entry, attachment, done: reply, bytes_permit, slot_permit })
             .map_err(|_| JournalError::Closed)?;
         Ok(done)
     }

@@ -28,7 +28,7 @@ pub mod suite;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{Apply, Journal, Late};
+pub use journal::{Apply, Attachment, Journal, Late};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;

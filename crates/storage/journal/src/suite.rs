@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use crate::log::PutError;
 use crate::segment::PackedBody;
 use crate::{
-    Apply, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, OldEpoch, Segment, older_epochs,
+    Apply, Attachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, OldEpoch, Segment,
+    older_epochs,
 };
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
@@ -48,8 +49,8 @@ impl Apply for Head {
         self.epochs.lock().push(log_name.to_owned());
     }
 
-    fn apply(&self, seq: u64, entries: Vec<JournalEntry>) {
-        self.applied.lock().extend(entries.into_iter().map(|entry| (seq, entry)));
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>) {
+        self.applied.lock().extend(entries.into_iter().map(|(entry, _)| (seq, entry)));
     }
 }
 

@@ -564,7 +564,9 @@ impl Driver {
         let Some((process, front)) = self.front(front) else { return };
         let (world, who) = (Arc::clone(&self.world), self.processes[process].name.clone());
         self.processes[process].spawn(async move {
-            let outcome = front.write.flush(None).await;
+            let members = front.admin.all_for_admin();
+            let flushed = futures::future::join_all(members.iter().map(|member| member.api.flush(None))).await;
+            let outcome: Result<(), _> = flushed.into_iter().collect();
             world.trace(&who, || format!("flush of all: {}", outcome_name(&outcome)));
         });
         self.world.wake(process);

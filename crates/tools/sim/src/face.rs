@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use flamelake_api::roles::IngesterApi;
+use flamelake_api::roles::{AdminTargets, IngesterApi, IngesterAppendApi};
 use flamelake_ring::RingHandle;
 use flamelake_runtime::clock::SharedClock;
 use http::{Request, StatusCode};
@@ -56,7 +56,8 @@ impl Face {
 /// The doors of a process that takes pushes and queries.
 #[derive(Clone)]
 pub(crate) struct Front {
-    pub(crate) write: Arc<dyn IngesterApi>,
+    pub(crate) write: Arc<dyn IngesterAppendApi>,
+    pub(crate) admin: Arc<dyn AdminTargets>,
     pub(crate) read: Router,
 }
 

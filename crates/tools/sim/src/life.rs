@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterApi, IngesterSet, Ingesters, Member};
+use flamelake_api::roles::{AdminTargets, IngesterAdminApi, IngesterApi, Member};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, Life};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, OwnsAll};
@@ -190,7 +190,7 @@ impl Seat {
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
         let read = Querier::new(config, deps).http(Tenancy::Multi);
         self.serve(&cluster, None);
-        self.face.set_front(Front { write: Arc::new(write), read });
+        self.face.set_front(Front { write: Arc::new(write), admin: cluster.members(), read });
         self.live(life, &cluster, None, stop).await
     }
 
@@ -251,18 +251,9 @@ impl Seat {
 /// Whom the compactor asks for a delete; no story has one.
 struct Nobody;
 
-#[async_trait::async_trait]
-impl Ingesters for Nobody {
-    fn all(&self) -> IngesterSet {
-        IngesterSet { epoch: 0, members: Vec::new() }
-    }
-
-    fn for_service(&self, _: &TenantId, _: &str, _: usize) -> Vec<Member<dyn IngesterApi>> {
+impl AdminTargets for Nobody {
+    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
         Vec::new()
-    }
-
-    async fn catch_up(&self, _: u64) -> Result<(), StatusError> {
-        Ok(())
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+};
 use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit};
 use flamelake_journal::log::{Log, OldLog, PutError, SegmentStream};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
@@ -242,11 +244,14 @@ impl OldLog for LaggingLog {
 struct AskedForAll(Arc<dyn IngesterApi>);
 
 #[async_trait]
-impl IngesterApi for AskedForAll {
+impl IngesterAppendApi for AskedForAll {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         self.0.append(request).await
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for AskedForAll {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.0.query(IngesterQuery { watermarks: Vec::new(), ..request }).await
     }
@@ -254,8 +259,15 @@ impl IngesterApi for AskedForAll {
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.0.query_for(missing, request).await
     }
+}
 
+#[async_trait]
+impl IngesterAdminApi for AskedForAll {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.0.flush(tenant).await
+    }
+
+    async fn purge_log(&self) -> Result<(), StatusError> {
+        self.0.purge_log().await
     }
 }

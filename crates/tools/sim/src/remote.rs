@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery, StoreGatewayApi};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi, StoreGatewayApi,
+};
 use flamelake_cluster::{KnownIngester, Remote, RingView};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
@@ -145,11 +147,14 @@ impl RemoteIngester {
 }
 
 #[async_trait]
-impl IngesterApi for RemoteIngester {
+impl IngesterAppendApi for RemoteIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         self.call("append", |ingester| async move { ingester.append(request).await }).await
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for RemoteIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.call("query", |ingester| async move { ingester.query(request).await }).await
     }
@@ -167,8 +172,15 @@ impl IngesterApi for RemoteIngester {
         }
         answer
     }
+}
 
+#[async_trait]
+impl IngesterAdminApi for RemoteIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.call("flush", |ingester| async move { ingester.flush(tenant).await }).await
+    }
+
+    async fn purge_log(&self) -> Result<(), StatusError> {
+        self.call("purge log", |ingester| async move { ingester.purge_log().await }).await
     }
 }

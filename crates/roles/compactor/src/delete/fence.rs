@@ -16,7 +16,7 @@ impl Compactor {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }
-        let members = self.deps.ingesters.all().members;
+        let members = self.deps.ingesters.all_for_admin();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         for (member, flushed) in members.iter().zip(flushed) {
             flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;

@@ -32,7 +32,7 @@ impl Compactor {
         if non_live.iter().any(is_in_the_way) {
             return Ok(false);
         }
-        let members = self.deps.ingesters.all().members;
+        let members = self.deps.ingesters.all_for_admin();
         let purged = join_all(members.iter().map(|member| member.api.purge_log())).await;
         for (member, purged) in members.iter().zip(purged) {
             purged.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_api::roles::{Alone, AppendRequest, IngesterApi, IngesterQuery, Member};
+use flamelake_api::roles::{IngesterAdminApi, Member, SingleIngester};
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
@@ -15,8 +15,8 @@ use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, Commi
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, OwnsAll};
 use flamelake_config::{ByteSize, Limits};
 use flamelake_model::query::{
-    ExemplarKind, FunctionMatch, FunctionSeriesQuery, GoPgo, PartialAnswer, PartialQuery, PartialResult, SampleFilter,
-    Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionMatch, FunctionSeriesQuery, GoPgo, PartialQuery, PartialResult, SampleFilter, Selection,
+    TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
@@ -91,15 +91,7 @@ impl FakeIngester {
 }
 
 #[async_trait::async_trait]
-impl IngesterApi for FakeIngester {
-    async fn append(&self, _: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("no pushes here"))
-    }
-
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("no queries here"))
-    }
-
+impl IngesterAdminApi for FakeIngester {
     async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
         self.answer()
     }
@@ -159,7 +151,10 @@ impl World {
             bucket: bucket.clone(),
             catalog: Arc::clone(&catalog),
             ownership: Arc::new(OwnsAll),
-            ingesters: Arc::new(Alone(Member { name: "one".to_owned(), api: Arc::clone(&ingester) as _ })),
+            ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(Member {
+                name: "one".to_owned(),
+                api: Arc::clone(&ingester) as _,
+            })),
             limits: Arc::new(Arc::new(Limits::default())),
             clock: Arc::new(clock.clone()),
             registry: Registry::new(),

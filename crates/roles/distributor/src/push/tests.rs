@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::push::v1::PushRequest;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{AppendFrame, AppendRequest, IngesterAppendApi};
 use flamelake_config::{FromText, Limits};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::Frame;
 use flamelake_testkit::profile::gzip;
@@ -32,7 +31,7 @@ struct Ingester {
 }
 
 #[async_trait]
-impl IngesterApi for Ingester {
+impl IngesterAppendApi for Ingester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         if self.silent {
             std::future::pending::<()>().await;
@@ -40,8 +39,8 @@ impl IngesterApi for Ingester {
         if let Some(error) = self.down.lock().clone() {
             return Err(error);
         }
-        let store = |bytes: bytes::Bytes| {
-            let frame = Frame::decode(&bytes).expect("a frame that decodes");
+        let store = |frame: AppendFrame| {
+            let frame = Frame::decode(&frame.encoded).expect("a frame that decodes");
             if frame.strings.get(frame.service_name) == "refuse" {
                 return Err(StatusError::resource_exhausted("the head is full"));
             }
@@ -49,14 +48,6 @@ impl IngesterApi for Ingester {
             Ok(())
         };
         Ok(request.frames.into_iter().map(store).collect())
-    }
-
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("not asked here"))
-    }
-
-    async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
-        Ok(())
     }
 }
 
@@ -88,7 +79,7 @@ impl Harness {
         let deps = DistributorDeps {
             clock: clock.shared(),
             limits: Arc::new(Arc::new(limits)),
-            ingester: Arc::clone(&ingester) as Arc<dyn IngesterApi>,
+            ingester: Arc::clone(&ingester) as Arc<dyn IngesterAppendApi>,
             distributors: Distributors::alone(),
             registry: registry.clone(),
         };

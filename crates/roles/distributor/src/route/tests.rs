@@ -1,6 +1,6 @@
 //! Who gets a frame when ingesters refuse, vanish or lose their answers.
 
-use flamelake_api::roles::IngesterSet;
+use flamelake_api::roles::{AppendFrame, AppendRequest, AppendTargets, IngesterAppendApi, Member};
 use flamelake_config::ByteSize;
 use flamelake_testkit::{FakeClock, FrameBuilder};
 use parking_lot::Mutex;
@@ -23,9 +23,9 @@ struct Fake {
 }
 
 impl Fake {
-    fn store(&self, frames: Vec<Bytes>) {
+    fn store(&self, frames: Vec<AppendFrame>) {
         let mut stored = self.stored.lock();
-        for frame in frames {
+        for AppendFrame { encoded: frame, .. } in frames {
             // As the real one: an id that is known is not stored again.
             if !stored.contains(&frame) {
                 stored.push(frame);
@@ -35,7 +35,7 @@ impl Fake {
 }
 
 #[async_trait]
-impl IngesterApi for Fake {
+impl IngesterAppendApi for Fake {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
         *self.calls.lock() += 1;
         let count = request.frames.len();
@@ -51,35 +51,20 @@ impl IngesterApi for Fake {
             }
         }
     }
-
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        Err(StatusError::unimplemented("not asked here"))
-    }
-
-    async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
-        Ok(())
-    }
 }
 
 /// Service `a` belongs to ingester 0, then 1, then 2; `b` to 1, 2, 0.
 struct Three([Arc<Fake>; 3]);
 
 #[async_trait]
-impl Ingesters for Three {
-    fn all(&self) -> IngesterSet {
-        let member = |at: usize| Member { name: at.to_string(), api: Arc::clone(&self.0[at]) as Arc<dyn IngesterApi> };
-        IngesterSet { epoch: 1, members: (0..3).map(member).collect() }
-    }
-
-    fn for_service(&self, _: &TenantId, service_name: &str, count: usize) -> Vec<Member<dyn IngesterApi>> {
-        let mut all = self.all().members;
+impl AppendTargets for Three {
+    fn for_service(&self, _: &TenantId, service_name: &str, count: usize) -> Vec<Member<dyn IngesterAppendApi>> {
+        let member =
+            |at: usize| Member { name: at.to_string(), api: Arc::clone(&self.0[at]) as Arc<dyn IngesterAppendApi> };
+        let mut all: Vec<_> = (0..3).map(member).collect();
         all.rotate_left(usize::from(service_name == "b"));
         all.truncate(count);
         all
-    }
-
-    async fn catch_up(&self, _: u64) -> Result<(), StatusError> {
-        Ok(())
     }
 }
 
@@ -162,9 +147,10 @@ async fn refused_by_all_is_told_by_the_last_word() {
 async fn a_hot_service_is_spread_by_labels_and_a_series_stays_where_it_is() {
     let (routed, fakes) = three([&[], &[], &[]]);
     let tenant = TenantId::parse("t").unwrap();
-    let send = async |frames: Vec<Bytes>, spread: Vec<u64>| {
-        let outcomes =
-            routed.append(AppendRequest { spread, ..AppendRequest::new(tenant.clone(), frames) }).await.unwrap();
+    let send = async |frames: Vec<Bytes>, shard_keys: Vec<u64>| {
+        let frames = frames.into_iter().zip(shard_keys);
+        let frames = frames.map(|(encoded, shard_key)| AppendFrame { encoded, shard_key, decoded: None }).collect();
+        let outcomes = routed.append(AppendRequest { tenant: tenant.clone(), frames }).await.unwrap();
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     };
     send(vec![frame("a", 1), frame("a", 2)], vec![0, 1]).await;

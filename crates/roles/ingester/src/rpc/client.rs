@@ -5,7 +5,7 @@ use flamelake_api::AnswerAssembler;
 use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_client::IngesterServiceClient;
 use flamelake_api::flamelake::query::v1::AnswerChunk;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::from_grpc_number;
@@ -59,10 +59,11 @@ fn outcome(outcome: v1::Outcome) -> Result<(), StatusError> {
 }
 
 #[async_trait]
-impl IngesterApi for RemoteIngester {
+impl IngesterAppendApi for RemoteIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         let frames = request.frames.len();
-        let message = v1::AppendRequest { tenant: request.tenant.to_string(), frames: request.frames };
+        let encoded = request.frames.into_iter().map(|frame| frame.encoded).collect();
+        let message = v1::AppendRequest { tenant: request.tenant.to_string(), frames: encoded };
         let request = peer::request(message, self.peers.config().append_timeout);
         let answer = self.client()?.append(request).await.map_err(|status| {
             let error = self.error(&status);
@@ -83,7 +84,10 @@ impl IngesterApi for RemoteIngester {
         }
         Ok(answer.outcomes.into_iter().map(outcome).collect())
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for RemoteIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let config = self.peers.config();
         let request = peer::request(v1::QueryRequest::from(&request), config.query_timeout);
@@ -95,7 +99,10 @@ impl IngesterApi for RemoteIngester {
         let request = peer::request(message, self.peers.config().query_timeout);
         self.assemble(self.client()?.query_for(request).await).await
     }
+}
 
+#[async_trait]
+impl IngesterAdminApi for RemoteIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         let message = v1::FlushRequest { tenant: tenant.map(|tenant| tenant.to_string()).unwrap_or_default() };
         let request = peer::request(message, self.peers.config().query_timeout);

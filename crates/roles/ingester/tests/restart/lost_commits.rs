@@ -1,6 +1,6 @@
 //! Commits that are gone without a trace: the blocks hold what the log does no more, and count again after a start.
 
-use flamelake_api::roles::IngesterApi as _;
+use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_object_storage::Bucket;
 
 use crate::process::Process;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery, Watermark};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, Watermark};
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing};

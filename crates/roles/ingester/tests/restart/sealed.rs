@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::IngesterApi as _;
+use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_journal::older_epochs;
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};

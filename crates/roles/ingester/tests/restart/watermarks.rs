@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::IngesterApi as _;
+use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_catalog::Commit;
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
-use flamelake_api::roles::{Alone, AppendRequest, IngesterApi, IngesterQuery, Member, StoreGatewayQuery};
+use flamelake_api::roles::{
+    IngesterQuery, IngesterQueryApi, IngesterSet, Member, QueryTargets, SingleIngester, StoreGatewayQuery,
+};
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{FUNCTION_PLACES_MAX, FunctionIndex, FunctionIndexQuery, FunctionPlace};
 use flamelake_model::function_series::FunctionRegex;
@@ -106,18 +108,14 @@ impl Side {
 }
 
 #[async_trait]
-impl IngesterApi for Side {
-    async fn append(&self, _request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Side {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let marks = request.watermarks.iter().map(|mark| format!("{}={}", mark.log, mark.through)).collect::<Vec<_>>();
         self.answer(format!("{} v{} {}", request.tenant, request.catalog_version, marks.join(",")))
     }
 
-    async fn flush(&self, _tenant: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
@@ -159,9 +157,9 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
-        ingesters: Arc::new(Alone(Member {
+        ingesters: Arc::new(SingleIngester(Member {
             name: "one".to_owned(),
-            api: Arc::clone(ingesters) as Arc<dyn IngesterApi>,
+            api: Arc::clone(ingesters) as Arc<dyn IngesterQueryApi>,
         })),
         gateways: Arc::clone(gateways) as Arc<dyn StoreGatewayApi>,
         partial: false,
@@ -282,32 +280,24 @@ struct Growing {
 struct Noting(Arc<Side>, u64);
 
 #[async_trait]
-impl IngesterApi for Noting {
-    async fn append(&self, _request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Noting {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        let mut answer = IngesterApi::query(&*self.0, request).await?;
+        let mut answer = IngesterQueryApi::query(&*self.0, request).await?;
         answer.stats.ring_epoch = self.1;
         Ok(answer)
     }
 
-    async fn flush(&self, _tenant: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
-impl Ingesters for Growing {
+impl QueryTargets for Growing {
     fn all(&self) -> IngesterSet {
-        let api: Arc<dyn IngesterApi> = Arc::new(Noting(Arc::clone(&self.side), self.noted));
+        let api: Arc<dyn IngesterQueryApi> = Arc::new(Noting(Arc::clone(&self.side), self.noted));
         let members = vec![Member { name: "one".to_owned(), api }];
         IngesterSet { epoch: self.known.load(Ordering::Relaxed) as u64, members }
-    }
-
-    fn for_service(&self, _tenant: &TenantId, _service_name: &str, _count: usize) -> Vec<Member<dyn IngesterApi>> {
-        Vec::new()
     }
 
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError> {
@@ -343,19 +333,15 @@ async fn an_answer_from_a_newer_ring_is_asked_for_again() {
 struct Head;
 
 #[async_trait]
-impl IngesterApi for Head {
-    async fn append(&self, _request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Head {
     async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let at = TimestampNs(2_000_000_000);
         let result = PartialResult::TimeSpan(Some(TimeSpan { min: at, max: at }));
         Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 
-    async fn flush(&self, _tenant: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
@@ -364,7 +350,10 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = Side::steady("block");
     let fan_out = FanOut {
         catalog: Arc::new(Versions { given: AtomicUsize::new(0), last: 1 }),
-        ingesters: Arc::new(Alone(Member { name: "one".to_owned(), api: Arc::new(Head) as Arc<dyn IngesterApi> })),
+        ingesters: Arc::new(SingleIngester(Member {
+            name: "one".to_owned(),
+            api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
+        })),
         gateways: Arc::clone(&gateways) as Arc<dyn StoreGatewayApi>,
         partial: false,
         clock: SystemClock::shared(),
@@ -396,17 +385,13 @@ impl Services {
 }
 
 #[async_trait]
-impl IngesterApi for Services {
-    async fn append(&self, _request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Services {
     async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         Ok(self.answer())
     }
 
-    async fn flush(&self, _tenant: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
@@ -424,10 +409,10 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
     let functions = FunctionRegex::containing("").unwrap();
     let query = PartialQuery::Functions(FunctionIndexQuery { selection, functions, limit: 10 });
     let ask = async |recent: std::ops::Range<usize>, committed| {
-        let ingester: Arc<dyn IngesterApi> = Arc::new(Services(recent));
+        let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             catalog: Arc::new(Versions { given: AtomicUsize::new(0), last: 1 }),
-            ingesters: Arc::new(Alone(Member { name: "one".to_owned(), api: ingester })),
+            ingesters: Arc::new(SingleIngester(Member { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use flamelake_api::roles::{
-    Alone, AppendRequest, IngesterApi, IngesterQuery, Member, StoreGatewayApi, StoreGatewayQuery,
+    IngesterQuery, IngesterQueryApi, Member, SingleIngester, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
@@ -74,18 +74,14 @@ fn result(query: &PartialQuery) -> PartialResult {
 }
 
 #[async_trait]
-impl IngesterApi for Fixed {
-    async fn append(&self, _request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Fixed {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let stats = QueryStats { set_aside: vec!["block X: cut".to_owned()], ..QueryStats::default() };
         Ok(PartialAnswer { result: result(&request.query), stats })
     }
 
-    async fn flush(&self, _tenant: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
@@ -105,7 +101,7 @@ fn querier() -> Querier {
     };
     Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(Alone(Member { name: "one".to_owned(), api: Arc::new(Fixed) as Arc<dyn IngesterApi> })),
+        Arc::new(SingleIngester(Member { name: "one".to_owned(), api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi> })),
         Arc::new(Fixed),
         Arc::new(Empty),
         Arc::new(Arc::new(limits)),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_api::roles::AppendRequest;
+use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member};
 use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
@@ -29,17 +29,13 @@ impl Fake {
 }
 
 #[async_trait]
-impl IngesterApi for Fake {
-    async fn append(&self, _: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Fake {
     async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.answer(std::iter::once(self.name.to_owned()))
     }
 
-    async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
@@ -53,9 +49,11 @@ impl StoreGatewayApi for Fake {
 struct Members(Vec<Arc<Fake>>);
 
 impl Members {
-    fn ingesters(&self) -> Vec<Member<dyn IngesterApi>> {
-        let member =
-            |fake: &Arc<Fake>| Member { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterApi> };
+    fn ingesters(&self) -> Vec<Member<dyn IngesterQueryApi>> {
+        let member = |fake: &Arc<Fake>| Member {
+            name: fake.name.to_owned(),
+            api: Arc::clone(fake) as Arc<dyn IngesterQueryApi>,
+        };
         self.0.iter().map(member).collect()
     }
 }

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterSet};
+use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, IngesterSet, Member, QueryTargets};
 use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
@@ -61,11 +61,7 @@ impl Fake {
 }
 
 #[async_trait]
-impl IngesterApi for Fake {
-    async fn append(&self, _: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Fake {
     async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let does = *self.own.lock();
         if let Does::Refuse(times) = does {
@@ -77,10 +73,6 @@ impl IngesterApi for Fake {
     async fn query_for(&self, missing: &str, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.act(self.for_others, format!("{} for {missing}", self.name)).await
     }
-
-    async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
 }
 
 /// The first ingester is asked, the others stand in.
@@ -90,26 +82,22 @@ struct Fakes {
 }
 
 impl Fakes {
-    fn member(fake: &Arc<Fake>) -> Member<dyn IngesterApi> {
-        Member { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterApi> }
+    fn member(fake: &Arc<Fake>) -> Member<dyn IngesterQueryApi> {
+        Member { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
     }
 }
 
 #[async_trait]
-impl Ingesters for Fakes {
+impl QueryTargets for Fakes {
     fn all(&self) -> IngesterSet {
         IngesterSet { epoch: 1, members: self.ingesters.iter().map(Self::member).collect() }
-    }
-
-    fn for_service(&self, _: &TenantId, _: &str, _: usize) -> Vec<Member<dyn IngesterApi>> {
-        Vec::new()
     }
 
     async fn catch_up(&self, _: u64) -> Result<(), StatusError> {
         Ok(())
     }
 
-    fn stand_ins(&self, _: &str) -> Vec<Member<dyn IngesterApi>> {
+    fn stand_ins(&self, _: &str) -> Vec<Member<dyn IngesterQueryApi>> {
         self.ingesters.iter().skip(1).map(Self::member).collect()
     }
 

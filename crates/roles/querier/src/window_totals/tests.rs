@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{
-    Alone, AppendRequest, IngesterApi, IngesterQuery, Member, StoreGatewayApi, StoreGatewayQuery,
-};
+use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionMatch, FunctionPoint, FunctionSeries};
@@ -35,11 +33,7 @@ impl Catalog for Empty {
 struct Profiles;
 
 #[async_trait]
-impl IngesterApi for Profiles {
-    async fn append(&self, _request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        Err(StatusError::unimplemented("only reads"))
-    }
-
+impl IngesterQueryApi for Profiles {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let range = request.query.selection().range;
         let values = [(range.start(), 1), (range.end(), 40)];
@@ -72,8 +66,8 @@ impl IngesterApi for Profiles {
         Ok(PartialAnswer { result, stats })
     }
 
-    async fn flush(&self, _tenant: Option<TenantId>) -> Result<(), StatusError> {
-        Err(StatusError::unimplemented("only reads"))
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
     }
 }
 
@@ -85,10 +79,10 @@ impl StoreGatewayApi for Profiles {
 }
 
 async fn check(function: Option<&str>, group: &str, total: i64) {
-    let member = Member { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterApi> };
+    let member = Member { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(Alone(member)),
+        Arc::new(flamelake_api::roles::SingleIngester(member)),
         Arc::new(Profiles),
         Arc::new(Empty),
         Arc::new(Arc::new(Limits::default())),

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+};
 use flamelake_ingester::Registrar;
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
@@ -117,17 +119,28 @@ struct TenureGuard {
 }
 
 #[async_trait]
-impl IngesterApi for TenureGuard {
+impl IngesterAppendApi for TenureGuard {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         self.tenure.check()?;
         self.ingester.append(request).await
     }
+}
 
+#[async_trait]
+impl IngesterQueryApi for TenureGuard {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let (confirmed, answer) = tokio::join!(self.tenure.confirm(), self.ingester.query(request));
         confirmed.and(answer)
     }
 
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        let (confirmed, answer) = tokio::join!(self.tenure.confirm(), self.ingester.query_for(missing, request));
+        confirmed.and(answer)
+    }
+}
+
+#[async_trait]
+impl IngesterAdminApi for TenureGuard {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.tenure.confirm().await?;
         self.ingester.flush(tenant).await

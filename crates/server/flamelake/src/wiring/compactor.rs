@@ -27,7 +27,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
             bucket: store.bucket.clone(),
             catalog: Arc::clone(&store.catalog),
             ownership,
-            ingesters: local.ingesters(deps.cluster),
+            ingesters: local.admin_targets(deps.cluster),
             limits: Arc::clone(&deps.limits),
             clock: Arc::clone(deps.clock),
             registry: deps.registry.clone(),

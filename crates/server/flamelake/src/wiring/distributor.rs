@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::IngesterApi;
+use flamelake_api::roles::IngesterAppendApi;
 use flamelake_debuginfo::Uploads;
 use flamelake_distributor::{Distributor, DistributorDeps, Distributors, RouteDeps, RoutedIngesters};
 use flamelake_ring::Role;
@@ -39,8 +39,8 @@ pub(super) async fn uploads(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Resul
 fn distributor(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {
     let ring = deps.cluster.handle();
     let distributors = Distributors(Arc::new(move || ring.snapshot().usable(Role::Distributor)));
-    let ingester: Arc<dyn IngesterApi> = match &local.ingester {
-        Some(ingester) if deps.cluster.is_alone() => Arc::clone(ingester),
+    let ingester: Arc<dyn IngesterAppendApi> = match &local.ingester {
+        Some(ingester) if deps.cluster.is_alone() => Arc::clone(ingester) as _,
         _ => Arc::new(RoutedIngesters::new(
             &deps.settings.distributor,
             RouteDeps {

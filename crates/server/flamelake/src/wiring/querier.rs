@@ -48,7 +48,7 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     Querier::new(
         config,
         QuerierDeps {
-            ingesters: local.ingesters(deps.cluster),
+            ingesters: local.query_targets(deps.cluster),
             gateways,
             catalog: Arc::clone(&store.catalog),
             limits: Arc::clone(&deps.limits),

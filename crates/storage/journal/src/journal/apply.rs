@@ -25,8 +25,8 @@ pub(super) async fn run(apply: Arc<dyn Apply>, mut durable: mpsc::Receiver<Durab
 async fn apply_segment(apply: &Arc<dyn Apply>, log: String, seq: u64, waiting: Vec<PendingPush>) {
     let mut entries = Vec::with_capacity(waiting.len());
     let mut acknowledge = Vec::with_capacity(waiting.len());
-    for PendingPush { entry, done, bytes_permit, slot_permit } in waiting {
-        entries.extend(Some(entry).filter(|entry| !entry.frames.is_empty()));
+    for PendingPush { entry, attachment, done, bytes_permit, slot_permit } in waiting {
+        entries.extend(Some((entry, attachment)).filter(|(entry, _)| !entry.frames.is_empty()));
         acknowledge.push((done, (bytes_permit, slot_permit)));
     }
     let head = Arc::clone(apply);

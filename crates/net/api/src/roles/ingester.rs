@@ -1,0 +1,167 @@
+//! What other roles can ask of an ingester, and how they find the ingesters to ask.
+//!
+//! Each caller sees only its own part: the distributor appends, the querier queries, and the compactor and operators flush.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::{StatusError, TenantId};
+use flamelake_pprof::frame::Frame;
+
+use super::member::Member;
+
+/// Profile frames of one tenant that are to be made durable.
+#[derive(Clone, Debug)]
+pub struct AppendRequest {
+    /// The tenant that owns all of the frames.
+    pub tenant: TenantId,
+    /// The response has one outcome per frame, in this order.
+    pub frames: Vec<AppendFrame>,
+}
+
+/// One profile frame of an [`AppendRequest`]. Only `encoded` is sent to another process.
+#[derive(Clone, Debug)]
+pub struct AppendFrame {
+    /// The output of [`Frame::encode`].
+    pub encoded: Bytes,
+    /// Chooses the shard if the frame's service is spread over several ingesters.
+    pub shard_key: u64,
+    /// Saves an ingester in the same process from decoding the frame again.
+    pub decoded: Option<Arc<Frame>>,
+}
+
+impl AppendRequest {
+    /// A request of encoded frames that all go to the first shard of their service.
+    pub fn new(tenant: TenantId, frames: Vec<Bytes>) -> Self {
+        let frames = frames.into_iter().map(|encoded| AppendFrame { encoded, shard_key: 0, decoded: None }).collect();
+        Self { tenant, frames }
+    }
+}
+
+/// How far a tenant's committed blocks cover one log: rows with `seq <= through` lie in blocks.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Watermark {
+    /// `<ingester>/<epoch>`.
+    pub log: String,
+    /// Last covered segment.
+    pub through: u64,
+}
+
+/// A question to an ingester: answered from exactly the rows above the watermarks.
+#[derive(Clone, Debug)]
+pub struct IngesterQuery {
+    /// Whose data.
+    pub tenant: TenantId,
+    /// The catalog version V that the watermarks are from.
+    pub catalog_version: u64,
+    /// V's watermarks; logs that V does not name are uncovered.
+    pub watermarks: Vec<Watermark>,
+    /// The question.
+    pub query: PartialQuery,
+}
+
+/// The write path of an ingester.
+#[async_trait]
+pub trait IngesterAppendApi: Send + Sync {
+    /// Returns once every frame is durable and visible to queries, with one outcome per frame: frames succeed or fail individually.
+    /// After `resource_exhausted` or `failed_precondition` the frame is certainly not stored, so another ingester may take it. After
+    /// any other error it may be stored.
+    async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError>;
+}
+
+/// Reads the rows that are not in blocks yet.
+#[async_trait]
+pub trait IngesterQueryApi: Send + Sync {
+    /// Fails with `failed_precondition` if the catalog version is too old, for example because rows above its watermarks have left the
+    /// head. The caller then plans again with a newer version.
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
+    /// Answers in place of the ingester `missing`, from its log in the bucket. Fails with `failed_precondition` as `query` does, and
+    /// also if the watermarks of that log have moved.
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
+}
+
+/// Moves an ingester's rows into blocks on request.
+#[async_trait]
+pub trait IngesterAdminApi: Send + Sync {
+    /// Writes and commits the head of one tenant, or of all tenants.
+    async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError>;
+    /// Flushes all tenants and deletes the covered log. Fails if the logs still hold anything that was acknowledged before the call.
+    async fn purge_log(&self) -> Result<(), StatusError>;
+}
+
+/// A whole ingester, for the code that builds, wraps or serves one.
+pub trait IngesterApi: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi {}
+
+impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for T {}
+
+/// The ingesters that accept pushes, according to the ring at this moment.
+#[async_trait]
+pub trait AppendTargets: Send + Sync {
+    /// At most `count` ingesters for a service: its owner first, then the owner's neighbours. Empty if no ingester accepts pushes.
+    fn for_service(&self, tenant: &TenantId, service_name: &str, count: usize) -> Vec<Member<dyn IngesterAppendApi>>;
+    /// Returns once some ingester accepts pushes, or after a few seconds without one.
+    async fn until_writable(&self) {}
+}
+
+/// Everyone who may hold rows that no block holds, alive or not, at one epoch of the ring.
+#[derive(Clone, Debug)]
+pub struct IngesterSet {
+    /// Counts the changes of membership; 0 without a ring.
+    pub epoch: u64,
+    /// A query must hear from all of them.
+    pub members: Vec<Member<dyn IngesterQueryApi>>,
+}
+
+/// The ingesters of a cluster, as the ring has them at this moment.
+#[async_trait]
+pub trait QueryTargets: Send + Sync {
+    /// Whom a query asks.
+    fn all(&self) -> IngesterSet;
+    /// Returns once the ring of this process is as new as `epoch`, which somebody else has noted; `unavailable` if it does not come.
+    async fn catch_up(&self, epoch: u64) -> Result<(), StatusError>;
+    /// Returns once the ring is newer than `epoch`; never where there is none.
+    async fn changed(&self, _epoch: u64) {
+        std::future::pending().await
+    }
+    /// Who can answer for an ingester that does not, best first; nobody where its log is out of reach.
+    fn stand_ins(&self, _missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
+        Vec::new()
+    }
+    /// Does an ingester answer at all, however busy it is? Told within about a second.
+    async fn is_there(&self, _name: &str) -> bool {
+        true
+    }
+    /// Will others bring back the rows of this ingester, should it be lost? Then a query waits for that.
+    fn is_recoverable(&self, _name: &str) -> bool {
+        false
+    }
+}
+
+/// The ingesters that a delete must flush and purge.
+pub trait AdminTargets: Send + Sync {
+    /// Every ingester that may hold rows outside of blocks, whether it is alive or not.
+    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>>;
+}
+
+/// The only ingester of a server that runs without a ring.
+#[derive(Debug)]
+pub struct SingleIngester<T: ?Sized>(pub Member<T>);
+
+#[async_trait]
+impl QueryTargets for SingleIngester<dyn IngesterQueryApi> {
+    fn all(&self) -> IngesterSet {
+        IngesterSet { epoch: 0, members: vec![self.0.clone()] }
+    }
+
+    async fn catch_up(&self, _epoch: u64) -> Result<(), StatusError> {
+        Ok(())
+    }
+}
+
+impl AdminTargets for SingleIngester<dyn IngesterAdminApi> {
+    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
+        vec![self.0.clone()]
+    }
+}

@@ -1,0 +1,23 @@
+//! A named process of the cluster, and the handle through which it is called.
+
+use std::sync::Arc;
+
+/// One process of a role, under the name it has in the ring.
+pub struct Member<T: ?Sized> {
+    /// Its instance id.
+    pub name: String,
+    /// How to call it.
+    pub api: Arc<T>,
+}
+
+impl<T: ?Sized> Clone for Member<T> {
+    fn clone(&self) -> Self {
+        Self { name: self.name.clone(), api: Arc::clone(&self.api) }
+    }
+}
+
+impl<T: ?Sized> std::fmt::Debug for Member<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Member({})", self.name)
+    }
+}

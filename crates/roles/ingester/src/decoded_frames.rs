@@ -1,0 +1,65 @@
+//! Decoded frames of pushes from this process. They are attached to their log entry, so that applying it need not decode them again.
+
+use std::sync::Arc;
+
+use flamelake_pprof::frame::Frame;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Maximum encoded size of all frames that wait in decoded form, which is two to three times as large. Further frames are decoded from the
+/// log entry, like those from other processes.
+const BYTES_MAX: usize = 4 << 20;
+
+/// The attachment of a log entry, with one item per frame of the entry.
+pub(crate) type DecodedFrames = Vec<Option<DecodedFrame>>;
+
+/// A frame that counts against the [`DecodedBudget`] until it is dropped.
+#[derive(Debug)]
+pub(crate) struct DecodedFrame {
+    pub(crate) frame: Arc<Frame>,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Limits the memory of decoded frames that wait for the log.
+#[derive(Debug)]
+pub(crate) struct DecodedBudget(Arc<Semaphore>);
+
+impl Default for DecodedBudget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(BYTES_MAX)))
+    }
+}
+
+impl DecodedBudget {
+    /// Keeps the frame if the budget has room for it.
+    pub(crate) fn keep(&self, frame: Arc<Frame>, encoded_bytes: usize) -> Option<DecodedFrame> {
+        let permit = Arc::clone(&self.0).try_acquire_many_owned(encoded_bytes.try_into().ok()?).ok()?;
+        Some(DecodedFrame { frame, _permit: permit })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_testkit::FrameBuilder;
+
+    use super::*;
+
+    fn frame() -> Arc<Frame> {
+        Arc::new(FrameBuilder::cpu("a").group(&[]).stack("main;work", &[1]).build())
+    }
+
+    #[test]
+    fn a_frame_gives_its_bytes_back_when_it_is_dropped() {
+        let budget = DecodedBudget::default();
+        let kept = budget.keep(frame(), 100).unwrap();
+        assert_eq!((&kept.frame, budget.0.available_permits()), (&frame(), BYTES_MAX - 100));
+        drop(kept);
+        assert_eq!(budget.0.available_permits(), BYTES_MAX);
+    }
+
+    #[test]
+    fn what_has_no_room_is_not_kept() {
+        let budget = DecodedBudget::default();
+        let kept = [BYTES_MAX - 1, 2].map(|bytes| budget.keep(frame(), bytes));
+        assert_eq!(kept.each_ref().map(Option::is_some), [true, false]);
+    }
+}
