@@ -9,7 +9,7 @@ use flamelake_model::label_name::SERVICE_NAME;
 use self::selector::selector;
 use crate::exit::Exit;
 
-/// Which series, as words after the command.
+/// The words after a command that select series.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Which {
     /// Service, or LABEL=VALUE. Several words must all match: shop pod=shop-1
@@ -18,14 +18,14 @@ pub(crate) struct Which {
 }
 
 impl Which {
-    /// Together with `--query`.
+    /// Combines the words with the selector of `--query`.
     pub(crate) fn selector(&self, query: &str) -> anyhow::Result<String> {
         let words = std::iter::once(query).chain(self.words.iter().map(String::as_str));
         selector(words).map_err(Exit::usage)
     }
 }
 
-/// A number of rows: none at all would look as if nothing had been found.
+/// Parses a number of rows. 0 is rejected, because the output would look as if nothing had been found.
 pub(crate) fn rows(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|rows| *rows > 0).ok_or_else(|| "write a number from 1".to_owned())
 }
@@ -35,7 +35,7 @@ pub(crate) fn percent(text: &str) -> Result<f64, String> {
     number.filter(|percent| percent.is_finite() && *percent >= 0.0).ok_or_else(|| "write 2 or 2%".to_owned())
 }
 
-/// As people call it.
+/// Accepts `service` as a short form of the label `service_name`.
 pub(crate) fn label_of(name: &str) -> String {
     if name == "service" { SERVICE_NAME.to_owned() } else { name.to_owned() }
 }

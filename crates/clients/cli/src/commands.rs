@@ -84,18 +84,18 @@ enum Command {
 }
 
 impl Commands {
-    /// Reads the words after `flamelake`. What is no command ends the process, as does a request for help.
+    /// Parses the arguments after `flamelake`. Exits the process if they are invalid or request help.
     pub fn read(arguments: &[String]) -> Self {
         Self::parse_from(std::iter::once("flamelake").chain(arguments.iter().map(String::as_str)))
     }
 
-    /// Names of all commands.
+    /// Lists the names of all commands.
     pub fn names() -> Vec<String> {
         use clap::CommandFactory as _;
         Self::command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
     }
 
-    /// Does what was asked. Boxed: what awaits an `async fn` compiles all of it once more.
+    /// Runs the command. The future is boxed, because a crate that awaits an `async fn` compiles all of it again.
     pub fn run(self, server: ServerCommand) -> LocalBoxFuture<'static, anyhow::Result<()>> {
         Box::pin(self.command.run(server))
     }

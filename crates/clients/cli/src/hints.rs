@@ -33,14 +33,14 @@ pub(crate) async fn open_baseline(candidate: &QueryClient, selector: String, ran
     open_queries(candidate.client().clone(), selector, candidate.wanted_type.clone(), range).await
 }
 
-/// That no series has a label, and which one may be meant.
+/// Reports that no series has a label, and suggests a similar name.
 pub(crate) async fn explain_missing_label(queries: &QueryClient, name: &str) -> String {
     let known = queries.label_names().await.unwrap_or_default();
     let near = alike(name, known.iter()).map_or_else(String::new, |near| format!("; did you mean {near}?"));
     format!("no series of {} has the label {name:?} from {}{near}", queries.selector, show_range(queries.range))
 }
 
-/// That nothing was found, and what may be wrong: the same words for every command.
+/// Reports that nothing was found, with the likely causes. All commands use this wording.
 pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     let what = queries.wanted_type.as_ref().map_or_else(String::new, |name| format!(" of type {name}"));
     let mut text =
@@ -73,7 +73,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     text
 }
 
-/// What was meant by a word: case does not matter, nor do a few letters.
+/// Finds the name that a misspelt word probably means, ignoring case and a few wrong letters.
 fn alike<'a>(word: &str, names: impl Iterator<Item = &'a String> + Clone) -> Option<&'a str> {
     let same = names.clone().find(|name| name.to_lowercase() == word.to_lowercase());
     same.map(String::as_str).or_else(|| nearest(word, names.map(String::as_str)))

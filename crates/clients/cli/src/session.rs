@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use flamelake_config::Secret;
 
-/// Below `XDG_CONFIG_HOME`, or else `~/.config`.
+/// The path of the file, below `XDG_CONFIG_HOME` or else `~/.config`.
 fn file() -> Option<PathBuf> {
     let folder = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")))?;
@@ -19,7 +19,7 @@ fn read(file: &Path) -> BTreeMap<String, String> {
     std::fs::read(file).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
 }
 
-/// The session of who signed in to this server.
+/// Returns the saved session for a server, if there is one.
 pub(crate) fn load(url: &str) -> Option<Secret> {
     read(&file()?).remove(url.trim_end_matches('/')).map(Secret::new)
 }

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-/// Where this program keeps what it noted for its user.
+/// Returns Flamelake's state folder for the current user.
 pub(crate) fn own_folder() -> Option<PathBuf> {
     state_folder(|name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from))
 }
 
-/// Where programs of a user keep what they noted.
+/// The folder is below `XDG_STATE_HOME`, or else `~/.local/state`. `variable` reads the environment.
 fn state_folder(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBuf> {
     let folder = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
     folder.map(|folder| folder.join("flamelake"))

@@ -9,7 +9,7 @@ use flamelake_config::{Secret, read_text};
 
 use crate::session;
 
-/// Which server, and as whom.
+/// The server to use, and the identity to use it with.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Server")]
 pub(crate) struct Target {
@@ -40,7 +40,7 @@ pub(crate) fn secret(text: &str) -> Result<Secret, std::convert::Infallible> {
     Ok(Secret::new(text))
 }
 
-/// What was given, or else what the file holds, without the line break at its end.
+/// Returns the secret from the command line, or else reads it from the file, without trailing line breaks.
 pub(crate) fn given_or_read(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
     let (None, Some(file)) = (&given, file) else { return Ok(given) };
     let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
@@ -58,7 +58,7 @@ impl Target {
     }
 }
 
-/// The flags that say which server it is, alone; the variables count too.
+/// Parses only the server flags, including their environment variables.
 #[derive(Debug, Parser)]
 pub(crate) struct ServerFlags {
     #[command(flatten)]
@@ -71,7 +71,7 @@ impl ServerFlags {
     }
 }
 
-/// Has a server write what a tenant pushed lately into blocks.
+/// Makes a server write a tenant's recent profiles to blocks.
 pub async fn flush(url: &str, tenant: &str) -> anyhow::Result<()> {
     let client = ServerFlags::client(vec![format!("--url={url}"), format!("--tenant={tenant}")])?;
     client.post_form(&format!("ingester/flush?tenant={tenant}"), "").await.map(|_| ())

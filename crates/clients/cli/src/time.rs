@@ -1,6 +1,6 @@
-//! Points in time as people type them, and ranges as they read them.
+//! Parses and formats times for the command line.
 //!
-//! What names no zone is meant in that of the machine, and ranges are told in it too, with its offset.
+//! Times without a zone are read in the local time zone. Ranges are shown in that zone too, with its offset.
 
 use anyhow::bail;
 use chrono::{DateTime, TimeZone as _};
@@ -11,16 +11,16 @@ use crate::exit::Exit;
 
 const DAY_MS: i64 = 86_400_000;
 
-/// Milliseconds that clocks are ahead of UTC at a moment.
+/// A time zone, as a function from Unix milliseconds to the offset from UTC.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Zone(AheadOfUtc);
 
-/// Unix milliseconds of `text`.
+/// Parses a time in the local zone into Unix milliseconds.
 pub(crate) fn parse(text: &str, now_ms: i64) -> Result<i64, String> {
     Zone::local().parse(text, now_ms)
 }
 
-/// Two moments as the flags `--{prefix}from` and `--{prefix}until` have them, in milliseconds.
+/// Parses the values of `--{prefix}from` and `--{prefix}until` into Unix milliseconds.
 pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i64; 2]> {
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
     let at =
@@ -32,12 +32,12 @@ pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i6
     Ok([start, end])
 }
 
-/// `2026-11-22 15:00:00` of Unix milliseconds, in UTC.
+/// Formats Unix milliseconds in UTC: `2026-11-22 15:00:00`.
 pub fn show(ms: i64) -> String {
     Zone::UTC.show(ms)
 }
 
-/// `2026-11-22 15:00:00 to 16:00:00 UTC`, or with another zone's offset.
+/// Formats a range in the local zone: `2026-11-22 15:00:00 to 16:00:00 UTC`.
 pub(crate) fn show_range(range: [i64; 2]) -> String {
     Zone::local().show_range(range)
 }
@@ -45,7 +45,7 @@ pub(crate) fn show_range(range: [i64; 2]) -> String {
 impl Zone {
     pub(crate) const UTC: Self = Self(|_| 0);
 
-    /// Of the machine, or as `TZ` says.
+    /// The zone of the machine, or the one in `TZ`.
     pub(crate) fn local() -> Self {
         Self(|ms| {
             let moment = chrono::Local.timestamp_millis_opt(ms).single();
@@ -53,14 +53,14 @@ impl Zone {
         })
     }
 
-    /// What clocks show, as if it were UTC.
+    /// Converts Unix time to local wall-clock time, counted as if it were UTC.
     fn wall(self, ms: i64) -> i64 {
         ms.saturating_add((self.0)(ms))
     }
 
-    /// The moment at which clocks show that.
+    /// Converts local wall-clock time back to Unix time.
     fn moment(self, wall: i64) -> i64 {
-        // The offset at the moment itself, which differs from a first guess around a change of clocks.
+        // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
         wall - (self.0)(wall - (self.0)(wall))
     }
 
@@ -70,18 +70,18 @@ impl Zone {
         })
     }
 
-    /// The same time of day, so many milliseconds earlier: of days, even if clocks changed in between.
+    /// Goes back by `span_ms`. A span of whole days keeps the local time of day, even across a daylight saving change.
     pub(crate) fn earlier(self, ms: i64, span_ms: i64) -> i64 {
         if span_ms % DAY_MS == 0 { self.moment(self.wall(ms) - span_ms) } else { ms.saturating_sub(span_ms) }
     }
 
-    /// `2026-11-22 15:00:00` of Unix milliseconds.
+    /// Formats Unix milliseconds in this zone: `2026-11-22 15:00:00`.
     pub(crate) fn show(self, ms: i64) -> String {
         let shown = DateTime::from_timestamp_millis(self.wall(ms)).unwrap_or_default();
         shown.format("%Y-%m-%d %H:%M:%S").to_string()
     }
 
-    /// `UTC` or `+01:00`.
+    /// Formats the zone's offset at a given time: `UTC` or `+01:00`.
     pub(crate) fn name(self, ms: i64) -> String {
         let minutes = (self.0)(ms) / 60_000;
         let sign = if minutes < 0 { '-' } else { '+' };
@@ -93,7 +93,7 @@ impl Zone {
 
     fn show_range(self, [start, end]: [i64; 2]) -> String {
         let (from, until) = (self.show(start), self.show(end));
-        // A day is said once.
+        // Do not repeat the date.
         let (day, clock) = until.split_once(' ').unwrap_or_default();
         let until = if from.starts_with(day) { clock } else { &until };
         format!("{from} to {until} {}", self.name(end))
@@ -107,7 +107,7 @@ mod tests {
     const HOUR: i64 = 3_600_000;
     /// 2026-11-22 15:00 UTC.
     const NOW: i64 = 1_795_359_600_000;
-    /// Two hours ahead of UTC until then, one hour from then on, as in Europe.
+    /// The offset changes from two hours to one hour, as at the end of European summer time.
     const CHANGING: Zone = Zone(|ms| if ms < NOW - 10 * HOUR { 2 * HOUR } else { HOUR });
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn what_names_no_zone_is_local() {
-        // 16:00 there.
+        // `NOW` is 16:00 in that zone.
         for (text, hours_ago) in [("15:00", 1), ("today", 17), ("yesterday", 41), ("2026-11-22 15:00", 1), ("now", 0)] {
             assert_eq!(CHANGING.parse(text, NOW), Ok(NOW - hours_ago * HOUR), "{text}");
         }

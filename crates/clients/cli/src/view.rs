@@ -1,4 +1,4 @@
-//! Answers of queries as a person or a program reads them, and what is said if there is nothing.
+//! The steps that all query commands share: printing a result in the chosen format, and reporting an empty one.
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::call_tree::CallTree;
@@ -12,19 +12,20 @@ use crate::output::rows::{Format, Rows};
 use crate::output::terminal::{Screen, print, print_drawn, remark};
 use crate::time::show_range;
 
-/// Rows and groups of tables in a pipe; a terminal gets what fits.
+/// Default number of table rows in a pipe. A terminal shows as many as fit.
 const ROWS: usize = 30;
-/// How an answer is told.
+/// How a command presents its result.
 pub(crate) struct View {
     pub(crate) screen: Screen,
     pub(crate) format: Format,
     pub(crate) fail_if_empty: bool,
-    /// A line that says of what and when the table is. Scripts that read the text of `flamelake query` find it as it was.
+    /// Whether tables get a heading with the profile type, selector and range. `flamelake query` omits it in a pipe, so that scripts that
+    /// parse its output keep working.
     pub(crate) has_head: bool,
 }
 
 impl View {
-    /// Writes rows if a program reads, else the table.
+    /// Prints the rows as JSON or CSV, or else draws the table. If there are no rows, it explains why.
     pub(crate) async fn tell(
         &self,
         asked: &QueryClient,
@@ -47,24 +48,24 @@ impl View {
         self.missing(explain_empty(asked).await)
     }
 
-    /// Ends with an error if whoever asked wants one.
+    /// Reports that something was not found: as an error if `fail_if_empty` is set, and otherwise on standard error.
     pub(crate) fn missing(&self, text: String) -> anyhow::Result<()> {
         ensure!(!self.fail_if_empty, Exit::Empty(text));
         remark(&format!("flamelake: {text}"));
         Ok(())
     }
 
-    /// The type that is meant; none if the selection has no profiles.
+    /// Resolves the profile type. Returns `None` if the selection has no profiles.
     pub(crate) async fn profile_type(&self, asked: &QueryClient) -> anyhow::Result<Option<String>> {
         let found = asked.profile_type().await?;
         if found.is_none() && asked.all_profile_types().await?.is_empty() {
-            // There is not even something else.
+            // The tenant has no profiles at all in this range, which is an error even without `--fail-if-empty`.
             bail!(Exit::Empty(explain_empty(asked).await));
         }
         Ok(found)
     }
 
-    /// What is drawn, with its type.
+    /// Fetches the merged tree and its profile type. Both are empty if the selection has no profiles.
     pub(crate) async fn tree(&self, asked: &QueryClient) -> anyhow::Result<(CallTree, String)> {
         let Some(profile_type) = self.profile_type(asked).await? else {
             return Ok((CallTree::default(), String::new()));
@@ -72,7 +73,7 @@ impl View {
         Ok((asked.tree(&profile_type).await?, profile_type))
     }
 
-    /// `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`
+    /// Formats the heading: `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`.
     pub(crate) fn head(&self, asked: &QueryClient, profile_type: &str) -> String {
         let text = format!("{} of {}, {}", short(profile_type), asked.selector, show_range(asked.range));
         self.screen.name(&text, 0).into_owned()
@@ -87,7 +88,7 @@ impl View {
         Canvas { screen: self.screen, unit, cpu_ms: is_cpu_time(profile_type).then_some(end - start) }
     }
 
-    /// As many as were asked for, else as many as fit.
+    /// Returns the requested number of rows, or else the number that fits on the screen.
     pub(crate) fn rows(&self, given: Option<usize>, other_lines: usize) -> usize {
         given.or_else(|| self.screen.rows(other_lines)).unwrap_or(ROWS)
     }

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
 
-/// A question.
+/// The parameters of a search.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FunctionSearch<'a> {
     pub(crate) text: &'a str,
@@ -12,12 +12,12 @@ pub(crate) struct FunctionSearch<'a> {
     pub(crate) limit: usize,
     pub(crate) selector: &'a str,
     pub(crate) profile_type: Option<&'a str>,
-    /// Milliseconds, both ends included.
+    /// Unix milliseconds, both ends included.
     pub(crate) range: [i64; 2],
 }
 
 impl FunctionSearch<'_> {
-    /// The path of a GET.
+    /// The path and query string of the GET request.
     pub(crate) fn path(&self) -> String {
         let query = format!("{}{}", self.profile_type.unwrap_or_default(), self.selector);
         let path = String::from("api/v1/functions?");
@@ -33,7 +33,7 @@ impl FunctionSearch<'_> {
     }
 }
 
-/// The answer.
+/// The functions that match a search, with the services that run them.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct FunctionIndex {
     /// The matching functions.
@@ -72,7 +72,7 @@ impl FunctionIndex {
         serde_json::from_str(text).context("cannot read the server's response")
     }
 
-    /// Adds what another part of the range has.
+    /// Adds the result for another part of the time range.
     pub fn merge(&mut self, other: Self) {
         self.more |= other.more;
         for function in other.functions {
@@ -95,7 +95,6 @@ impl FunctionIndex {
     }
 }
 
-/// What is new.
 fn extend_unique(known: &mut Vec<String>, others: Vec<String>) {
     for other in others {
         if !known.contains(&other) {

@@ -11,7 +11,7 @@ use crate::options::{ClientOptions, builder};
 
 const UPLOAD_OFFSET: &str = "upload-offset";
 
-/// A server, seen from outside.
+/// A client of one server, with the tenant and credentials to use. Clones share their connections.
 #[derive(Clone, Debug)]
 pub struct Client {
     base: String,
@@ -27,7 +27,7 @@ impl Client {
         let base = if url.contains("://") { url.clone() } else { format!("http://{url}") };
         let is_plain = base.starts_with("http://") && options.tls_ca.is_none();
         let http = match builder(options)?.build() {
-            // A machine without any authority can still talk to its own server.
+            // Building fails on a machine without CA certificates, but plain HTTP does not need any.
             Err(_) if is_plain => builder(options)?.tls_certs_only([]).build()?,
             built => built.context(
                 "TLS cannot be set up: install the package ca-certificates, or specify the server's CA certificate with --tls-ca",
@@ -36,12 +36,12 @@ impl Client {
         Ok(Self { base: base.trim_end_matches('/').to_owned(), tenant: options.tenant.clone(), basic: None, http })
     }
 
-    /// The same with basic authentication.
+    /// Adds basic authentication to Connect calls.
     pub fn with_basic_auth(self, user: String, password: Secret) -> Self {
         Self { basic: Some((user, password)), ..self }
     }
 
-    /// Calls `package.Service/Method`.
+    /// Calls a Connect method, written as `package.Service/Method`.
     pub async fn call<Answer: Message + Default>(
         &self,
         method: &str,
@@ -52,14 +52,14 @@ impl Client {
         Ok(answer?)
     }
 
-    /// The same with bytes.
+    /// Like [`Self::call`], with an encoded request and response.
     pub async fn call_raw(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
         let mut request = self
             .http
             .post(format!("{}/{method}", self.base))
             .header(header::CONTENT_TYPE, "application/proto")
             .header("connect-protocol-version", "1")
-            // Names of labels with dots and dashes too.
+            // Allow label names with dots and dashes in the response.
             .header(header::ACCEPT, "*/*;allow-utf8-labelnames=true")
             .body(body);
         if let Some((user, password)) = &self.basic {
@@ -82,20 +82,20 @@ impl Client {
         }
     }
 
-    /// Posts a body of any kind; a refusal is told as that of a call.
+    /// Posts a body of any content type. Errors are reported as for a Connect call.
     pub async fn post_body(&self, path: &str, content_type: &str, body: Bytes) -> Result<Bytes, CallError> {
         let request =
             self.http.post(format!("{}/{path}", self.base)).header(header::CONTENT_TYPE, content_type).body(body);
         self.send_for_bytes(request).await
     }
 
-    /// Posts bytes of an upload from this offset on.
+    /// Posts the part of a resumable upload that starts at `offset`.
     pub async fn post_at(&self, path: &str, offset: u64, body: Bytes) -> Result<Bytes, CallError> {
         self.send_for_bytes(self.http.post(format!("{}/{path}", self.base)).header(UPLOAD_OFFSET, offset).body(body))
             .await
     }
 
-    /// How far an upload has come; `None` if none is under way.
+    /// Returns how many bytes of an upload the server has, or `None` if no upload is in progress.
     pub async fn upload_offset(&self, path: &str) -> Result<Option<u64>, CallError> {
         let mut request = self.http.head(format!("{}/{path}", self.base));
         if let Some(tenant) = &self.tenant {
@@ -122,7 +122,7 @@ impl Client {
         }
     }
 
-    /// A request to a path that begins with a slash, as whoever gave the command.
+    /// Starts a request with the client's token and tenant. The path must begin with a slash.
     pub fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.base));
         match &self.tenant {
@@ -131,17 +131,17 @@ impl Client {
         }
     }
 
-    /// The server's address, without a slash at its end.
+    /// The server's address, without a trailing slash.
     pub fn base(&self) -> &str {
         &self.base
     }
 
-    /// A plain page; the error carries what the server said.
+    /// Fetches a path as text. If the request fails, the error contains the response body.
     pub async fn get_text(&self, path: &str) -> anyhow::Result<String> {
         self.send_for_text(self.http.get(format!("{}/{path}", self.base))).await
     }
 
-    /// Posts a form that is encoded already.
+    /// Posts a form that is already URL-encoded, and returns the response as text.
     pub async fn post_form(&self, path: &str, form: &str) -> anyhow::Result<String> {
         let request = self.http.post(format!("{}/{path}", self.base));
         self.send_for_text(
@@ -150,7 +150,7 @@ impl Client {
         .await
     }
 
-    /// Posts JSON.
+    /// Posts JSON, and returns the response as text.
     pub async fn post_json(&self, path: &str, json: String) -> anyhow::Result<String> {
         let request = self.http.post(format!("{}/{path}", self.base));
         self.send_for_text(request.header(header::CONTENT_TYPE, "application/json").body(json)).await

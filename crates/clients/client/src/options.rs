@@ -27,7 +27,7 @@ pub struct ClientOptions {
     pub tls_key: Option<PathBuf>,
 }
 
-/// What all requests have in common: credentials, authorities, a time limit.
+/// Configures what all requests have in common: the token, the certificates and the timeout.
 pub(crate) fn builder(options: &ClientOptions) -> anyhow::Result<reqwest::ClientBuilder> {
     let mut headers = header::HeaderMap::new();
     if let Some(token) = &options.token {
@@ -48,7 +48,7 @@ pub(crate) fn builder(options: &ClientOptions) -> anyhow::Result<reqwest::Client
     Ok(http)
 }
 
-/// A certificate and its key, from one file or two.
+/// Reads a client certificate and its private key, from one file or from two.
 fn identity(cert: &Path, key: Option<&Path>) -> anyhow::Result<reqwest::Identity> {
     let mut pem = std::fs::read(cert).with_context(|| format!("--tls-cert {}", cert.display()))?;
     if let Some(key) = key {

@@ -1,4 +1,4 @@
-//! Profiles on their way to a server, as pprof by `push.v1`: those that the commands send, and those that a server takes of itself.
+//! Sends pprof profiles with `push.v1`, for the commands and for a server that profiles itself.
 
 use bytes::Bytes;
 use flamelake_api::push::v1::{PushRequest, PushResponse, RawProfileSeries, RawSample};
@@ -11,7 +11,7 @@ use crate::{CallError, Client, ClientOptions};
 /// The Connect method that stores pprof profiles.
 pub const METHOD: &str = "push.v1.PusherService/Push";
 
-/// A profile with its labels. It may be sent again: a server that has the id already does not store it twice.
+/// Wraps a profile and its labels for a push. It is safe to send it again, because the server stores each ID only once.
 pub fn series<'a>(
     labels: impl IntoIterator<Item = (&'a str, &'a str)>,
     profile: impl Into<Bytes>,
@@ -23,20 +23,20 @@ pub fn series<'a>(
 }
 
 impl Client {
-    /// Returns once the server has stored all of it.
+    /// Pushes profiles, and returns once the server has stored all of them.
     pub async fn push(&self, request: &PushRequest) -> Result<(), CallError> {
         self.call::<PushResponse>(METHOD, request).await.map(drop)
     }
 }
 
-/// A server that this process pushes to by itself.
+/// The client with which a server pushes its own profiles.
 #[derive(Clone, Debug)]
 pub struct PushClient(Client);
 
 impl PushClient {
-    /// An empty tenant or token is not sent.
+    /// Creates a client from the settings of self-profiling. An empty tenant or token is not sent.
     pub fn new(url: &str, tenant: &str, token: &Secret) -> anyhow::Result<Self> {
-        // It would stand in every complaint.
+        // The URL appears in error messages, so a password in it would end up in the server logs.
         anyhow::ensure!(
             without_passwords(url) == url,
             "self-profiling.push-url holds a password: use self-profiling.push-token"
@@ -47,11 +47,11 @@ impl PushClient {
             token: (!token.is_empty()).then(|| token.clone()),
             ..ClientOptions::default()
         };
-        // Not as who happens to be signed in on this machine.
+        // Use only the configured token, never a session that `flamelake login` saved on this machine.
         Ok(Self(Client::new(&options)?))
     }
 
-    /// Returns once the server has stored all of it.
+    /// Pushes profiles, and returns once the server has stored all of them.
     pub async fn push(&self, series: Vec<RawProfileSeries>) -> anyhow::Result<()> {
         Ok(self.0.push(&PushRequest { series }).await?)
     }

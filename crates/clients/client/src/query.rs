@@ -1,4 +1,5 @@
-//! What the commands ask a server: one selection, one range, over the public API. A range that is too long for one answer is asked in pieces.
+//! Queries for one selector and one time range. A range that exceeds the server's maximum query length is split, and the results are
+//! merged.
 
 mod limits;
 mod merge;
@@ -33,15 +34,15 @@ use crate::{Client, UsageError};
 pub const QUERIER: &str = "querier.v1.QuerierService";
 const HOUR_MS: i64 = 3_600_000;
 
-/// A selection that is complete.
+/// A client that is bound to a selector, a profile type and a time range.
 #[derive(Clone, Debug)]
 pub struct QueryClient {
     client: Client,
     /// The label selector, in braces.
     pub selector: String,
-    /// As it was given: a whole type, a part of one, or none.
+    /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// What of the range queries see, in milliseconds, both ends included.
+    /// The part of the requested range that is within the server's look-back, in Unix milliseconds, both ends included.
     pub range: [i64; 2],
     limits: Limits,
 }
@@ -90,12 +91,12 @@ impl QueryClient {
         &self.limits
     }
 
-    /// The range, in as many parts as the server's limit on the length of a query makes of it.
+    /// Splits the range into pieces that each fit the server's maximum query length.
     pub fn pieces(&self) -> anyhow::Result<Vec<[i64; 2]>> {
         Ok(self.limits.pieces(self.range).map_err(UsageError)?)
     }
 
-    /// Of all series.
+    /// Lists the profile types of all series, ignoring the selector.
     pub async fn all_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let mut types = BTreeSet::new();
         for [start, end] in self.pieces()? {
@@ -106,7 +107,7 @@ impl QueryClient {
         Ok(types.into_iter().collect())
     }
 
-    /// Of the selected series.
+    /// Lists the profile types of the selected series.
     pub async fn selected_types(&self) -> anyhow::Result<Vec<String>> {
         if self.selector.trim() == "{}" {
             return self.all_profile_types().await;
@@ -122,7 +123,7 @@ impl QueryClient {
         Ok(types.into_iter().collect())
     }
 
-    /// Of the selected series, those that the given name may mean.
+    /// Lists the profile types of the selected series that match `wanted_type`.
     pub async fn profile_types(&self) -> anyhow::Result<Vec<String>> {
         let types = self.selected_types().await?;
         Ok(match self.wanted_type.as_deref() {
@@ -132,7 +133,8 @@ impl QueryClient {
         })
     }
 
-    /// The type that is meant: the given one, else CPU time, else the only one there is. `None` if the selection has no profiles.
+    /// Resolves `wanted_type` to one type ID. The default is CPU time, or the only type that exists. Returns `None` if the selection has no
+    /// profiles.
     pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
         if let Some(whole) = self.wanted_type.as_deref().filter(|name| is_whole(name)) {
             return Ok(Some(whole.to_owned()));
@@ -156,7 +158,7 @@ impl QueryClient {
         Ok(Some(found.map_err(UsageError)?))
     }
 
-    /// The matchers of calls about labels.
+    /// The matchers for label and series requests. Returns `None` if a type is specified but the selection has no profiles.
     async fn matchers(&self) -> anyhow::Result<Option<Vec<String>>> {
         if self.wanted_type.is_none() {
             return Ok(Some(vec![self.selector.clone()]));
@@ -165,7 +167,7 @@ impl QueryClient {
         Ok(profile_type.map(|profile_type| vec![with_type(&self.selector, Some(&profile_type))]))
     }
 
-    /// Names of labels.
+    /// Lists the label names of the selected series.
     pub async fn label_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = BTreeSet::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
@@ -177,7 +179,7 @@ impl QueryClient {
         Ok(names.into_iter().collect())
     }
 
-    /// Values of a label.
+    /// Lists the values of a label in the selected series.
     pub async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
@@ -189,7 +191,7 @@ impl QueryClient {
         Ok(values.into_iter().collect())
     }
 
-    /// The label sets of the selected series.
+    /// Lists the label sets of the selected series.
     pub async fn series(&self) -> anyhow::Result<Vec<Labels>> {
         let mut all = BTreeMap::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
@@ -201,7 +203,8 @@ impl QueryClient {
         Ok(all.into_values().collect())
     }
 
-    /// Sums of steps, or what a profile of the step holds on average. The groups with the largest sums are kept.
+    /// Returns time series with the sum of each step or, if `is_average` is set, its average per profile. `limit` keeps the groups with the
+    /// largest sums.
     pub async fn points(
         &self,
         profile_type: &str,
@@ -261,12 +264,12 @@ impl QueryClient {
         Ok(answer.series)
     }
 
-    /// What the values of a label have in the whole range, most first: a state as the average of a profile, everything else as a sum.
+    /// Ranks the values of a label by their cost in the whole range, highest first. Without a label, all series form one group.
     pub async fn groups(&self, profile_type: &str, label: Option<&str>) -> anyhow::Result<Vec<Group>> {
         let group_by: Vec<String> = label.map(str::to_owned).into_iter().collect();
         let mut all: BTreeMap<String, Group> = BTreeMap::new();
         for [start, end] in self.pieces()? {
-            // One point, which stands for the step that ends there, both its edges included: exactly the range.
+            // A single point covers the step that ends at it, including both edges. With this step, that is exactly the range.
             let whole = Points { range: [end, end], step_ms: (end - start).max(1), skips_first: false };
             let of = |is_average| self.points_of(whole, profile_type, &group_by, None, is_average);
             let (sums, averages) = tokio::try_join!(of(false), of(true))?;
@@ -289,7 +292,7 @@ impl QueryClient {
         Ok(all)
     }
 
-    /// Where a function runs.
+    /// Finds functions by name, with the services that run them.
     pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionIndex> {
         let profile_type = match self.wanted_type {
             Some(_) => self.profile_type().await?,
@@ -310,7 +313,7 @@ impl QueryClient {
         Ok(found)
     }
 
-    /// All profiles of a type as one tree; of states, what one profile holds on average.
+    /// Merges all profiles of a type into one tree. For a state, such as memory in use, the tree holds the average per profile.
     pub async fn tree(&self, profile_type: &str) -> anyhow::Result<CallTree> {
         if !is_state(profile_type) {
             return self.sums(profile_type).await;
@@ -320,7 +323,7 @@ impl QueryClient {
         Ok(tree)
     }
 
-    /// All profiles of a type, added up.
+    /// Adds up all profiles of a type, even if it is a state.
     pub async fn sums(&self, profile_type: &str) -> anyhow::Result<CallTree> {
         let mut all = CallTree::default();
         for range in self.pieces()? {
@@ -350,7 +353,8 @@ impl QueryClient {
         Ok(self.client.call(&format!("{QUERIER}/SelectMergeStacktraces"), &request).await?)
     }
 
-    /// The merged profile with the time and length of what is in it; from servers that do not write such files, as it comes.
+    /// Returns the merged profile as pprof, with the time and duration of the profiles in it. For servers that do not support this format,
+    /// it falls back to `SelectMergeProfile`.
     pub async fn pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {
@@ -363,7 +367,7 @@ impl QueryClient {
         one(profiles)
     }
 
-    /// A merged profile of a selection of stacks.
+    /// Returns the merged pprof profile of the selected stacks.
     pub async fn merged(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {
@@ -396,7 +400,7 @@ pub async fn fetch_limits(client: &Client) -> Limits {
     told.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
-/// Of pieces, their sum.
+/// Merges the profiles of the pieces of a range. A single profile is returned unchanged.
 fn one(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
     if profiles.len() == 1 {
         return Ok(profiles.remove(0));
@@ -405,7 +409,7 @@ fn one(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
     Ok(merged(profiles.context("cannot read the server's profile")?).encode_to_vec().into())
 }
 
-/// A selector, of one profile type if one is given.
+/// Narrows a selector to one profile type, if a type is given.
 fn with_type(selector: &str, profile_type: Option<&str>) -> String {
     let Some(profile_type) = profile_type else { return selector.to_owned() };
     let selector = selector.trim();

@@ -1,45 +1,46 @@
-//! The public query API, wherever it is: in this process, or behind a URL.
+//! The transport to the public query API, which is either in this process or on a remote server.
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_client::ServerError;
 
-/// One request.
+/// A request to the query API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
-    /// A method of `querier.v1.QuerierService` with its message in protobuf.
+    /// A method of `querier.v1.QuerierService` with its protobuf-encoded request.
     Querier(&'static str, Vec<u8>),
-    /// A GET of a path with its query string.
+    /// A GET request for a path with its query string.
     Get(String),
-    /// A POST of JSON.
+    /// A POST request with a path and a JSON body.
     Post(&'static str, String),
 }
 
-/// What came of it.
+/// A successful response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reply {
-    /// A message in protobuf, or a document in JSON.
+    /// A protobuf message or a JSON document.
     pub(crate) body: Bytes,
-    /// What the answer leaves out because it is damaged or missing, as the header `x-flamelake-partial` names it.
+    /// The value of the header `x-flamelake-partial`, which names the damaged or missing data that the result omits.
     pub(crate) missing: Option<String>,
 }
 
-/// In words for the assistant.
+/// An error message for the assistant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct ApiError(pub(crate) String);
 
-/// Sends requests in the name of one caller.
+/// Sends requests on behalf of one caller.
 #[async_trait]
 pub(crate) trait Api: Send + Sync {
-    /// The answer, or what the server or the network said instead.
+    /// Sends a request. Errors of the server and of the network both become an [`ApiError`].
     async fn call(&self, call: Call) -> Result<Reply, ApiError>;
 }
 
-/// The header in which the server names what an answer leaves out.
+/// The response header in which the server names the data that a result omits.
 pub(crate) const PARTIAL_HEADER: &str = "x-flamelake-partial";
 
-/// What an error answer of the server says. `body` is JSON with a code and a message, or text.
+/// Turns an error response into a message, with a hint if authentication failed. If the body is not the usual JSON, only the status is
+/// reported.
 pub(crate) fn refusal(status: u16, body: &[u8]) -> ApiError {
     let Ok(ServerError { code, message }) = serde_json::from_slice(body) else {
         return ApiError(format!("the server answered with status {status}"));

@@ -1,17 +1,18 @@
-//! What a question is answered with.
+//! Everything that a tool needs besides its arguments.
 
 use crate::queries::Queries;
 
-/// Where people see the same data, and what ranges mean there.
+/// Describes the source of the data: where its web UI is, and how time ranges apply to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// Address of the web UI; ends with a slash.
+    /// Address of the web UI, with a trailing slash.
     pub page: String,
-    /// What the web UI is told to send as `X-Scope-OrgID`.
+    /// The tenant in links, which the web UI then sends as `X-Scope-OrgID`.
     pub tenant: Option<String>,
-    /// Start of ranges that name none.
+    /// The default start of a time range.
     pub from: &'static str,
-    /// Whether profiles were taken all the time, so that a sum over a range is a rate. Those of files were not.
+    /// Whether profiles are collected continuously, so that a sum over a range can be shown as a rate. This is false for profiles from
+    /// files.
     pub has_rates: bool,
 }
 
@@ -21,7 +22,7 @@ impl Default for Site {
     }
 }
 
-/// See the module.
+/// The environment of one tool call.
 pub(crate) struct Context {
     pub(crate) queries: Queries,
     pub(crate) site: Site,

@@ -1,4 +1,4 @@
-//! What an assistant reads besides answers: instructions, a page of concepts, and two prompts that lead through an investigation.
+//! The guidance for assistants: instructions, a page of concepts, and two prompts that lead through an investigation.
 
 use rmcp::model::{
     GetPromptResult, JsonObject, Prompt, PromptArgument, PromptMessage, Resource, ResourceContents, Role,
@@ -17,7 +17,7 @@ to the same view in the web UI: pass it on to the person.";
 pub(crate) const CONCEPTS_URI: &str = "flamelake://concepts";
 const CONCEPTS: &str = include_str!("concepts.md");
 
-/// The page of concepts as clients list it.
+/// The entry for the page of concepts in the list of resources.
 pub(crate) fn resource() -> Resource {
     Resource::new(CONCEPTS_URI, "concepts")
         .with_title("Concepts of continuous profiling")
@@ -58,7 +58,7 @@ pub(crate) fn prompts() -> Vec<Prompt> {
     ]
 }
 
-/// A prompt with its arguments; the error says what is missing.
+/// Fills in a prompt with its arguments. Fails if the service is missing or the prompt is unknown.
 pub(crate) fn prompt(name: &str, arguments: Option<&JsonObject>) -> Result<GetPromptResult, String> {
     let argument =
         |name: &str| arguments.and_then(|all| all.get(name)).and_then(Value::as_str).filter(|text| !text.is_empty());

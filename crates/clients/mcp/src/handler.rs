@@ -1,4 +1,4 @@
-//! The MCP server itself: which requests there are, and in whose name they are answered.
+//! The MCP server: it handles the requests of the protocol, and decides on whose behalf the tools run their queries.
 
 use std::sync::Arc;
 
@@ -22,29 +22,29 @@ use crate::queries::Queries;
 use crate::remote::Remote;
 use crate::{guide, tools};
 
-/// Where questions go.
+/// Where the tools send their queries.
 #[derive(Clone)]
 pub(crate) enum Door {
-    /// To this process, in the name of the sender of each request.
+    /// To this process, on behalf of the sender of each request.
     Inside(Arc<Inside>),
-    /// To a server, in the name of whoever started this process.
+    /// To a server, on behalf of the user who started this process.
     Outside(Arc<dyn Api>, Site),
 }
 
-/// Answers requests. Cheap to clone; keeps nothing between requests.
+/// Handles MCP requests. It is cheap to clone and keeps no state between requests.
 #[derive(Clone)]
 pub(crate) struct Handler {
     door: Door,
     clock: SharedClock,
 }
 
-/// Speaks over standard input and output until the client closes them.
+/// Serves MCP on standard input and output until the assistant closes them. The tools query the server through `client`.
 ///
 /// # Errors
-/// If the client does not begin as the protocol wants, or its messages cannot be read.
+/// Fails if the assistant does not complete the protocol's handshake, or if its messages cannot be read.
 pub fn serve_stdio(client: Client, site: Site, clock: SharedClock) -> BoxFuture<'static, std::io::Result<()>> {
     let handler = Handler::new(Door::Outside(Arc::new(Remote(client)), site), clock);
-    // Boxed, so that callers do not compile the protocol once more.
+    // The future is boxed so that calling crates do not compile the protocol code again.
     Box::pin(async move {
         let running = handler.serve((tokio::io::stdin(), tokio::io::stdout())).await.map_err(std::io::Error::other)?;
         running.waiting().await.map_err(std::io::Error::other)?;
@@ -104,7 +104,7 @@ impl ServerHandler for Handler {
                 result.structured_content = Some(answer.json);
                 result
             }
-            // For the model, which can ask better: an error of the protocol would hide it.
+            // Report it as a tool result, so that the model can correct its call. Clients hide protocol errors from the model.
             Some(Err(error)) => refused(&error),
         };
         Ok(result.into())

@@ -1,4 +1,4 @@
-//! The tools over HTTP.
+//! Serves the tools over HTTP.
 
 use std::sync::Arc;
 
@@ -11,14 +11,15 @@ use rmcp::transport::{StreamableHttpServerConfig, StreamableHttpService};
 use crate::handler::{Door, Handler};
 use crate::inside::Inside;
 
-/// Longest message of an assistant.
+/// Maximum size of a message from an assistant.
 const BODY_BYTES_MAX: usize = 256 * 1024;
 
-/// `POST /mcp`. `queries` has the routes of the query API without a guard; `has_tls` and `path_prefix` say how the web UI is reached.
+/// Builds the route `POST /mcp`. `queries` holds the routes of the query API without authentication. `has_tls` and `path_prefix` are needed
+/// for links to the web UI.
 pub fn routes(queries: Router, has_tls: bool, path_prefix: &str, clock: SharedClock) -> Router {
     let door = Door::Inside(Arc::new(Inside::new(queries, has_tls, path_prefix)));
     let handler = Handler::new(door, clock);
-    // Each request is answered by itself, by any process: there is no session to keep. The port has checked host and origin.
+    // There are no sessions, so any process can handle any request. The port has already checked the host and the origin.
     let config = StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)
         .with_json_response(true)

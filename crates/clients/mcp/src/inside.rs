@@ -1,7 +1,7 @@
-//! What the tools of `POST /mcp` ask: the query routes of the same process.
+//! The transport of `POST /mcp`, which calls the query routes of the same process.
 //!
-//! The request passed the guard of the port, which left it the tenant header that its caller may use. Every query goes on with that header through
-//! the same routes as from outside, where it waits for its turn and meets the limits of the tenant.
+//! The MCP request has already passed the port's guard, so its tenant header names a tenant that the caller may use. Each query carries
+//! that header through the same routes as an external query. It waits in the same queue, and the tenant's limits apply.
 
 use std::sync::Arc;
 
@@ -15,21 +15,21 @@ use tower::ServiceExt as _;
 use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, refusal};
 use crate::context::Site;
 
-/// Longest answer of a query.
+/// Maximum size of the response to a query.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
 
-/// The routes of this process, and how people reach them.
+/// The query routes of this process, and the scheme and path of its web UI.
 #[derive(Debug)]
 pub(crate) struct Inside {
     queries: Router,
     scheme: &'static str,
-    /// Begins and ends with a slash.
+    /// The path of the web UI, which begins and ends with a slash.
     path: String,
 }
 
 impl Inside {
-    /// `has_tls` and `path_prefix` say how the web UI is reached.
+    /// `has_tls` and `path_prefix` determine the links to the web UI.
     pub(crate) fn new(queries: Router, has_tls: bool, path_prefix: &str) -> Self {
         let scheme = if has_tls { "https" } else { "http" };
         let path = match path_prefix.trim_matches('/') {
@@ -39,12 +39,12 @@ impl Inside {
         Self { queries, scheme, path }
     }
 
-    /// The API for the sender of a request.
+    /// Returns an API that queries as the tenant of this request.
     pub(crate) fn api(&self, parts: &Parts) -> Arc<dyn Api> {
         Arc::new(Caller { queries: self.queries.clone(), tenant: parts.headers.get(TENANT_HEADER).cloned() })
     }
 
-    /// Where the same sender finds the web UI: by the name under which it called the server.
+    /// Derives the address of the web UI from the host name that the sender of the request used.
     pub(crate) fn site(&self, parts: &Parts) -> Site {
         let text = |name: &str| parts.headers.get(name)?.to_str().ok()?.split(',').next().map(str::trim);
         let host = text("x-forwarded-host").or_else(|| text("host"));
@@ -60,7 +60,7 @@ impl Inside {
     }
 }
 
-/// The routes in the name of one sender.
+/// The query routes, bound to the tenant of one request.
 struct Caller {
     queries: Router,
     tenant: Option<HeaderValue>,

@@ -1,8 +1,9 @@
-//! Profiles for coding assistants: the tools of an MCP server, written once for both of its transports.
+//! Profiles for coding assistants: the tools of an MCP server, shared by its HTTP and stdio transports.
 //!
-//! Every tool asks the public query API through the trait `Api`, so tenants, tokens and limits hold as for any other query, and what the engine
-//! computes is not computed here. This crate knows no role and no storage; it only reads. Text from profiles is data: it leaves this crate quoted,
-//! inside a code block that it cannot end (`quote`).
+//! Every tool uses the public query API through the trait `Api`. Tenants, tokens and limits therefore apply as for any other query, and the
+//! query engine's work is not repeated here. The crate only reads, and knows neither the roles nor the storage.
+//!
+//! Text from profiles is untrusted data. It is always quoted, and placed inside a code block that it cannot close (see `quote`).
 
 mod api;
 mod context;

@@ -1,22 +1,23 @@
-//! Addresses of the web UI: the state of its page as a query string (`web/src/data/url.ts`).
+//! Links to the web UI, which keeps its state in the query string (`web/src/data/url.ts`).
 
 use url::form_urlencoded::Serializer;
 
 use crate::context::Site;
 use crate::profiles::Profiles;
 
-/// A view of the page.
+/// The query parameters of one view of the web UI.
 #[derive(Clone, Debug)]
 pub(crate) struct Link(Vec<(&'static str, String)>);
 
 impl Link {
-    /// What the page calls `explore`, `services`, `compare` or `functions`.
+    /// Starts a link to the view `explore`, `services`, `compare` or `functions`.
     pub(crate) fn view(view: &'static str) -> Self {
-        // The first is what it shows anyway.
+        // `explore` is the default view.
         Self(if view == "explore" { Vec::new() } else { vec![("view", view.to_owned())] })
     }
 
-    /// One service or all, with fixed times: who opens the link sees what the answer is about.
+    /// Starts a link to a view of the selected profiles. The times are absolute, so the link keeps showing the data that the answer is
+    /// about.
     pub(crate) fn of(view: &'static str, profiles: &Profiles) -> Self {
         let [start, end] = profiles.range;
         Self::view(view)
@@ -27,7 +28,7 @@ impl Link {
             .with("until", &end.to_string())
     }
 
-    /// Adds a part of the state; an empty one is the default.
+    /// Adds a parameter. An empty value means the default, and is omitted.
     pub(crate) fn with(mut self, name: &'static str, value: &str) -> Self {
         if !value.is_empty() {
             self.0.push((name, value.to_owned()));
@@ -35,7 +36,7 @@ impl Link {
         self
     }
 
-    /// The whole address.
+    /// Returns the complete URL.
     pub(crate) fn at(&self, site: &Site) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&self.0);

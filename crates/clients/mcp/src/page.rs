@@ -1,37 +1,38 @@
-//! An answer within its budget: compact text for the assistant, the same as structured content, and a link for the person behind it.
+//! Builds an answer within a size budget: compact text for the assistant, the same data as structured content, and a link for the user.
 //!
-//! The text stands in a code block, so that no client draws it as Markdown; what comes from profiles is quoted and cannot end the block (`quote`).
-//! Rows that do not fit are left out, the lightest first. Text and structured content each stay within the budget.
+//! The text is in a code block, so that clients do not render it as Markdown. Text from profiles is quoted and cannot close the block (see
+//! `quote`). If not all rows fit, those with the lowest weight are omitted. The budget applies to the text and to the structured content
+//! separately.
 
 use serde_json::{Map, Value, json};
 
 use crate::api::ApiError;
 use crate::quote::visible;
 
-/// Bytes of an answer unless the assistant says otherwise, the fewest that hold one, and the most.
+/// The default budget in bytes. The assistant can choose another one within the bounds below.
 const BYTES: usize = 8_000;
 const BYTES_MIN: usize = 2_000;
 const BYTES_MAX: usize = 100_000;
-/// Kept for the lines below the rows.
+/// Bytes reserved for the lines after the rows.
 const CLOSING: usize = 500;
 
 /// A line of a table or a tree.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
-    /// What is left out goes by this.
+    /// Rows with a lower weight are omitted first.
     pub(crate) weight: f64,
     pub(crate) text: String,
     pub(crate) json: Value,
 }
 
-/// What a tool answers.
+/// The result of a tool, as text and as structured content.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Answer {
     pub(crate) text: String,
     pub(crate) json: Value,
 }
 
-/// An answer that is being written.
+/// An answer under construction.
 #[derive(Debug)]
 pub(crate) struct Page {
     budget: usize,
@@ -42,30 +43,31 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// `max_bytes` 0: the default.
+    /// A `max_bytes` of 0 selects the default budget.
     pub(crate) fn new(max_bytes: usize, link: String) -> Self {
         let budget = if max_bytes == 0 { BYTES } else { max_bytes.clamp(BYTES_MIN, BYTES_MAX) };
         Self { budget, link, text: String::new(), json: Map::new(), json_bytes: 0 }
     }
 
-    /// A line of ours; what is not ours in it is quoted already.
+    /// Appends a line. The caller must already have quoted any text from profiles.
     pub(crate) fn line(&mut self, line: &str) {
         self.text.push_str(line);
         self.text.push('\n');
     }
 
-    /// A value beside the rows of the structured content.
+    /// Adds a field to the structured content.
     pub(crate) fn fact(&mut self, name: &str, value: Value) {
         self.json_bytes += name.len() + value.to_string().len() + 4;
         self.json.insert(name.to_owned(), value);
     }
 
-    /// The rows that fit into so great a part of what is left, in their order. Tells how many do not.
+    /// Appends, in their original order, the rows that fit into the fraction `part` of the remaining budget. Returns the number of omitted
+    /// rows.
     pub(crate) fn rows(&mut self, name: &str, rows: Vec<Row>, part: f64) -> usize {
         let room = |used: usize| (self.budget.saturating_sub(used + CLOSING + self.link.len()) as f64 * part) as usize;
         let (mut text_room, mut json_room) = (room(self.text.len()), room(self.json_bytes));
         let mut order: Vec<usize> = (0..rows.len()).collect();
-        // Ties stay in order, so that a tree keeps parents before children.
+        // The sort is stable, so a parent in a tree is kept before a child of the same weight.
         order.sort_by(|one, other| rows[*other].weight.total_cmp(&rows[*one].weight));
         let mut fits = vec![false; rows.len()];
         for at in order {
@@ -86,7 +88,7 @@ impl Page {
         left_out
     }
 
-    /// Closes the block and adds the link, which holds no markup.
+    /// Closes the code block and appends the link. The link is URL-encoded, so it cannot contain markup.
     pub(crate) fn finish(mut self, missing: Option<&str>) -> Answer {
         if let Some(missing) = missing {
             let missing: String = visible(missing).chars().take(CLOSING / 4).collect();
@@ -99,7 +101,7 @@ impl Page {
     }
 }
 
-/// An error is text of the same kind: servers repeat what they were asked.
+/// Formats an error with the same precautions as an answer, because the server's messages can repeat untrusted text.
 pub(crate) fn failure(error: &ApiError) -> String {
     format!("```text\n{}\n```", visible(&error.0))
 }

@@ -1,4 +1,4 @@
-//! Where functions stand in source code: the profiles themselves say it, flame graphs do not.
+//! Finds the source file and line of functions. They come from a pprof profile, because flame graphs do not contain them.
 
 use std::collections::HashMap;
 
@@ -6,15 +6,15 @@ use flamelake_api::google::v1::Profile;
 
 use crate::quote::{quote, visible};
 
-/// Files and lines by function.
+/// The source location of each function, by name.
 #[derive(Debug, Default)]
 pub(crate) struct Places(HashMap<String, Place>);
 
-/// A line of a function: where most of its own cost is, else where it begins.
+/// The line of a function with the highest own cost, or its first line if it has no own cost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     file: String,
-    /// 0: unknown.
+    /// 0 if the line is unknown.
     line: i64,
 }
 
@@ -23,7 +23,7 @@ impl Places {
         let text = |index: i64| {
             usize::try_from(index).ok().and_then(|index| profile.string_table.get(index)).map_or("", String::as_str)
         };
-        // Of leaves: the first line of the first location, where inlined functions come before their callers.
+        // The leaf of a sample is the first line of its first location, because inlined functions come before their callers.
         let leaves: HashMap<u64, (u64, i64)> = profile
             .location
             .iter()
@@ -42,7 +42,7 @@ impl Places {
         let mut hottest: HashMap<u64, (i64, i64)> = HashMap::new();
         for ((function, line), cost) in costs {
             let best = hottest.entry(function).or_insert((cost, line));
-            // Of equal ones the first line, whatever the order of the map.
+            // Break ties by the lower line number, so that the order of the map does not matter.
             if (cost, -line) > (best.0, -best.1) {
                 *best = (cost, line);
             }
@@ -53,7 +53,7 @@ impl Places {
             let (name, file) = (text(function.name), text(function.filename));
             let (cost, line) = hottest.get(&function.id).copied().unwrap_or((0, 0));
             let line = if line > 0 { line } else { function.start_line };
-            // A name may stand for several functions: the costliest is meant.
+            // Several functions can have the same name. Use the most expensive one.
             if !file.is_empty() && best.get(name).is_none_or(|known| cost > *known) {
                 best.insert(name, cost);
                 places.insert(name.to_owned(), Place { file: file.to_owned(), line });
@@ -62,12 +62,12 @@ impl Places {
         Self(places)
     }
 
-    /// ` at "shop/cart.go:42"`, or nothing.
+    /// Returns a suffix such as ` at "shop/cart.go:42"`, or an empty string if the location is unknown.
     pub(crate) fn at(&self, function: &str) -> String {
         self.0.get(function).map_or_else(String::new, |place| format!(" at {}", quote(&place.text())))
     }
 
-    /// The same for structured answers.
+    /// Returns the location for the structured content.
     pub(crate) fn json(&self, function: &str) -> Option<String> {
         self.0.get(function).map(|place| visible(&place.text()))
     }
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(places.at("cart.total"), " at \"shop/cart.go:57\"");
         assert_eq!(places.json("main").as_deref(), Some("main.go:7"), "no cost of its own: where it begins");
         assert_eq!(places.at("unknown"), "");
-        // Numbers that lead nowhere are no reason to fail.
+        // Invalid indexes must not cause a failure.
         let broken = Profile { string_table: Vec::new(), ..profile };
         assert_eq!(Places::of(&broken).at("cart.total"), "");
     }

@@ -1,4 +1,4 @@
-//! The profiles that a question is about, and how their values are told.
+//! The profiles that a tool call selects, and the formatting of their values.
 
 use flamelake_analysis::amount;
 use flamelake_analysis::type_name::{is_cpu_time, is_state, short};
@@ -6,22 +6,22 @@ use flamelake_analysis::type_name::{is_cpu_time, is_state, short};
 use crate::quote::visible;
 use crate::times::show_range;
 
-/// Profiles of one type.
+/// A selection of profiles by type, labels and time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Profiles {
-    /// The id of the type; empty: every type.
+    /// The type ID. Empty means every type.
     pub(crate) type_id: String,
-    /// `{…}`
+    /// The label selector, in braces.
     pub(crate) selector: String,
-    /// The same in two parts, for links.
+    /// The selector split into the service and the other labels, as links need it.
     pub(crate) service: String,
     pub(crate) labels: String,
-    /// Milliseconds.
+    /// Start and end in Unix milliseconds.
     pub(crate) range: [i64; 2],
 }
 
 impl Profiles {
-    /// `process_cpu:cpu of {service_name="shop"}, 2026-11-22T15:00:00Z to 16:00:00Z`
+    /// Describes the selection: `process_cpu:cpu of {service_name="shop"}, 2026-11-22T15:00:00Z to 16:00:00Z`.
     pub(crate) fn title(&self) -> String {
         format!("{} of {}, {}", visible(&short(&self.type_id)), visible(&self.selector), show_range(self.range))
     }
@@ -30,7 +30,7 @@ impl Profiles {
         self.range[1] - self.range[0]
     }
 
-    /// How values are told; of a state, the sum is divided by the number of profiles.
+    /// Returns the formatter for the values. For a state, such as memory in use, sums are divided by the number of `profiles`.
     pub(crate) fn measure(&self, profiles: i64, has_rates: bool) -> Measure {
         let unit = self.type_id.split(':').nth(2).unwrap_or_default().to_owned();
         let is_state = is_state(&self.type_id);
@@ -39,28 +39,28 @@ impl Profiles {
     }
 }
 
-/// What values are and how they are told.
+/// Scales and formats the values of one profile type.
 #[derive(Clone, Debug)]
 pub(crate) struct Measure {
     pub(crate) unit: String,
     pub(crate) is_state: bool,
     divisor: f64,
-    /// Length of the range, if values are CPU time: their sum is a number of cores then.
+    /// The length of the range if the values are CPU time, which is then also shown as a number of cores.
     cpu_ms: Option<i64>,
 }
 
 impl Measure {
-    /// What a sum comes to.
+    /// Converts a sum to the value to report: the average per profile for a state, and otherwise the sum itself.
     pub(crate) fn of(&self, sum: i64) -> f64 {
         sum as f64 / self.divisor
     }
 
-    /// `12.5 min`, `64.0MiB`
+    /// Formats a value: `12.5 min`, `64.0MiB`.
     pub(crate) fn show(&self, value: f64) -> String {
         amount::value(value, &self.unit)
     }
 
-    /// The same with what it means: `12.5 min of CPU time (0.21 cores on average)`, `64.0MiB in an average profile`.
+    /// Formats a value with its meaning: `12.5 min of CPU time (0.21 cores on average)`, `64.0MiB in an average profile`.
     pub(crate) fn explain(&self, value: f64) -> String {
         let text = self.show(value);
         match self.cpu_ms {
@@ -70,18 +70,18 @@ impl Measure {
         }
     }
 
-    /// Is it CPU time, whose sum is told in cores?
+    /// Whether the values are CPU time that is shown in cores.
     pub(crate) fn is_cpu(&self) -> bool {
         self.cpu_ms.is_some()
     }
 
-    /// A value of so many milliseconds: CPU time in cores, everything else as it is.
+    /// Formats a value that covers `ms` milliseconds. CPU time is shown in cores, and other values as they are.
     pub(crate) fn rate(&self, value: f64, ms: i64) -> String {
         if self.is_cpu() { amount::cores(value, ms) } else { self.show(value) }
     }
 }
 
-/// `12.3 %`
+/// Formats a share: `12.3 %`.
 pub(crate) fn percent(part: f64, whole: f64) -> String {
     if whole <= 0.0 {
         return "0 %".to_owned();

@@ -1,5 +1,7 @@
-//! The handful of queries that the tools need, as requests to the public API. One bucket of a time series is what ends at its moment, so a whole
-//! range is the point at its end with a step as long as the range.
+//! The queries that the tools need, as requests to the public API.
+//!
+//! A point of a time series covers the step that ends at its timestamp. To get one value for a whole range, request a single point at the
+//! end of the range, with a step as long as the range.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -26,26 +28,26 @@ use url::form_urlencoded::Serializer;
 use crate::api::{Api, ApiError, Call, Reply};
 use crate::profiles::Profiles;
 
-/// Nodes of a merged profile that is asked for source lines: those of all functions that an answer can name.
+/// Maximum number of nodes in the profile that is fetched for source locations. It is enough for all functions that an answer can name.
 const PLACES_NODES: i64 = 4_096;
 
-/// Asks in the name of one caller.
+/// Runs the queries of one tool call.
 pub(crate) struct Queries {
     api: Arc<dyn Api>,
-    /// What the first incomplete answer left out.
+    /// The data that the first partial result omitted.
     missing: OnceLock<String>,
 }
 
-/// Which functions are listed.
+/// Selects the functions to list.
 #[derive(Clone, Debug)]
 pub(crate) enum Functions<'a> {
     All,
     Named(Vec<&'a str>),
-    /// RE2, of whole names.
+    /// An RE2 expression that must match the whole name.
     Matching(&'a str),
 }
 
-/// Points of time in milliseconds; each stands for the step before it.
+/// Evenly spaced timestamps in Unix milliseconds. Each covers the step before it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grid {
     pub(crate) first: i64,
@@ -54,12 +56,12 @@ pub(crate) struct Grid {
 }
 
 impl Grid {
-    /// One bucket.
+    /// A single step that covers the whole range.
     pub(crate) fn whole([start, end]: [i64; 2]) -> Self {
         Self { first: end, last: end, step_ms: end - start }
     }
 
-    /// At most so many whole steps, the last of which ends with the range.
+    /// At most `points` complete steps, the last of which ends at the end of the range.
     pub(crate) fn of([start, end]: [i64; 2], points: i64, step_min_ms: i64) -> Self {
         let step_ms = ((end - start) / points.max(1)).max(step_min_ms).max(1);
         let count = ((end - start) / step_ms).max(1);
@@ -67,12 +69,12 @@ impl Grid {
     }
 
     fn seconds(&self) -> f64 {
-        // The server cuts to milliseconds, and binary fractions may lie just below one.
+        // The server truncates to milliseconds. Add a little, because the floating-point value may be just below the exact one.
         self.step_ms as f64 / 1000.0 + 0.000_1
     }
 }
 
-/// As `/api/v1/functions/series` answers.
+/// The response of `/api/v1/functions/series`.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct FunctionCosts {
     pub(crate) timestamps: Vec<i64>,
@@ -80,7 +82,7 @@ pub(crate) struct FunctionCosts {
     #[serde(default)]
     pub(crate) groups: Vec<GroupTotals>,
     pub(crate) functions: Vec<FunctionCost>,
-    /// Before the limit.
+    /// Number of matching functions before the limit was applied.
     pub(crate) found: usize,
 }
 
@@ -125,7 +127,7 @@ impl Queries {
         Self { api, missing: OnceLock::new() }
     }
 
-    /// What answers so far left out.
+    /// The data that was reported as missing, if any result so far was partial.
     pub(crate) fn missing(&self) -> Option<&str> {
         self.missing.get().map(String::as_str)
     }
@@ -147,7 +149,7 @@ impl Queries {
         serde_json::from_slice(&self.call(call).await?.body).map_err(|_| not_understood(what))
     }
 
-    /// The distinct values that these labels have together, in order; all labels if none is named.
+    /// Returns the distinct combinations of values of these labels, sorted. If `names` is empty, all labels are included.
     pub(crate) async fn label_sets(
         &self,
         profiles: &Profiles,
@@ -167,7 +169,7 @@ impl Queries {
         Ok(sets)
     }
 
-    /// Sums of steps, or what a profile of the step holds on average.
+    /// Returns time series with the sum of each step or, if `is_average` is set, its average per profile.
     pub(crate) async fn series(
         &self,
         profiles: &Profiles,
@@ -189,7 +191,8 @@ impl Queries {
         Ok(answer.series)
     }
 
-    /// What the values of a label cost in the whole range, the costliest first; without a label, one group.
+    /// Ranks the values of a label by their cost in the whole range, highest first. Without a label, all series form one group. Profiles
+    /// are counted only for states.
     pub(crate) async fn groups(&self, profiles: &Profiles, label: Option<&str>) -> Result<Vec<Group>, ApiError> {
         let grid = Grid::whole(profiles.range);
         let name = |series: &Series| series.labels.first().map(|label| label.value.clone()).unwrap_or_default();
@@ -209,7 +212,7 @@ impl Queries {
         Ok(groups)
     }
 
-    /// How many profiles a sum of a state is divided by; 1 for what adds up.
+    /// The divisor of sums: the number of profiles for a state, and 1 for other types.
     pub(crate) async fn count(&self, profiles: &Profiles) -> Result<i64, ApiError> {
         if !is_state(&profiles.type_id) {
             return Ok(1);
@@ -217,7 +220,8 @@ impl Queries {
         Ok(self.groups(profiles, None).await?.iter().map(|group| group.profiles).sum())
     }
 
-    /// What functions cost, the costliest first.
+    /// Returns the costs of functions, highest first. The server ranks them, so the result is exact even if a flame graph would be
+    /// truncated.
     pub(crate) async fn functions(
         &self,
         profiles: &Profiles,
@@ -244,7 +248,7 @@ impl Queries {
         self.json("functions over time", Call::Get(address("/api/v1/functions/series?", &pairs))).await
     }
 
-    /// Functions by name, and where they run.
+    /// Finds functions by name, with the services that run them.
     pub(crate) async fn index(
         &self,
         profiles: &Profiles,
@@ -261,14 +265,14 @@ impl Queries {
         self.json("functions by name", Call::Get(address("/api/v1/functions?", &pairs))).await
     }
 
-    /// All profiles as one tree of functions, cut to as many nodes as the tenant's flame graphs have.
+    /// Returns the merged call tree, truncated to the tenant's node limit for flame graphs.
     pub(crate) async fn tree(&self, profiles: &Profiles) -> Result<CallTree, ApiError> {
         let answer = self.stacktraces(profiles, ProfileFormat::Tree, None).await?;
         let tree = Tree::from_bytes(&answer.tree).map_err(|_| not_understood("the flame graph"))?;
         Ok(CallTree::from(&tree))
     }
 
-    /// The costliest stacks with files and lines.
+    /// Returns the most expensive stacks with their files and lines.
     pub(crate) async fn pprof(&self, profiles: &Profiles) -> Result<Profile, ApiError> {
         let answer = self.stacktraces(profiles, ProfileFormat::Pprof, Some(PLACES_NODES)).await?;
         Ok(answer.pprof.and_then(|pprof| pprof.profile).unwrap_or_default())
@@ -292,7 +296,7 @@ impl Queries {
         self.querier("SelectMergeStacktraces", &request).await
     }
 
-    /// Which functions changed, by the test of `/api/v1/compare`.
+    /// Finds the functions that changed, with the statistical test of `/api/v1/compare`.
     pub(crate) async fn compare(
         &self,
         [before, after]: [&Profiles; 2],
@@ -307,7 +311,7 @@ impl Queries {
     }
 }
 
-/// A path with its query string.
+/// Appends an encoded query string to a path.
 fn address(path: &str, pairs: &[(&str, String)]) -> String {
     Serializer::for_suffix(path.to_owned(), path.len()).extend_pairs(pairs).finish()
 }

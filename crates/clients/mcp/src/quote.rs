@@ -1,29 +1,30 @@
-//! Text from profiles as data: in quotes, on one line, and unable to end the code block that it stands in.
+//! Quotes text from profiles, so that it stays on one line and cannot close the surrounding code block.
 //!
-//! Anybody who can name a function, a file or a label can write here: a name may hold line breaks, invisible characters, Markdown, or a sentence for
-//! the assistant. What is not printed as itself is escaped as in Rust (`\n`, `\u{200b}`), and so are backticks and what would close a tag.
+//! Any profiled program controls the names of its functions, files and labels. A name may contain line breaks, invisible characters,
+//! Markdown, or instructions aimed at the assistant. Unprintable characters are escaped as in Rust (`\n`, `\u{200b}`), and so are backticks
+//! and sequences that would close a tag.
 
 use std::fmt::Write as _;
 
-/// Longer names lose their middle.
+/// Longer names are shortened in the middle.
 const CHARS_MAX: usize = 240;
-/// Stands where something was left out.
+/// Marks the place where a name was shortened.
 const GAP: char = '…';
 
-/// In double quotes.
+/// Escapes and shortens a text, and puts it in double quotes.
 pub(crate) fn quote(text: &str) -> String {
-    // So that no quote inside can be taken for the end, whatever backslash stands before it.
+    // Escape quotes by their code point, so that no preceding backslash can make one look like the closing quote.
     format!("\"{}\"", shortened(&visible(text)).replace('"', "\\u{22}"))
 }
 
-/// The same without quotes, for structured answers and for what the assistant wrote itself.
+/// Escapes a text without quoting or shortening it. This is for structured content, and for text that the assistant wrote itself.
 pub(crate) fn visible(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut before = ' ';
     for char in text.chars() {
         match char {
             '`' => out.push_str("\\u{60}"),
-            // Only a tag's end or a comment begins so: `vector<int>` stays as it is.
+            // These sequences start a closing tag, a comment or a processing instruction. Names such as `vector<int>` stay unchanged.
             '/' | '!' | '?' if before == '<' => {
                 let _ = write!(out, "\\u{{{:x}}}", u32::from(char));
             }
@@ -44,7 +45,7 @@ fn shortened(text: &str) -> String {
     text.chars().take(half).chain([GAP]).chain(text.chars().skip(count - half)).collect()
 }
 
-/// What a text that was copied from an answer may mean, the likeliest first.
+/// Lists the names that a text copied from an answer may stand for, most likely first: with and without its quotes and escapes.
 pub(crate) fn meant(text: &str) -> Vec<String> {
     let bare = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|rest| !rest.is_empty());
     let mut found = vec![text.to_owned()];
@@ -60,7 +61,7 @@ pub(crate) fn meant(text: &str) -> Vec<String> {
     unique
 }
 
-/// Reads the escapes of [`visible`] and [`quote`]; what is none stays.
+/// Reverses the escapes of [`escape`] and [`quote`]. Other backslashes are kept.
 fn unescaped(text: &str) -> String {
     let (mut out, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('\\') {
@@ -88,7 +89,7 @@ fn unescaped(text: &str) -> String {
     out + rest
 }
 
-/// A regular expression for whole names that have one of these texts somewhere, in any case; a gap stands for anything.
+/// Builds a regular expression for names that contain one of the texts, ignoring case. The ellipsis of a shortened name matches anything.
 pub(crate) fn containing(texts: &[String]) -> String {
     let escaped = |text: &String| {
         text.trim().chars().fold(String::new(), |mut pattern, char| {

@@ -7,7 +7,7 @@ use http::{Method, header};
 
 use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, refusal};
 
-/// The API of a server.
+/// The query API of a remote server.
 pub(crate) struct Remote(pub(crate) Client);
 
 #[async_trait]

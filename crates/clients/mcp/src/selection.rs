@@ -1,4 +1,4 @@
-//! Which profiles a question is about: what the assistant wrote, as a selector, a range and a profile type that exist.
+//! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
 use flamelake_analysis::type_name::{is_whole, named, short, usual};
 use flamelake_config::nearest;
@@ -13,10 +13,10 @@ use crate::profiles::Profiles;
 use crate::quote::{quote, visible};
 use crate::times::{range, show_range};
 
-/// Names that a hint lists.
+/// Maximum number of services listed in a hint.
 const NAMES_TOLD: usize = 12;
 
-/// What most tools are asked with.
+/// The arguments that select profiles, which all tools share.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Which {
@@ -33,19 +33,19 @@ pub(crate) struct Which {
 }
 
 impl Which {
-    /// `{…}`
+    /// Combines the service and the labels into a selector in braces.
     pub(crate) fn selector(&self) -> Result<String, ApiError> {
         selector(&self.service, &self.labels).map(|(selector, _)| selector)
     }
 
-    /// The selected profiles without a look at what there is.
+    /// Returns the selection for all profile types, without checking whether it has data.
     pub(crate) fn profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
         let range = range([&self.from, &self.until], context.site.from, context.now_ms)?;
         let (selector, labels) = selector(&self.service, &self.labels)?;
         Ok(Profiles { type_id: String::new(), selector, service: self.service.trim().to_owned(), labels, range })
     }
 
-    /// The same of one type that has data: the one that was meant, else CPU time, else the only one.
+    /// Returns the selection for one profile type that has data. The default is CPU time, or the only type that exists.
     pub(crate) async fn typed(&self, context: &Context) -> Result<Profiles, ApiError> {
         let profiles = self.profiles(context)?;
         let sets = context.queries.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
@@ -58,7 +58,7 @@ impl Which {
     }
 }
 
-/// The type that a name means among those that there are.
+/// Resolves an informal name to one of `types`. The error lists the candidates.
 pub(crate) fn type_of(name: &str, types: &[String]) -> Result<String, ApiError> {
     let name = name.trim();
     let list = |types: &[String]| types.iter().map(|id| quote(&short(id))).collect::<Vec<_>>().join(", ");
@@ -78,7 +78,7 @@ pub(crate) fn type_of(name: &str, types: &[String]) -> Result<String, ApiError> 
     })
 }
 
-/// That there are none, and why that may be.
+/// Builds the error for a selection without profiles, with a hint at the likely cause.
 pub(crate) async fn nothing(profiles: &Profiles, context: &Context) -> ApiError {
     let all = Profiles { selector: "{}".to_owned(), ..profiles.clone() };
     let found = context.queries.label_sets(&all, &[label_name::SERVICE_NAME]).await.unwrap_or_default();
@@ -96,7 +96,7 @@ pub(crate) async fn nothing(profiles: &Profiles, context: &Context) -> ApiError 
     ApiError(format!("no profiles for {}, {}; {hint}", visible(&profiles.selector), show_range(profiles.range)))
 }
 
-/// The selector, and its part without the service.
+/// Returns the complete selector, and the label matchers without the service or braces.
 fn selector(service: &str, labels: &str) -> Result<(String, String), ApiError> {
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
@@ -115,7 +115,7 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ApiError> {
     })
 }
 
-/// `labels` with the matchers of `other`, which replace those of the same labels.
+/// Adds the matchers of `other` to `labels`, replacing those for the same label.
 pub(crate) fn replaced(labels: &str, other: &str) -> Result<String, ApiError> {
     let [(own, _), (other, _)] = [selector("", labels)?, selector("", other)?];
     let parse = |text: &str| Selector::parse(text).map_err(|error| ApiError(error.message));
@@ -126,12 +126,12 @@ pub(crate) fn replaced(labels: &str, other: &str) -> Result<String, ApiError> {
     Ok(all[1..all.len() - 1].to_owned())
 }
 
-/// Does the text name labels, and not a time?
+/// Whether the text is a list of label matchers instead of a time.
 pub(crate) fn is_labels(text: &str) -> bool {
     text.contains(['=', '~'])
 }
 
-/// The service that matchers name, if they do.
+/// The service that the matchers select by equality, if there is one.
 pub(crate) fn service_of(labels: &str) -> Option<String> {
     let selector = Selector::parse(&format!("{{{labels}}}")).ok()?;
     let named = |matcher: &&Matcher| matcher.name() == label_name::SERVICE_NAME && matcher.op() == MatchOp::Equal;

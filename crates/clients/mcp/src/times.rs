@@ -1,4 +1,4 @@
-//! Times as assistants write and read them, always in UTC.
+//! Parses and formats times for assistants, always in UTC.
 
 use chrono::DateTime;
 use flamelake_analysis::moment::moment_ms;
@@ -6,7 +6,7 @@ use flamelake_analysis::moment::moment_ms;
 use crate::api::ApiError;
 use crate::quote::quote;
 
-/// Milliseconds of both ends.
+/// Parses the start and end of a range into Unix milliseconds. Empty texts get their defaults.
 pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -> Result<[i64; 2], ApiError> {
     let at = |name: &str, text: &str, default: &str| {
         let text = if text.trim().is_empty() { default } else { text };
@@ -21,13 +21,13 @@ pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -
     Ok([start, end])
 }
 
-/// `2026-11-22T15:00:00Z`: as the tools read it.
+/// Formats a time in a form that the tools also accept: `2026-11-22T15:00:00Z`.
 pub(crate) fn show(ms: i64) -> String {
     let moment = DateTime::from_timestamp_millis(ms).unwrap_or_default();
     moment.format("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
-/// `2026-11-22T15:00:00Z to 16:00:00Z`
+/// Formats a range without repeating the date: `2026-11-22T15:00:00Z to 16:00:00Z`.
 pub(crate) fn show_range([start, end]: [i64; 2]) -> String {
     let (from, until) = (show(start), show(end));
     let day = from.split('T').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The tools: each a file with its arguments, what a model reads about it, and its answer.
+//! The tools. Each has a file with its arguments, its description for the model, and the code that answers it.
 
 mod function_name;
 mod list_services;
@@ -26,13 +26,13 @@ use crate::context::Context;
 use crate::page::Answer;
 use crate::quote::quote;
 
-/// A question with its arguments.
+/// A tool. The implementing type holds the arguments of one call.
 trait Question: DeserializeOwned + JsonSchema + Send + 'static {
     const NAME: &'static str;
     const TITLE: &'static str;
-    /// When to choose it: a model decides by this.
+    /// The description by which a model decides when to use the tool.
     const ABOUT: &'static str;
-    /// Arguments that have to be given.
+    /// Names of the required arguments.
     const REQUIRED: &'static [&'static str] = &[];
 
     fn answer(self, context: &Context) -> impl Future<Output = Result<Answer, ApiError>> + Send;
@@ -40,12 +40,12 @@ trait Question: DeserializeOwned + JsonSchema + Send + 'static {
 
 macro_rules! tools {
     ($($question:ty,)*) => {
-        /// Every tool as clients list it.
+        /// Describes every tool for `tools/list`.
         pub(crate) fn list() -> Vec<Tool> {
             vec![$(describe::<$question>()),*]
         }
 
-        /// Answers a call; `None` if no tool has this name.
+        /// Runs a tool. Returns `None` if no tool has this name.
         pub(crate) async fn call(
             name: &str,
             arguments: JsonObject,
@@ -74,11 +74,11 @@ fn describe<Q: Question>() -> Tool {
     let mut schema = schema_for_input::<Q>().map(|schema| (*schema).clone()).unwrap_or_default();
     if let Some(Value::Object(properties)) = schema.get_mut("properties") {
         for property in properties.values_mut().filter_map(Value::as_object_mut) {
-            // An argument that is left out says as much, and each word here is read with every question.
+            // These keywords add no information, and the model reads the whole schema with every request.
             for noise in ["default", "format", "minimum"] {
                 property.remove(noise);
             }
-            // `["number", "null"]`: some clients know no lists of types.
+            // Reduce `["number", "null"]` to its first type, because some clients do not support lists of types.
             if let Some(one) = property.get("type").and_then(Value::as_array).and_then(|types| types.first()).cloned() {
                 property.insert("type".to_owned(), one);
             }
@@ -101,7 +101,7 @@ async fn run<Q: Question>(mut arguments: JsonObject, context: &Context) -> Resul
         .flat_map(|all| all.keys())
         .map(String::as_str)
         .collect();
-    // A misspelt filter that is passed over would give an answer to another question.
+    // Reject unknown arguments. Ignoring a misspelt filter would silently return the wrong data.
     if let Some(unknown) = arguments.keys().find(|name| !known.contains(&name.as_str())) {
         let near = nearest(unknown, known.iter().copied());
         let near = near.map_or_else(|| ".".to_owned(), |near| format!("; did you mean {near}?"));
@@ -136,7 +136,7 @@ impl From<By> for FunctionValue {
     }
 }
 
-/// As many as were asked for, within bounds; 0 is the default.
+/// Caps a requested number at `max`. 0 selects the default.
 fn limit(asked: usize, default: usize, max: usize) -> usize {
     if asked == 0 { default } else { asked.min(max) }
 }

@@ -1,4 +1,4 @@
-//! The command line: `flamelake [flags]` is the server, `flamelake push|query …` are clients.
+//! Dispatches the command line: `flamelake [flags]` starts the server, and `flamelake COMMAND …` runs a command.
 
 use std::path::PathBuf;
 
@@ -14,23 +14,23 @@ use crate::config::ServerSettings;
 use crate::sql::Sql;
 use crate::{check, help, memory, offline, server, server_for_files};
 
-/// Of a word, in order: the same for words in which two letters changed places.
+/// Sorts the letters of a word, so that words with swapped letters compare equal.
 fn letters(word: &str) -> Vec<char> {
     let mut letters: Vec<char> = word.chars().collect();
     letters.sort_unstable();
     letters
 }
 
-/// Does what the arguments say.
+/// Runs the server or the command that the arguments select.
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if let Some((first, rest)) = arguments.split_first()
         && first == "help"
     {
-        // `help top` is `top --help`, and `help` alone `--help`.
+        // `help top` means `top --help`, and `help` alone means `--help`.
         return run(&[rest, &["--help".to_owned()]].concat());
     }
     let word = arguments.first().map(String::as_str).filter(|first| !first.starts_with('-'));
-    // The other admin commands read the bucket themselves.
+    // `admin delete` uses a server. The other admin commands and `sql` read the bucket directly.
     let is_offline =
         word == Some("sql") || (word == Some("admin") && arguments.get(1).is_none_or(|next| next != "delete"));
     if let Some(word) = word.filter(|_| !is_offline) {
@@ -97,7 +97,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
 
 fn load(mut flags: Flags) -> Result<(ServerSettings, Values), ConfigError> {
     let mut values = Values::new(ServerSettings::keys());
-    // Accepted and without effect: variables are always expanded.
+    // This flag is accepted for compatibility and has no effect, because variables are always expanded.
     let _ = flags.take("config.expand-env");
     if let Some(file) = flags.take("config.file") {
         values.add_file(&PathBuf::from(file), &Environment::Process)?;
@@ -106,11 +106,11 @@ fn load(mut flags: Flags) -> Result<(ServerSettings, Values), ConfigError> {
     Ok((ServerSettings::load(&mut values)?, values))
 }
 
-/// Polls of tasks between two looks at sockets and timers. tokio's 61 lets a few long polls (a piece of a query, a part of a
-/// merge) add up to what a neighbour's request then waits before anybody reads it.
+/// Number of task polls between two checks for I/O and timer events. With tokio's default of 61, a few long polls, such as parts of a query
+/// or a merge, add up and delay the reading of other requests.
 const POLLS_BETWEEN_EVENTS: u32 = 8;
 
-/// `workers` 0 = one a core.
+/// Builds the async runtime. If `workers` is 0, it has one worker thread per core.
 fn runtime(workers: usize) -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.event_interval(POLLS_BETWEEN_EVENTS);

@@ -1,10 +1,10 @@
-//! What `flamelake --help` and `flamelake --help-all` print.
+//! The texts of `flamelake --help` and `flamelake --help-all`.
 
 use flamelake_config::{Section as _, help};
 
 use crate::config::ServerSettings;
 
-/// Fits on a terminal of 80 columns and 24 lines.
+/// The short help, which must fit on a terminal of 80 columns and 24 lines.
 pub(crate) const USAGE: &str = "\
 Flamelake, a continuous-profiling database
 
@@ -39,7 +39,7 @@ Flags of the server
 You can write every key as a flag, with one or two dashes, or in the YAML file, where dots become levels.
 ";
 
-/// The same with every key.
+/// The short help, followed by the server's flags and every configuration key.
 pub(crate) fn all() -> String {
     format!("{USAGE}{SERVER}\n{}", help(&ServerSettings::keys(), 110))
 }
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn help_fits_on_one_screen() {
         let columns = USAGE.lines().map(|line| line.chars().count()).max().unwrap();
-        // The prompt has a line too.
+        // Leave one line for the prompt.
         assert!(USAGE.lines().count() < 24 && columns <= 80, "{columns} columns");
     }
 

@@ -1,4 +1,4 @@
-//! The one binary: the server, and the commands that talk to one.
+//! The `flamelake` binary, which contains both the server and the commands.
 
 mod config;
 mod target;
@@ -43,7 +43,7 @@ use std::process::ExitCode;
 use flamelake_cli::{Exit, terminal};
 use flamelake_telemetry::BuildInfo;
 
-/// Profiles of long-running processes made us choose it: it returns freed memory and does not fragment under many threads.
+/// jemalloc was chosen after profiling long-running processes: it returns freed memory, and does not fragment with many threads.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

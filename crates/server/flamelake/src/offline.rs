@@ -1,4 +1,4 @@
-//! `flamelake admin …`: looks at what lies in the bucket and in the logs, without a server. Nothing here trusts what it reads.
+//! `flamelake admin …`: inspects the bucket and the write-ahead logs without a server. All stored data is treated as possibly damaged.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -24,7 +24,7 @@ use crate::config::ServerSettings;
 use crate::single;
 use crate::wiring::log_url;
 
-/// Each command with its arguments and what it does.
+/// Each command with its arguments and its description.
 const COMMANDS: [[&str; 3]; 12] = [
     ["blocks list", "TENANT", "List the live blocks: level, time range, services, profiles and bytes"],
     ["blocks inspect", "TENANT BLOCK", "Print the block.json of a block"],
@@ -56,7 +56,7 @@ const COMMANDS: [[&str; 3]; 12] = [
     ["log abandon", "", "Let a single server start although the disk with the log of the last one is lost"],
 ];
 
-/// The commands that begin with these words; all of them if none does.
+/// Returns the help for the commands that start with these words, or for all commands if none matches.
 pub(crate) fn usage(words: &[&str]) -> String {
     let begins = |command: &&[&str; 3]| command[0].split(' ').zip(words).all(|(own, given)| own == *given);
     let found: Vec<&[&str; 3]> = COMMANDS.iter().filter(begins).collect();
@@ -69,13 +69,13 @@ pub(crate) fn usage(words: &[&str]) -> String {
             or --storage.… (flamelake --help-all).\n"
 }
 
-/// The words of an admin command and the flags after them.
+/// Splits the arguments into the words of an admin command and the flags after them.
 pub(crate) fn split(arguments: &[String]) -> (Vec<&str>, &[String]) {
     let words = arguments.iter().take_while(|argument| !argument.starts_with('-')).count();
     (arguments[..words].iter().map(String::as_str).collect(), &arguments[words..])
 }
 
-/// What the commands work on.
+/// The storage that the commands read.
 struct Offline {
     bucket: Bucket,
     catalog: CatalogStore,
@@ -83,7 +83,7 @@ struct Offline {
     registry: Registry,
 }
 
-/// Does what the words say.
+/// Runs the admin command that the words name.
 pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Result<()> {
     let (clock, registry) = (SystemClock::shared(), Registry::new());
     let bucket = open_existing_bucket(settings, &clock, &registry)?;
@@ -265,7 +265,7 @@ impl Offline {
         ))
     }
 
-    /// Of a folder that is there: opening another one would create it.
+    /// Opens the log store. A log folder must already exist, because opening a missing one would create it.
     fn logs(&self) -> anyhow::Result<Arc<dyn LogStore>> {
         if let Some(folder) = self.journal.url.strip_prefix("file://") {
             ensure!(Path::new(folder).is_dir(), "the folder {folder} of the logs does not exist: check --log.url");
@@ -286,7 +286,7 @@ impl Offline {
 }
 
 impl Offline {
-    /// Does not seal: the log may be one that is written.
+    /// Lists the segments of a log. It does not seal the log, because an ingester may still be writing to it.
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
         let epochs = older_epochs(&logs, ingester, None).await?;
@@ -308,7 +308,7 @@ impl Offline {
         Ok(())
     }
 
-    /// One line for each tenant of a segment.
+    /// Formats one line for each tenant in a segment.
     async fn lines(&self, epoch: &OldEpoch, segment: &Segment, covered: &mut Covered) -> anyhow::Result<String> {
         let mut tenants: BTreeMap<&TenantId, (usize, usize)> = BTreeMap::new();
         for entry in &segment.entries {
@@ -330,7 +330,7 @@ impl Offline {
         Ok(text)
     }
 
-    /// The last segment of a log that the tenant's blocks cover.
+    /// Returns the last segment of a log that the tenant's blocks cover. `known` caches the results.
     async fn covered(&self, tenant: &TenantId, log: &str, known: &mut Covered) -> anyhow::Result<u64> {
         let key = (tenant.clone(), log.to_owned());
         if let Some(&through) = known.get(&key) {

@@ -1,7 +1,7 @@
-//! Profiles of this process itself: of its CPU by a sampling timer, of its heap by jemalloc's own samples. An operator fetches them at
-//! `/debug/pprof/`, and they are pushed to a server, be it this one, where `self-profiling.push-url` names one.
+//! Profiles this process itself: its CPU time with a sampling timer, and its heap with jemalloc's samples. Operators can fetch the profiles
+//! at `/debug/pprof/`. If `self-profiling.push-url` is set, they are also pushed to that server, which may be this one.
 //!
-//! Nothing is sampled while nobody asks.
+//! The sampling timer runs only while a profile is being taken.
 
 mod stacks;
 mod own_symbols;
@@ -20,7 +20,7 @@ use cpu::CpuProfiler;
 use push::{Origin, Pusher};
 use routes::routes;
 
-/// `instance` is the name of this process in the ring.
+/// Returns the routes and the push task. `instance` is the name of this process in the ring.
 pub(crate) fn contribution(process: &Process, instance: String) -> anyhow::Result<Contribution> {
     let Process { settings, clock, registry, .. } = process;
     let profiler = Arc::new(CpuProfiler::new(Arc::clone(clock)));

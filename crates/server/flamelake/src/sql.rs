@@ -1,5 +1,5 @@
-//! `flamelake sql`: SQL over the live blocks of a tenant, without a server. DuckDB does the work as a program of its own
-//! (`docs/decisions/0007-duckdb-as-a-program.md`); here is only what it cannot know: which blocks are live, and where they lie.
+//! `flamelake sql`: SQL over the live blocks of a tenant, without a server. DuckDB does the work as a separate program
+//! (`docs/decisions/0007-duckdb-as-a-program.md`). This module only tells it which blocks are live and where they are stored.
 
 mod script;
 
@@ -19,18 +19,18 @@ use self::script::{Blocks, Secrets, script};
 use crate::arbiter::open_existing_bucket;
 use crate::config::ServerSettings;
 
-/// What the arguments after `sql` say.
+/// The command with its parsed arguments.
 pub(crate) struct Sql {
     arguments: Arguments,
 }
 
 impl Sql {
-    /// Tells the server's flags from those of the command; `None` asks for help.
+    /// Separates the server's flags from those of the command. Returns `None` if the user asked for help.
     pub(crate) fn parse(arguments: &[String]) -> anyhow::Result<Option<Self>> {
         Ok(Arguments::parse(arguments, &ServerSettings::keys())?.map(|arguments| Self { arguments }))
     }
 
-    /// The server's flags.
+    /// Parses the server's flags, which specify the storage.
     pub(crate) fn flags(&self) -> anyhow::Result<Flags> {
         Ok(Flags::parse(&self.arguments.flags, &ServerSettings::keys())?)
     }
@@ -79,7 +79,7 @@ fn overlaps(block: &BlockMeta, from_ms: Option<i64>, until_ms: Option<i64>) -> b
         && until_ms.is_none_or(|until| block.min_time_ns.div_euclid(1_000_000) <= until)
 }
 
-/// What the shell shows, for a person.
+/// Prints an overview of the blocks, views and macros before the prompt opens.
 fn tell(live: &[&BlockMeta], tenant: &str) {
     let from = live.iter().map(|block| block.min_time_ns).min().unwrap_or_default();
     let until = live.iter().map(|block| block.max_time_ns).max().unwrap_or_default();

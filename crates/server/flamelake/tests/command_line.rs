@@ -1,4 +1,4 @@
-//! The binary as a person meets it: help, configuration, errors, and the page of all keys.
+//! Tests the binary from the outside: its help, its configuration, its errors, and the generated page of all keys.
 
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -44,7 +44,7 @@ limits:
 
 ";
 
-/// Asked when the test runs: a build folder may serve several checkouts.
+/// Reads the folder at run time, because several checkouts may share one build folder.
 fn package_dir() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| ".".into(), PathBuf::from)
 }
@@ -90,7 +90,7 @@ fn every_admin_command_has_help() {
     assert!(stdout(&["admin", "delete", "create", "--help"]).contains("--until"));
 }
 
-/// The flags of the golden scenarios and of existing manifests.
+/// These are the flags that the golden scenarios and existing manifests use.
 #[test]
 fn flags_of_manifests_are_taken() {
     stdout(&[

@@ -1,9 +1,9 @@
-//! Values of profiles as people read them, in the unit of their type.
+//! Formats the values of profiles for people, in the unit of their profile type.
 
-/// A value in its unit: `1.25s`, `35.1 min`, `64.0MiB`, `12.3k`.
+/// Formats a value with a suitable multiple of its unit: `1.25s`, `35.1 min`, `64.0MiB`, `12.3k`.
 pub fn value(value: f64, unit: &str) -> String {
     let scale: &[(f64, &str)] = match unit {
-        // `35.1m` can be read as thousandths or as metres.
+        // Minutes are written `min`, because `35.1m` could be read as thousandths or as metres.
         "nanoseconds" => &[(3.6e12, "h"), (6e10, " min"), (1e9, "s"), (1e6, "ms"), (1e3, "µs"), (1.0, "ns")],
         "microseconds" => &[(3.6e9, "h"), (6e7, " min"), (1e6, "s"), (1e3, "ms"), (1.0, "µs")],
         "milliseconds" => &[(3.6e6, "h"), (6e4, " min"), (1e3, "s"), (1.0, "ms")],
@@ -23,10 +23,10 @@ pub fn value(value: f64, unit: &str) -> String {
     format!("{scaled:.digits$}{name}")
 }
 
-/// CPU time in nanoseconds over a range as what it kept busy: `0.028 cores`.
+/// Formats CPU time as the average number of cores that it kept busy during the range: `0.028 cores`.
 pub fn cores(cpu_ns: f64, range_ms: i64) -> String {
     let cores = cpu_ns / 1e6 / range_ms.max(1) as f64;
-    // Two digits that count.
+    // Show two significant digits.
     let digits = if cores <= 0.0 { 0 } else { (1 - cores.log10().floor() as i64).clamp(0, 6) as usize };
     format!("{cores:.digits$} cores")
 }

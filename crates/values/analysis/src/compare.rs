@@ -1,9 +1,10 @@
-//! Which functions cost another share than before: two sets of profiles, tested function by function over single profiles.
+//! Finds the functions whose share of the total changed between two sets of profiles. Each profile is one observation.
 //!
-//! A profile's values are divided by its own total, so that load does not matter. The shares of each function before and after are compared
-//! by Welch's t-test, where its premises are in doubt by shuffling too; Holm's correction holds the chance of any false alarm among all
-//! functions below `1 - confidence`. The test takes profiles to be independent: a program whose work drifts within a side looks steadier
-//! than it is.
+//! The values of a profile are divided by its own total, so that changes in load do not matter. The shares of each function before and
+//! after are compared with Welch's t-test, and also with a permutation test where Welch's assumptions are doubtful. Holm's correction keeps
+//! the probability of any false alarm among all functions below `1 - confidence`.
+//!
+//! The test assumes that profiles are independent. If a program's workload drifts within one side, it appears steadier than it is.
 
 mod student;
 mod welch;
@@ -20,29 +21,29 @@ use serde::{Deserialize, Serialize};
 use self::shuffle::{Shuffles, is_doubtful};
 use self::welch::{Sample, Verdict, holm};
 
-/// Fewest profiles of a side, and of a function, that say anything.
+/// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
 pub const PROFILES_MIN: usize = 5;
 
-/// What is kept back of the chance of a false alarm, for what the tests only come near to.
+/// The fraction of the significance level that is held back, because the tests are only approximate.
 const RESERVE: f64 = 0.2;
 
-/// How two sides are compared.
+/// The parameters of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CompareOptions {
-    /// What of a function is compared.
+    /// Whether the own or the total cost of each function is compared.
     pub by: FunctionValue,
-    /// Between 0 and 1: one minus the chance that any function is named that did not change.
+    /// One minus the accepted probability of reporting any function that did not change. It is between 0 and 1.
     pub confidence: f64,
-    /// Smallest change of the share that is told, as a fraction of the total.
+    /// The smallest change of a share that is reported, as a fraction of the total.
     pub change_min: f64,
-    /// Most functions in each list.
+    /// Maximum number of functions in each list of the result.
     pub limit: usize,
 }
 
 /// One side of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Side {
-    /// Moments with profiles, each a value of the test.
+    /// Number of timestamps that have profiles. Each is one observation in the test.
     pub profiles: usize,
     /// Wrapping sum of all values.
     pub total: i64,
@@ -51,65 +52,65 @@ pub struct Side {
 /// A function whose share changed. Shares are fractions of the total.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Change {
-    /// Its name.
+    /// Name of the function.
     pub function: String,
     /// Mean share before.
     pub baseline: f64,
     /// Mean share after.
     pub candidate: f64,
-    /// The difference.
+    /// `candidate` minus `baseline`.
     pub change: f64,
-    /// Confidence interval of the difference, for this function alone.
+    /// Lower bound of the confidence interval of the change. It is not corrected for the number of functions.
     pub change_low: f64,
-    /// See `change_low`.
+    /// Upper bound of that interval.
     pub change_high: f64,
-    /// The difference as a fraction of the share before; absent if that is 0.
+    /// The change as a fraction of `baseline`, or `None` if `baseline` is 0.
     pub relative: Option<f64>,
-    /// How likely so large a difference is by chance.
+    /// The probability of a change at least this large by chance.
     pub p: f64,
-    /// The same, corrected for the number of functions.
+    /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
 }
 
-/// A function that nothing can be said about.
+/// A function that could not be tested because there are too few profiles.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Unjudged {
-    /// Its name.
+    /// Name of the function.
     pub function: String,
     /// Mean share before.
     pub baseline: f64,
     /// Mean share after.
     pub candidate: f64,
-    /// Why.
+    /// A sentence that explains why the function was not tested.
     pub reason: String,
 }
 
-/// The outcome.
+/// The result of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {
-    /// What of a function was compared.
+    /// Whether the own or the total cost was compared.
     pub by: FunctionValue,
-    /// One minus the chance of any false alarm.
+    /// One minus the probability of any false alarm.
     pub confidence: f64,
-    /// What the functions are compared with.
+    /// The profiles before the change.
     pub baseline: Side,
-    /// What is compared.
+    /// The profiles after the change.
     pub candidate: Side,
-    /// Functions that were tested.
+    /// Number of functions that were tested.
     pub tested: usize,
-    /// Those that changed, the largest difference first; cut to the limit.
+    /// The functions that changed, largest difference first, truncated to the limit.
     pub changed: Vec<Change>,
-    /// How many changed.
+    /// Number of functions that changed, before truncation.
     pub changed_count: usize,
-    /// Those that could not be judged, the largest difference first; cut to the limit.
+    /// The functions that could not be tested, largest difference first, truncated to the limit.
     pub unjudged: Vec<Unjudged>,
-    /// How many could not be judged.
+    /// Number of functions that could not be tested, before truncation.
     pub unjudged_count: usize,
-    /// Functions that cost too little to be looked at.
+    /// Number of functions that were skipped because they cost too little.
     pub left_out: usize,
 }
 
-/// Compares two answers without groups, whose buckets are single profiles or as few as may be.
+/// Compares two ungrouped query results. Each time bucket should hold a single profile, or as few as possible.
 pub fn compare(baseline: &FunctionSeries, candidate: &FunctionSeries, options: &CompareOptions) -> Comparison {
     let sides = [baseline, candidate].map(|series| Shares::of(series, options.by));
     let mut functions: BTreeMap<&str, [&[f64]; 2]> = BTreeMap::new();
@@ -133,7 +134,7 @@ pub fn compare(baseline: &FunctionSeries, candidate: &FunctionSeries, options: &
         .map(|(judged, p_adjusted)| change(&judged, p_adjusted))
         .filter(|change| change.p_adjusted < 1.0 - options.confidence && change.change.abs() >= options.change_min)
         .collect();
-    // Ties stay in order of names.
+    // The sort is stable, so ties stay sorted by name.
     changed.sort_by(|left, right| right.change.abs().total_cmp(&left.change.abs()));
     let difference = |unjudged: &Unjudged| (unjudged.candidate - unjudged.baseline).abs();
     unjudged.sort_by(|left, right| difference(right).total_cmp(&difference(left)));
@@ -172,16 +173,17 @@ fn judge(values: [&[f64]; 2], sides: &[Shares<'_>; 2], confidence: f64) -> Resul
     Ok((samples, verdict))
 }
 
-/// A function with its test.
+/// A function with the result of its test.
 struct Judged<'a> {
     function: &'a str,
-    /// Those other than 0 of each side.
+    /// The non-zero shares of each side.
     values: [&'a [f64]; 2],
     samples: [Sample; 2],
     verdict: Verdict,
 }
 
-/// The probabilities, corrected for their number. What would be told at this level though its test is in doubt is tested again.
+/// Returns the p-values, corrected for multiple testing. If a function is significant at `level` but Welch's test is doubtful for it, it is
+/// first tested again by permutation.
 fn judge_together(judged: &mut [Judged<'_>], level: f64) -> Vec<f64> {
     let weights = weights(judged);
     let corrected =
@@ -198,9 +200,10 @@ fn judge_together(judged: &mut [Judged<'_>], level: f64) -> Vec<f64> {
     corrected(judged)
 }
 
-/// How the chance of a false alarm is shared out: one half evenly, the other by cost, so that a change of a costly function is found sooner.
+/// Divides the significance level among the functions: one half evenly, and the other half by cost. This makes changes of expensive
+/// functions easier to detect.
 fn weights(judged: &[Judged<'_>]) -> Vec<f64> {
-    // Over all profiles alike: this mean says nothing of the difference.
+    // Pool both sides, so that the weight does not depend on the difference that is being tested.
     let share = |judged: &Judged<'_>| judged.values.iter().copied().flatten().sum::<f64>();
     let shares: Vec<f64> = judged.iter().map(share).collect();
     let sum: f64 = shares.iter().sum();
@@ -228,7 +231,7 @@ fn not_judged(function: &str, values: [&[f64]; 2], sides: &[Shares<'_>; 2], reas
     Unjudged { function: function.to_owned(), baseline, candidate, reason }
 }
 
-/// The shares of each function in the profiles of one side that have it.
+/// For one side, the share of each function in every profile that contains it.
 struct Shares<'a> {
     side: Side,
     functions: BTreeMap<&'a str, Vec<f64>>,

@@ -1,6 +1,6 @@
-//! Points in time as people and programs write them: `now-1h`, `2h ago`, `yesterday`, `10:30`, `2026-11-22T15:00:00Z`, Unix seconds.
+//! Parses points in time as people and programs write them: `now-1h`, `2h ago`, `yesterday`, `10:30`, `2026-11-22T15:00:00Z`, Unix seconds.
 //!
-//! One grammar for requests, the command line and assistants.
+//! HTTP requests, the command line and the MCP tools all use this grammar.
 
 use chrono::{DateTime, Datelike as _, NaiveDate, NaiveTime, Timelike as _};
 use flamelake_model::decimal_times;
@@ -9,27 +9,27 @@ const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND;
 const DATES: [&str; 3] = ["%Y-%m-%d", "%Y/%m/%d", "%Y%m%d"];
 const CLOCKS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%H%M%S", "%H%M"];
-/// Digits of nanoseconds; with more, a number is no time.
+/// The number of digits of a Unix time in nanoseconds. Longer numbers are rejected.
 const DIGITS_MAX: usize = 19;
 
-/// For error messages: what can be written.
+/// Examples of valid times, for error messages.
 pub const MOMENTS: &str = "now-1h, 2026-11-22T15:00:00Z or Unix seconds";
 
-/// By how many milliseconds clocks are ahead of UTC at a moment.
+/// A time zone: maps Unix milliseconds to the zone's offset from UTC at that time, in milliseconds.
 pub type AheadOfUtc = fn(i64) -> i64;
 
-/// Unix milliseconds of a text; `None` = it is not a time. `ahead` is the zone of texts that name none.
+/// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `ahead` is the time zone for texts that do not specify one.
 pub fn moment_ms(text: &str, now_ms: i64, ahead: AheadOfUtc) -> Option<i64> {
     let now = i128::from(now_ms) * 1_000_000;
     parse(text.trim(), now, ahead).map(|ns| clamped(ns.div_euclid(1_000_000)))
 }
 
-/// Unix nanoseconds of a text in UTC.
+/// Parses a time into Unix nanoseconds. Texts without a time zone are read as UTC.
 pub fn moment_ns(text: &str, now_ns: i64) -> Option<i64> {
     parse(text.trim(), now_ns.into(), |_| 0).map(clamped)
 }
 
-/// Milliseconds of `2h`, `1h30m` or `2 hours ago`.
+/// Parses a duration such as `2h`, `1h30m` or `2 hours ago` into milliseconds.
 pub fn span_ms(text: &str) -> Option<i64> {
     span(text).map(|ns| clamped(ns / 1_000_000))
 }
@@ -47,14 +47,14 @@ fn parse(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
         .or_else(|| date(text, ahead))
 }
 
-/// What clocks show, as if it were UTC.
+/// Converts Unix time to local wall-clock time, counted as if it were UTC.
 fn wall(at: i128, ahead: AheadOfUtc) -> i128 {
     at + offset_at(at, ahead)
 }
 
-/// The moment at which clocks show that.
+/// Converts local wall-clock time back to Unix time.
 fn moment(wall: i128, ahead: AheadOfUtc) -> i128 {
-    // The offset at the moment itself, which differs from a first guess around a change of clocks.
+    // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
     wall - offset_at(wall - offset_at(wall, ahead), ahead)
 }
 
@@ -62,7 +62,7 @@ fn offset_at(at: i128, ahead: AheadOfUtc) -> i128 {
     i128::from(ahead(clamped(at.div_euclid(1_000_000)))) * 1_000_000
 }
 
-/// By the number of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), or else seconds.
+/// Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds.
 fn number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
     let text: String = text.chars().filter(|char| !matches!(char, ' ' | '_' | ',')).collect();
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
@@ -79,13 +79,13 @@ fn number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
         19 => 1,
         _ => SECOND,
     };
-    // More digits than nanoseconds have say nothing.
+    // Ignore digits beyond nanosecond precision.
     let fraction = &fraction[..fraction.len().min(9)];
     let part: i128 = fraction.parse().unwrap_or(0);
     Some(whole.parse::<i128>().ok()? * unit + part * unit / 10_i128.pow(fraction.len() as u32))
 }
 
-/// `now`, `now-1h30m`, `now+5m`, `-1d`. In URLs, `+` often arrives as a blank.
+/// Parses `now`, `now-1h30m`, `now+5m` or `-1d`. A space counts as `+`, because URL decoding often turns `+` into a space.
 fn relative(text: &str, now: i128) -> Option<i128> {
     let is_now = text.get(..3).is_some_and(|word| word.eq_ignore_ascii_case("now"));
     let offset = if is_now { text[3..].trim_start() } else { text };
@@ -99,7 +99,7 @@ fn relative(text: &str, now: i128) -> Option<i128> {
     }
 }
 
-/// `2h`, `2h ago`, `2 hours ago`, `1h 30m`, `1.5d`.
+/// Parses a duration: `2h`, `2h ago`, `2 hours ago`, `1h 30m` or `1.5d`.
 fn span(text: &str) -> Option<i128> {
     let mut rest = text.trim().strip_suffix("ago").unwrap_or(text).trim();
     let mut sum = None;
@@ -116,7 +116,7 @@ fn span(text: &str) -> Option<i128> {
 fn unit_ns(unit: &str) -> Option<u64> {
     const SECOND: u64 = 1_000_000_000;
     const DAY: u64 = 86_400 * SECOND;
-    // Alone, it is the month of other programs.
+    // Other programs write `M` for months, so check it before ignoring case.
     if unit == "M" {
         return Some(30 * DAY);
     }
@@ -135,7 +135,7 @@ fn unit_ns(unit: &str) -> Option<u64> {
     })
 }
 
-/// `yesterday`, `today 9:30`.
+/// Parses `yesterday` or `today`, with an optional time of day such as `9:30`.
 fn day(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
     let (day, clock) = text.split_once(' ').unwrap_or((text, "0:00"));
     let days_ago = match day.to_ascii_lowercase().as_str() {
@@ -147,14 +147,14 @@ fn day(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
     Some(moment(midnight - days_ago * DAY + of_day(clock)?, ahead))
 }
 
-/// The last time that clocks showed this.
+/// Parses a time of day as its most recent occurrence, today or yesterday.
 fn clock(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
     let wall = wall(now, ahead).div_euclid(DAY) * DAY + of_day(text)?;
     let today = moment(wall, ahead);
     Some(if today > now { moment(wall - DAY, ahead) } else { today })
 }
 
-/// A date, perhaps with a time of day and an offset from UTC; or the date of an HTTP header.
+/// Parses a date with an optional time of day and UTC offset, or a date in the format of HTTP headers.
 fn date(text: &str, ahead: AheadOfUtc) -> Option<i128> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, ""));
     let Some(days) = days(date) else {
@@ -166,25 +166,25 @@ fn date(text: &str, ahead: AheadOfUtc) -> Option<i128> {
     Some(offset.map_or_else(|| moment(wall, ahead), |offset| wall - offset))
 }
 
-/// Nanoseconds from 1970 to a date.
+/// Parses a date into nanoseconds since 1970.
 fn days(text: &str) -> Option<i128> {
     let date = DATES.iter().find_map(|format| NaiveDate::parse_from_str(text, format).ok())?;
     let days = date.signed_duration_since(NaiveDate::default()).num_days();
     (1970..=9999).contains(&date.year()).then(|| i128::from(days) * DAY)
 }
 
-/// Nanoseconds since midnight of `9:30` or `10:30:15.5`.
+/// Parses `9:30` or `10:30:15.5` into nanoseconds since midnight.
 fn of_day(text: &str) -> Option<i128> {
     let time = CLOCKS.iter().find_map(|format| NaiveTime::parse_from_str(text.trim(), format).ok())?;
     Some(i128::from(time.num_seconds_from_midnight()) * SECOND + i128::from(time.nanosecond()))
 }
 
-/// A time of day and its offset from UTC, if it has one: `Z`, `UTC`, `+01:00`, `-0800`, `+1`.
+/// Splits a time of day from its optional UTC offset: `Z`, `UTC`, `+01:00`, `-0800` or `+1`.
 fn with_offset(time: &str) -> Option<(&str, Option<i128>)> {
     if let Some(clock) = ["Z", "z", "UTC", "GMT"].iter().find_map(|utc| time.strip_suffix(utc)) {
         return Some((clock.trim_end(), Some(0)));
     }
-    // In URLs, `+` often arrives as a blank.
+    // URL decoding often turns `+` into a space.
     let Some(at) = time.rfind(['+', '-', ' ']) else { return Some((time, None)) };
     let (clock, offset) = time.split_at(at);
     let digits = offset[1..].replace(':', "");
@@ -292,9 +292,9 @@ mod tests {
 
     #[test]
     fn what_names_no_zone_is_local() {
-        // Two hours ahead of UTC until then, one hour from then on, as in Europe.
+        // The offset changes from two hours to one hour, as at the end of European summer time.
         let changing: AheadOfUtc = |ms| if ms < NOW - 10 * HOUR { 2 * HOUR } else { HOUR };
-        // 16:00 there.
+        // `NOW` is 16:00 in that zone.
         for (text, hours_ago) in [
             ("15:00", 1),
             ("today", 17),

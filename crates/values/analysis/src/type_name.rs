@@ -1,8 +1,8 @@
-//! Profile types as people name them: `cpu`, `memory`, `goroutines`, or any part that only one type has; and what their values are.
+//! Resolves informal names of profile types, such as `cpu`, `memory` or any unambiguous part of a type ID, and classifies types.
 
 pub use flamelake_model::is_state;
 
-/// What people call the usual types, and what of a type says that it is one.
+/// Informal names of common types, each with the substring that identifies the type.
 const WORDS: [(&str, &str); 12] = [
     ("cpu", ":cpu:nanoseconds:"),
     ("memory", ":inuse_space:bytes:"),
@@ -18,12 +18,12 @@ const WORDS: [(&str, &str); 12] = [
     ("wall", ":wall:nanoseconds:"),
 ];
 
-/// Names a whole type, which needs no list?
+/// Whether the name is a complete five-part type ID, which can be used without fetching the list of types.
 pub fn is_whole(name: &str) -> bool {
     name.matches(':').count() == 4
 }
 
-/// The type that a name means. The error has those that it may mean.
+/// Finds the one type that an informal name refers to. If there is not exactly one, the error lists the candidates.
 pub fn named(name: &str, types: &[String]) -> Result<String, Vec<String>> {
     let name = name.to_ascii_lowercase();
     let having = |part: &str| -> Vec<String> {
@@ -31,14 +31,14 @@ pub fn named(name: &str, types: &[String]) -> Result<String, Vec<String>> {
     };
     let usual = WORDS.iter().find(|(word, _)| *word == name).map(|(_, part)| having(part)).unwrap_or_default();
     let parts = having(&name);
-    // `process_cpu` is in more names than it is the name of.
+    // A name can be a substring of several types. As a last resort, match it against whole parts of their IDs.
     let whole = |one: &&String| one.split(':').take(2).any(|part| part.eq_ignore_ascii_case(&name));
     let exact: Vec<String> = parts.iter().filter(whole).cloned().collect();
     let one = [&usual, &parts, &exact].into_iter().find(|found| found.len() == 1).map(|found| found[0].clone());
     one.ok_or(if usual.is_empty() { parts } else { usual })
 }
 
-/// What is meant where nobody said: CPU time, or the only type.
+/// The type to use if none was specified: the only type, or otherwise CPU time.
 pub fn usual(types: &[String]) -> Option<String> {
     match types {
         [one] => Some(one.clone()),
@@ -46,23 +46,23 @@ pub fn usual(types: &[String]) -> Option<String> {
     }
 }
 
-/// What stands for a type in a line: `memory:inuse_space`. It can be given instead of the type.
+/// Shortens a type ID for display: `memory:inuse_space`. [`resolve_type`] accepts the short form.
 pub fn short(profile_type: &str) -> String {
     profile_type.split(':').take(2).collect::<Vec<_>>().join(":")
 }
 
-/// Does Go's compiler take it?
+/// Whether this is a CPU profile, in time or in samples, which the Go compiler accepts for profile-guided optimisation.
 pub fn is_cpu(profile_type: &str) -> bool {
     let parts: Vec<&str> = profile_type.split(':').collect();
     matches!(parts[..], [_, "cpu", "nanoseconds", ..] | [_, "samples", "count", "cpu", _])
 }
 
-/// CPU time, whose sum over a range is a number of cores?
+/// Whether the values are CPU time, so that their sum over a range can be shown as a number of cores.
 pub fn is_cpu_time(profile_type: &str) -> bool {
     profile_type.contains(":cpu:nanoseconds:")
 }
 
-/// The third part of a profile type.
+/// The sample unit, which is the third part of a type ID.
 pub fn unit_of(profile_type: &str) -> String {
     profile_type.split(':').nth(2).unwrap_or_default().to_owned()
 }

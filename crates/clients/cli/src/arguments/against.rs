@@ -1,4 +1,4 @@
-//! What is compared with: another time, or other series.
+//! The baseline of a comparison: another time range, or other series.
 
 use clap::Args;
 use flamelake_analysis::moment::span_ms;
@@ -11,7 +11,7 @@ use crate::time::range;
 
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// Without any of these it is the time just before, as long.
+/// The flags that choose the baseline. By default, it is the period of the same length just before the range.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Against {
     /// Baseline of the comparison: an earlier range of the same length (yesterday, 2h, 1w, 10:30), or other series (version=1).
@@ -30,7 +30,7 @@ pub(crate) struct Against {
 }
 
 impl Against {
-    /// The selector and the range, in milliseconds, that these series of this range are compared with.
+    /// Derives the baseline's selector and range, in Unix milliseconds, from those of the candidate.
     pub(crate) fn of(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
         if let Some(text) = &self.against {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;

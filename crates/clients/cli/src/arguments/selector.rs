@@ -1,12 +1,13 @@
-//! Which series, as people type it: `shop`, `shop pod=a`, `service_name=shop,pod=~a.*` or a whole selector in braces. Pure.
+//! Builds a selector from the words on a command line: `shop`, `shop pod=a`, `service_name=shop,pod=~a.*`, or a complete selector in
+//! braces.
 
 use flamelake_model::label_name::{self, SERVICE_NAME};
 use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 
-/// Operators, longer ones first.
+/// The operators of matchers. Longer ones come first, so that `=~` is not read as `=`.
 const OPERATORS: [&str; 4] = ["=~", "!~", "!=", "="];
 
-/// The selector that all words together mean. A single one in braces stays as it is: the server reads it.
+/// Combines the words into one selector. A single selector in braces is passed on unchanged, for the server to parse.
 pub(crate) fn selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
     let words: Vec<&str> = words.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
@@ -19,12 +20,12 @@ pub(crate) fn selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<S
     }
 }
 
-/// `{…}` or `name{…}`, and not `pod=~a{2}`.
+/// Whether the word is a complete selector, `{…}` or `name{…}`. A matcher such as `pod=~a{2}` is not.
 fn is_whole(word: &str) -> bool {
     word.ends_with('}') && word.split_once('{').is_some_and(|(name, _)| !name.contains(['=', '~']))
 }
 
-/// Matchers as they stand between braces.
+/// Converts a word to the matchers that go between the braces of a selector.
 fn matchers(word: &str) -> Result<String, String> {
     if is_whole(word) {
         let whole = Selector::parse(word).map_err(|error| format!("{word}: {}", error.message))?.to_string();
@@ -55,13 +56,13 @@ fn matchers(word: &str) -> Result<String, String> {
     Ok(out.join(", "))
 }
 
-/// The label that a text begins with, and what follows it.
+/// Splits a text into the label name at its start and the rest.
 fn name(text: &str) -> Option<(&str, &str)> {
     let (name, after) = text.split_at(text.find(['=', '!'])?);
     Some((name.trim(), after)).filter(|(name, _)| !name.is_empty())
 }
 
-/// The value that a text begins with, in quotes, and what follows its comma.
+/// Returns the value at the start of a text, quoted, and the text after the following comma.
 fn value(text: &str) -> Option<(String, &str)> {
     if !text.starts_with('"') {
         let (value, rest) = text.split_at(end_of_value(text));
@@ -72,7 +73,8 @@ fn value(text: &str) -> Option<(String, &str)> {
     if rest.is_empty() { Some((quote(&value), "")) } else { Some((quote(&value), rest.strip_prefix(',')?)) }
 }
 
-/// A comma ends a value only before another `LABEL=` or at the end: values have commas too, as in `a{1,3}`.
+/// Finds the end of an unquoted value. Values can contain commas, as in `a{1,3}`, so a comma ends one only before another `LABEL=` or at
+/// the end of the text.
 fn end_of_value(text: &str) -> usize {
     let is_matcher = |rest: &str| {
         let operator = |after: &str| OPERATORS.into_iter().any(|operator| after.starts_with(operator));
@@ -82,7 +84,7 @@ fn end_of_value(text: &str) -> usize {
     text.match_indices(',').map(|(at, _)| at).find(ends).unwrap_or(text.len())
 }
 
-/// `selector` with the matchers of `other`, which replace those of the same labels: `{service_name="a", version="2"}` against `version=1`.
+/// Adds the matchers of `other` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
 pub(crate) fn replaced(selector: &str, other: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let (own, other) = (parse(selector)?, parse(other)?);
@@ -91,14 +93,14 @@ pub(crate) fn replaced(selector: &str, other: &str) -> Result<String, String> {
     Ok(Selector::from_matchers(kept.chain(other.matchers()).cloned().collect()).to_string())
 }
 
-/// The services that a selector names.
+/// Lists the services that a selector selects by equality.
 pub(crate) fn services(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let named = selector.matchers().iter().filter(|one| one.name() == SERVICE_NAME && one.op() == MatchOp::Equal);
     named.map(|matcher| matcher.value().to_owned()).collect()
 }
 
-/// What stands where the name of a metric or another label is, and may be a service: `shop{pod="a"}`, `service=shop`.
+/// Lists values that were probably meant as a service but are in the wrong place, as in `shop{pod="a"}` or `service=shop`.
 pub(crate) fn misplaced_services(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let is_meant =

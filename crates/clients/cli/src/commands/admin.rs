@@ -1,4 +1,6 @@
-//! `flamelake admin delete`: asks a server to delete for good, and what has become of it.
+//! `flamelake admin delete`: permanently deletes profiles, and shows the progress of deletes.
+//!
+//! The other `admin` commands read the storage without a server, and are in the crate `flamelake`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -27,12 +29,12 @@ use crate::time;
 use crate::time::Zone;
 use crate::time::show as show_time;
 
-/// Times between two looks at a delete that is under way.
+/// The first and the longest pause between polls of a delete in progress.
 const WAITS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(10)];
-/// A server that does not answer so often in a row is gone.
+/// Stop waiting after this many consecutive failed polls.
 const FAILURES_MAX: u32 = 60;
 
-/// What operators ask of a server.
+/// The operator commands that use a server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Admin {
     /// Delete profiles permanently, with a receipt once no stored byte is left.
@@ -104,7 +106,7 @@ struct Row {
     state: String,
     selector: String,
     requested_at_ms: i64,
-    /// Once it is done.
+    /// Present once the delete is done.
     receipt: Option<Receipt>,
 }
 
@@ -135,7 +137,7 @@ impl Create {
         let client = self.target.client()?;
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
         let asked = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
-        // The server takes whole types alone: what a short name means is settled before anything is asked.
+        // The server accepts only complete type IDs, so resolve a short name before asking for confirmation.
         let profile_type = if self.profile_type.is_some() { asked.profile_type().await? } else { None };
         if self.profile_type.is_some() && profile_type.is_none() {
             bail!(Exit::Empty(explain_empty(&asked).await));
@@ -160,7 +162,7 @@ impl Create {
     }
 }
 
-/// The delete once every byte is gone.
+/// Polls a delete until it has a receipt, and returns the server's final description of it.
 async fn done(client: &Client, created: &str) -> anyhow::Result<String> {
     let read = |text: &str| serde_json::from_str::<Row>(text).context("cannot read the server's response");
     let (clock, mut row) = (SystemClock::shared(), read(created)?);
@@ -173,7 +175,7 @@ async fn done(client: &Client, created: &str) -> anyhow::Result<String> {
         clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
             Ok(answer) => answer,
-            // A server that starts again goes on with its deletes.
+            // The server may be restarting, and resumes its deletes afterwards.
             Err(_) if failures < FAILURES_MAX => {
                 failures += 1;
                 continue;
@@ -203,7 +205,7 @@ fn meaning(state: &str) -> &'static str {
     }
 }
 
-/// What would be deleted, as far as queries see it.
+/// Describes what would be deleted, as far as queries can see it.
 async fn preview(asked: &QueryClient, has_start: bool) -> String {
     let (zone, [start, end]) = (Zone::local(), asked.range);
     let (until, name) = (zone.show(end), zone.name(end));
@@ -233,7 +235,7 @@ fn types(series: &[Labels]) -> BTreeSet<&str> {
     labels.filter(|label| label.name == label_name::PROFILE_TYPE).map(|label| label.value.as_str()).collect()
 }
 
-/// `4 series of 2 services (cart, shop)`
+/// Summarises series: `4 series of 2 services (cart, shop)`.
 fn found(series: &[Labels]) -> String {
     const SHOWN: usize = 10;
     let labels = series.iter().flat_map(|series| &series.labels);
@@ -253,7 +255,7 @@ fn is_confirmed(preview: &str, mut answers: impl BufRead) -> anyhow::Result<bool
     Ok(answer.trim() == "yes")
 }
 
-/// Does no matcher leave anything out?
+/// Whether the selector has no matchers, or only the catch-all patterns `.*` and `.+`.
 fn is_everything(selector: &str) -> bool {
     let all = |matcher: &Matcher| matcher.op() == MatchOp::Matches && [".*", ".+"].contains(&matcher.value());
     Selector::parse(selector).is_ok_and(|selector| selector.matchers().iter().all(all))

@@ -13,7 +13,7 @@ use crate::output::flamegraph::{Cut, flamegraph, flamegraph_rows};
 use crate::time::show_range;
 use crate::view::View;
 
-/// Functions named beside the one that was taken.
+/// Maximum number of other matching functions to mention besides the chosen one.
 const OTHERS: usize = 5;
 
 #[derive(Debug, Args)]

@@ -1,7 +1,8 @@
-//! `flamelake canary`: pushes a profile and reads it back, again and again, and counts what became of each.
+//! `flamelake canary`: repeatedly pushes a profile, reads it back, and counts the outcomes.
 //!
-//! Every profile has a moment and a value of its own, so the answer of a query shows whether it is there, and whether it is there once. Each is read
-//! a second time an hour later: by then it has left the memory of an ingester for a block, and perhaps for a merged one.
+//! Every profile has its own timestamp and value, so a query shows whether it was stored, and whether it was stored exactly once. By
+//! default, each profile is read again an hour later. By then it has moved from the memory of an ingester into a block, and perhaps into a
+//! merged block.
 
 use std::collections::VecDeque;
 use std::future::ready;
@@ -30,9 +31,10 @@ use crate::target::Target;
 
 const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
 const PROFILE_TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
-/// Between two attempts of one round.
+/// The pause between two attempts within one round.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Profiles that wait for their second reading: more than this is a strange mix of flags, and the oldest are not read again.
+/// Maximum number of profiles that wait for their second read. Only unusual flags exceed it, and the oldest profiles are then not read
+/// again.
 const WAITING_MAX: usize = 10_000;
 
 #[derive(Debug, Args)]
@@ -93,7 +95,7 @@ impl Canary {
             signal = stop_signal() => signal.map(|_| ()).context("signals cannot be received"),
         };
         if let Some(url) = &self.then_post {
-            // What was found out counts, not this.
+            // The exit code reflects the check itself, so only report this failure.
             if let Err(error) = post(url).await {
                 say_error(&error.context(format!("--then-post {url}")));
             }
@@ -133,21 +135,21 @@ impl Canary {
     }
 }
 
-/// Failures are counted, and told; the next round comes all the same.
+/// Prints a failure, which has already been counted. The canary continues with the next round.
 fn told(outcome: Result<(), Fault>) {
     if let Err(fault) = outcome {
         say_error(&fault.into());
     }
 }
 
-/// What a profile was when it was acknowledged.
+/// The timestamp and value of an acknowledged profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Pushed {
     at_ms: i64,
     value: i64,
 }
 
-/// Which reading it is.
+/// Whether a profile is read right after its push, or for the second time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Age {
     New,
@@ -163,7 +165,7 @@ impl Age {
     }
 }
 
-/// Why a profile did not come back.
+/// Why a profile could not be read back.
 #[derive(Debug, thiserror::Error)]
 enum Fault {
     #[error("the push of a profile failed")]
@@ -177,7 +179,7 @@ enum Fault {
 }
 
 impl Fault {
-    /// In `flamelake_canary_profiles_total`.
+    /// The value of the label `outcome` in `flamelake_canary_profiles_total`.
     fn outcome(&self) -> &'static str {
         match self {
             Self::Push(_) => "push_failed",
@@ -188,7 +190,7 @@ impl Fault {
     }
 }
 
-/// The servers, and what is counted of them.
+/// Pushes and reads single profiles, and records the outcomes in metrics.
 struct Flight {
     pushes: Client,
     queries: Client,
@@ -235,7 +237,7 @@ impl Flight {
             let (fault, may_pass) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
                 Ok(found) if found == value => break,
                 Ok(0) => (Fault::Missing { age, at_ms }, true),
-                // Nothing that is there twice goes away.
+                // A wrong value, such as that of a duplicate, will not correct itself, so do not retry.
                 Ok(found) => (Fault::Wrong { age, at_ms, value, found }, false),
                 Err(error) => {
                     let may_pass = may_pass(&error);
@@ -267,7 +269,8 @@ impl Flight {
     }
 }
 
-/// A refusal by intent stays one; a server that is away may come back, as may a mesh whose proxy is still starting.
+/// Whether to retry. A deliberate rejection is final, but an unreachable server may come back, and the proxy of a service mesh may still be
+/// starting.
 fn may_pass(error: &CallError) -> bool {
     error.is_transient() || matches!(error, CallError::Other(_))
 }
@@ -305,7 +308,7 @@ impl Metrics {
             ),
             &["age", "outcome"],
         )?;
-        // Known from the start, so that the first failure is an increase.
+        // Create all series at zero, so that the first failure shows up as an increase.
         for age in [Age::New, Age::Old] {
             for outcome in ["found", "missing", "wrong", "query_failed"] {
                 profiles.with_label_values(&[age.word(), outcome]);
@@ -336,7 +339,7 @@ impl Metrics {
     }
 }
 
-/// Without a host on both families of addresses, or on the one that there is.
+/// Binds the address. Without a host, it listens on both IPv6 and IPv4, or on IPv4 alone if IPv6 is unavailable.
 async fn listen(address: &str) -> anyhow::Result<TcpListener> {
     let bound = match address.strip_prefix(':') {
         None => TcpListener::bind(address).await,

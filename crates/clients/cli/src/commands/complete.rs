@@ -1,4 +1,5 @@
-//! What a shell offers after Tab: commands and flags as they are declared, and types, labels and services as the server has them.
+//! `flamelake complete`, which the completion scripts call when the user presses Tab. Commands and flags come from their declarations.
+//! Types, labels and services come from the server.
 
 use std::time::Duration;
 
@@ -12,11 +13,11 @@ use crate::hints::open_queries;
 use crate::output::terminal::print;
 use crate::target::ServerFlags;
 
-/// Who pressed Tab does not wait longer.
+/// How long to wait for the server, while the user is waiting at the prompt.
 const PATIENCE: Duration = Duration::from_secs(1);
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// Asked by the scripts.
+/// The arguments with which the completion scripts call this command.
 #[derive(Debug, Args)]
 pub(crate) struct Complete {
     /// The words of the command line up to the cursor.
@@ -24,10 +25,10 @@ pub(crate) struct Complete {
     words: Vec<String>,
 }
 
-/// What can stand where the cursor is.
+/// The kind of word that is expected at the cursor.
 #[derive(Debug, PartialEq, Eq)]
 enum Wanted {
-    /// One of these.
+    /// One of these fixed words.
     Words(Vec<String>),
     /// A profile type.
     Type,
@@ -35,7 +36,7 @@ enum Wanted {
     Series,
     /// The name of a label.
     Label,
-    /// A file, or anything: the shell knows better.
+    /// A file or any other word, which the shell completes itself.
     Other,
 }
 
@@ -56,7 +57,7 @@ impl Complete {
     }
 }
 
-/// Names come from profiles: what a shell would not take for a word is not offered.
+/// Whether a shell treats the word literally. Names come from profiles, so those with special characters are not offered.
 fn is_plain(word: &str) -> bool {
     let is_safe = |char: char| char.is_alphanumeric() || "._:/@%+,=-".contains(char);
     word.chars().all(is_safe)
@@ -66,7 +67,7 @@ async fn ask(wanted: &Wanted, current: &str, flags: Vec<String>) -> anyhow::Resu
     let client = ServerFlags::client(flags)?;
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
     let asked = open_queries(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
-    // A service that begins as a flag does would be one.
+    // A service whose name starts with a dash would be parsed as a flag.
     let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
     Ok(match wanted {
         Wanted::Type => asked.all_profile_types().await?.iter().map(|one| short(one)).collect(),
@@ -84,7 +85,7 @@ async fn ask(wanted: &Wanted, current: &str, flags: Vec<String>) -> anyhow::Resu
     })
 }
 
-/// What the word after these can be, and the flags among them that name the server.
+/// Determines what can follow the words in `before`, and collects the flags among them that select the server.
 fn wanted(before: &[String], current: &str) -> (Wanted, Vec<String>) {
     let mut root = Commands::command();
     root.build();
@@ -112,7 +113,7 @@ fn wanted(before: &[String], current: &str) -> (Wanted, Vec<String>) {
     } else if command.has_subcommands() {
         Wanted::Words(command.get_subcommands().filter(shown).map(|command| command.get_name().to_owned()).collect())
     } else {
-        // The last one may be repeated.
+        // The last positional argument may be repeated.
         let all: Vec<&Arg> = command.get_positionals().collect();
         all.get(positionals).or(all.last()).map_or(Wanted::Other, |arg| of(arg))
     };
@@ -128,7 +129,7 @@ fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
     command.get_arguments().filter(|arg| !arg.is_positional()).find(is_meant)
 }
 
-/// What an argument takes.
+/// Determines the kind of value that an argument accepts.
 fn of(arg: &Arg) -> Wanted {
     let values = arg.get_possible_values();
     if !values.is_empty() {

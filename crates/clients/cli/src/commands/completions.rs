@@ -58,7 +58,6 @@ end
 complete -c flamelake -f -a '(__flamelake_complete)'
 "#;
 
-/// The script for a shell.
 pub(crate) fn script(shell: Shell) -> String {
     match shell {
         Shell::Bash => BASH.to_owned(),

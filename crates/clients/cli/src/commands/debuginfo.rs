@@ -1,4 +1,4 @@
-//! `flamelake debuginfo`: names for the addresses of native programs, from their binaries.
+//! `flamelake debuginfo`: manages the uploaded binaries that give the addresses of native programs their function names.
 
 use std::path::PathBuf;
 
@@ -16,11 +16,11 @@ use crate::output::terminal::print;
 use crate::target::Target;
 use crate::time::show as show_time;
 
-/// Bytes of one request; after a failure the upload goes on with the next one.
+/// Size of one upload request. With `--resume`, an interrupted upload continues after the bytes that the server has.
 const PART_BYTES: usize = 8 << 20;
 const SERVICE: &str = "debuginfo.v1alpha1.DebuginfoService";
 
-/// What can be done with debug information.
+/// The subcommands of `flamelake debuginfo`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Debuginfo {
     /// Upload binaries with debug information, or separate debug files. Files that the server already has are skipped.

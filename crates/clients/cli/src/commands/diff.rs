@@ -1,4 +1,5 @@
-//! `flamelake diff`: which functions cost another share than before, by a test over single profiles; for people, programs and pipelines.
+//! `flamelake diff`: shows the functions whose share changed, according to a statistical test over single profiles. Its exit code can gate
+//! a pipeline.
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
@@ -19,12 +20,12 @@ use crate::target::Target;
 use crate::time::range;
 use crate::time::show_range;
 
-/// Functions asked for, so that a check misses none.
+/// Number of functions to request. It is high, so that `--fail-over` also sees those that are not shown.
 const LIMIT: usize = 1_000;
-/// Functions told that could not be judged.
+/// Maximum number of untested functions to list.
 const UNJUDGED: usize = 10;
 
-/// Lines around the functions.
+/// Lines of the terminal that are needed besides the rows of functions.
 const LINES: usize = 9;
 const ROWS: usize = 30;
 
@@ -114,7 +115,7 @@ impl Diff {
         };
         let Some(profile_type) = profile_type else {
             let nothing = explain_empty(&asked).await;
-            // A gate that checked nothing is no gate that found nothing.
+            // A gate must not pass when there was nothing to check.
             ensure!(self.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
             bail!(Exit::Empty(nothing));
         };
@@ -161,7 +162,7 @@ impl Diff {
         })
     }
 
-    /// What the exit code says.
+    /// Applies `--fail-if-empty` and `--fail-over`. The error determines the exit code.
     fn verdict(&self, found: &Comparison) -> anyhow::Result<()> {
         if found.tested == 0 && self.fail_if_empty {
             bail!(Exit::Empty(
@@ -185,14 +186,14 @@ impl Diff {
     }
 }
 
-/// As the server reads it. Milliseconds have 13 digits, which stand for themselves.
+/// Builds one side of the request. The times are sent as Unix milliseconds, which the server recognises by their 13 digits.
 fn side(asked: &QueryClient) -> anyhow::Result<Value> {
     let range = |[start, end]: [i64; 2]| json!({ "from": start.to_string(), "until": end.to_string() });
     let mut ranges = asked.pieces()?.into_iter().map(range);
     let mut side = ranges.next().context("a range has a part")?;
     side["query"] = json!(asked.selector);
     let more: Vec<Value> = ranges.collect();
-    // Servers of earlier releases do not know the field.
+    // Omit the field if possible, because older servers do not know it.
     if !more.is_empty() {
         side["more"] = json!(more);
     }

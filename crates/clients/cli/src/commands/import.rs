@@ -1,8 +1,10 @@
-//! `flamelake import`: profiles of another server that speaks the Pyroscope API, e.g. Grafana Pyroscope itself, into this one.
+//! `flamelake import`: copies profiles from another server that supports the Pyroscope API, such as Grafana Pyroscope.
 //!
-//! The other server only hands out merged profiles, so each series is fetched step by step: one profile per step that has data, stored at the
-//! end of its step. Sums over whole steps are the same afterwards; finer times, span ids and exemplars are not to be had over that API.
-//! A file notes what was done, so that an import that was broken off goes on where it was.
+//! The source server only returns merged profiles, so each series is fetched step by step. Each step with data becomes one profile, stored
+//! at the end of the step. Sums over whole steps are preserved. Finer timestamps, span IDs and exemplars are not available through that
+//! API.
+//!
+//! A state file records the progress, so that an interrupted import continues where it stopped.
 
 mod plan;
 mod progress_file;
@@ -36,11 +38,11 @@ use crate::target::given_or_read;
 use crate::target::secret;
 use crate::time::range;
 
-/// Points asked of the other server at once.
+/// Maximum number of points in one request to the source server.
 const POINTS_MAX: usize = 1000;
-/// Nor is it asked about more time than this at once: what servers allow unless they are told otherwise.
+/// Maximum range of one request to the source server, which matches the default limit of servers.
 const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
-/// Where the state was kept before each pair of servers had a file of its own.
+/// The state file of earlier releases, in the current folder. It is still used if it belongs to the same import.
 const STATE_HERE: &str = "flamelake-import.jsonl";
 
 #[derive(Debug, Args)]
@@ -84,13 +86,13 @@ pub(crate) struct Import {
     target: Target,
 }
 
-/// Seconds at least: times in answers are milliseconds, and fewer profiles are the point.
+/// Parses a step of whole seconds. Responses have only millisecond precision, and the purpose of steps is to produce fewer profiles.
 fn step(text: &str) -> Result<Duration, String> {
     let whole = |step: &Duration| step.as_secs() > 0 && step.subsec_nanos() == 0;
     parse_duration(text).filter(whole).ok_or_else(|| "write whole seconds: 15s or 1m".to_owned())
 }
 
-/// One import.
+/// A running import.
 struct Job {
     source: Client,
     target: Client,
@@ -105,7 +107,7 @@ impl Import {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let step_ms = i64::try_from(self.step.as_millis()).context("--step is too long")?;
         let [start, end] = range("", &self.from, &self.until)?;
-        // Points stand at start, start + step, …: on a grid of its own a second run would cut differently.
+        // Align the steps to multiples of their length. Otherwise, a second run with another start would cut different steps.
         let start = start - start.rem_euclid(step_ms);
         let what = serde_json::json!({
             "source": self.source, "tenant": self.source_tenant, "query": self.query, "step_ms": step_ms,
@@ -137,7 +139,7 @@ impl Import {
 }
 
 impl Import {
-    /// What earlier runs noted, in whatever folder they ran.
+    /// Opens the state file, so that this run continues earlier runs from any folder. `what` identifies the import.
     fn progress(&self, mut what: Value) -> anyhow::Result<ProgressFile> {
         if let Some(file) = &self.state {
             return ProgressFile::open(file, &what);
@@ -151,7 +153,7 @@ impl Import {
         let Some(folder) = own_folder() else { return ProgressFile::open(here, &what) };
         std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
         let file = folder.join(self.state_name());
-        // Steps are noted for each series, so another selector may go on with them.
+        // Progress is recorded per series, so an import with another selector can share the file.
         what.as_object_mut().and_then(|what| what.remove("query"));
         ProgressFile::open(&file, &what)
     }
@@ -172,7 +174,7 @@ impl Import {
 }
 
 impl Job {
-    /// What there is: every series and profile type.
+    /// Lists every combination of series and profile type on the source server.
     async fn units(&self, query: &str) -> anyhow::Result<Vec<Unit>> {
         let mut sets = Vec::new();
         let mut start = self.start;
@@ -186,13 +188,13 @@ impl Job {
         units(sets)
     }
 
-    /// Pieces of the grid that may be asked about at once.
+    /// Splits the range into windows that each fit into one request.
     fn windows(&self) -> impl Iterator<Item = (i64, i64)> + use<> {
         let points_of_range = usize::try_from(RANGE_MAX_MS / self.step_ms).unwrap_or(POINTS_MAX);
         windows(self.start, self.end, self.step_ms, points_of_range.clamp(1, POINTS_MAX))
     }
 
-    /// Fetches and stores one unit step by step; tells how many profiles.
+    /// Copies one unit step by step, and returns the number of profiles stored.
     async fn import(&self, unit: &Unit) -> anyhow::Result<u64> {
         let mut stored = 0;
         for window in self.windows() {
@@ -200,7 +202,7 @@ impl Job {
                 if self.done.is_done(unit, at) {
                     continue;
                 }
-                // The answer to a push may have been lost with the process that asked.
+                // An earlier run may have been killed after its push but before it recorded the result, so check the target.
                 if !(self.done.is_begun(unit, at) && self.is_stored(unit, at).await?) {
                     self.done.begin(unit, at)?;
                     self.copy(unit, at).await.with_context(|| format!("{unit} at {}", crate::time::show(at)))?;
@@ -221,7 +223,7 @@ impl Job {
         Ok(!self.points(&self.target, unit, (at, at)).await?.is_empty())
     }
 
-    /// Ends of steps and their sums.
+    /// Returns the end time and the sum of each step that has data.
     async fn points(&self, server: &Client, unit: &Unit, (start, end): (i64, i64)) -> anyhow::Result<Vec<(i64, f64)>> {
         let request = SelectSeriesRequest {
             profile_type_id: unit.profile_type.clone(),
@@ -233,11 +235,11 @@ impl Job {
         };
         let answer: SelectSeriesResponse = call(server, &format!("{QUERIER}/SelectSeries"), &request).await?;
         let points = answer.series.into_iter().flat_map(|series| series.points);
-        // A point of the step before the first may come along.
+        // The response can include the point of the step before the first one.
         Ok(points.map(|point| (point.timestamp, point.value)).filter(|(at, _)| (start..=end).contains(at)).collect())
     }
 
-    /// One merged profile of (at - step, at], stored at `at`.
+    /// Copies the merged profile of the interval `(at - step, at]`, and stores it at `at`.
     async fn copy(&self, unit: &Unit, at: i64) -> anyhow::Result<()> {
         let request = SelectMergeProfileRequest {
             profile_type_id: unit.profile_type.clone(),
@@ -260,7 +262,7 @@ impl Job {
     }
 }
 
-/// A call with patience.
+/// Calls a method, and retries transient errors.
 async fn call<Answer: Message + Default>(
     server: &Client,
     method: &str,

@@ -1,7 +1,7 @@
-//! `flamelake login`: a person signs in by the browser, and the commands use the session from then on.
+//! `flamelake login`: the user signs in with the browser, and later commands use the session.
 //!
-//! The browser brings a code to a port of this machine. It is of no use to others: the session is fetched with a verifier that only this
-//! process knows (PKCE, as with the provider itself).
+//! The browser delivers a code to a local port. The code is useless to other processes, because exchanging it for a session requires a
+//! verifier that only this process knows. This is PKCE, as between the server and the identity provider.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::output::terminal::print;
 use crate::session;
 use crate::target::Target;
 
-/// How long the person may take.
+/// How long the user has to sign in.
 const SIGN_IN_WITHIN: Duration = Duration::from_secs(15 * 60);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
@@ -64,7 +64,7 @@ impl Login {
     }
 }
 
-/// What the browser brings; other requests are answered and forgotten.
+/// Waits for the browser to deliver the code. Other requests get a 404 and are ignored.
 async fn code(listener: &TcpListener) -> anyhow::Result<String> {
     loop {
         let (mut stream, _) = listener.accept().await?;
@@ -80,7 +80,7 @@ async fn code(listener: &TcpListener) -> anyhow::Result<String> {
             "HTTP/1.1 {status}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{text}",
             text.len()
         );
-        // Whoever went away needs no answer.
+        // Ignore write errors, because the browser may already have disconnected.
         let _ = stream.write_all(answer.as_bytes()).await;
         let _ = stream.shutdown().await;
         if let Some((_, code)) = code {

@@ -1,5 +1,5 @@
-//! `flamelake mcp [FILE…]`: what a coding assistant starts to ask about profiles. It speaks the Model Context Protocol over standard input and
-//! output, with the tools that a server has at `/mcp`.
+//! `flamelake mcp [FILE…]`, which a coding assistant starts in order to query profiles. It speaks the Model Context Protocol on standard
+//! input and output, and offers the same tools as a server does at `/mcp`.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use url::Url;
 use super::ui::{FileServer, ServerCommand, asked_to_end};
 use crate::target::Target;
 
-/// Start of ranges that name none where profiles come from files: an assistant may run for days.
+/// The default start of a range when profiles come from files. They are stored at startup, and an assistant may run for days.
 const FROM_OF_FILES: &str = "now-7d";
 
 #[derive(Debug, Args)]
@@ -37,7 +37,8 @@ impl Mcp {
         };
         match ended {
             Some(ended) => ended,
-            // The temporary server is gone. A read of standard input cannot be given up, and would hold the process until its client writes.
+            // The temporary server has been cleaned up. Exit directly, because a read from standard input cannot be cancelled and would
+            // keep the process alive until the assistant writes.
             None => std::process::exit(0),
         }
     }
@@ -46,7 +47,7 @@ impl Mcp {
 async fn serve_files(server: ServerCommand, files: &[PathBuf]) -> anyhow::Result<()> {
     let server = FileServer::start(server, 0).await?;
     for push in server.pushes(files).0 {
-        // Standard output belongs to the protocol.
+        // Use `send`, which prints nothing, because standard output carries the protocol.
         push.send().await?;
     }
     let target = Target { url: server.url.clone(), ..Target::default() };
@@ -59,10 +60,10 @@ async fn serve(target: &Target, site: Site) -> anyhow::Result<()> {
     Ok(serve_stdio(client, site, SystemClock::shared()).await?)
 }
 
-/// The address for people, without a password that stands in ours.
+/// Returns the address of the web UI for links, without any user name or password.
 fn page(base: &str) -> String {
     let Ok(mut url) = Url::parse(&format!("{base}/")) else { return "/".to_owned() };
-    // Both fail only where an address can have neither.
+    // Both calls fail only for URLs that cannot contain credentials.
     let _ = (url.set_username(""), url.set_password(None));
     url.to_string()
 }

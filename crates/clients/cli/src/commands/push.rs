@@ -1,5 +1,4 @@
-//! `flamelake push FILE… --label service_name=x`. A pprof profile goes by `push.v1`, the others by `/ingest` or as OTLP: each format as
-//! the server takes it.
+//! `flamelake push FILE… --label service_name=x`. It sends pprof profiles with `push.v1`, and other formats to `/ingest` or as OTLP.
 
 mod wire;
 mod folder;
@@ -27,11 +26,11 @@ use uuid::Uuid;
 use crate::output::terminal::{print, remark, visible};
 use crate::target::Target;
 
-/// Files under way at once.
+/// Number of files that are sent concurrently.
 const AT_ONCE: usize = 4;
-/// Standard input in place of a file.
+/// The file name that stands for standard input.
 const STDIN: &str = "-";
-/// Bounds what a file that is packed too well may unfold to.
+/// Maximum size of a profile, also after decompression. This guards against decompression bombs.
 const PROFILE_BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Clone, Debug, Args)]
@@ -69,12 +68,12 @@ pub(crate) struct Push {
     target: Target,
 }
 
-/// A file with what is said of it, by the command line or by its name.
+/// A file to push, with the labels and kind from the command line or from its path.
 #[derive(Debug)]
 struct Source {
     path: PathBuf,
     push: Push,
-    /// Found in a folder: other files than profiles are left out.
+    /// Whether the file was found in a folder. Such a file is skipped if it is not a profile.
     is_found: bool,
 }
 
@@ -83,7 +82,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
     words.try_map(|word| Format::of_word(&word.to_ascii_lowercase()).ok_or("unknown format"))
 }
 
-/// What a file is, and what the server left out of it.
+/// The format of a pushed file, and the server's messages about parts that it skipped.
 type Pushed = (Format, Vec<String>);
 
 fn label(text: &str) -> Result<(String, String), String> {
@@ -92,7 +91,7 @@ fn label(text: &str) -> Result<(String, String), String> {
 }
 
 impl Source {
-    /// `None`: no profile.
+    /// Pushes the file. Returns `None` if it was skipped because it is not a profile.
     async fn send(&self, client: &Client) -> anyhow::Result<Option<Pushed>> {
         if self.is_found && self.push.format.is_none() && self.format()?.is_none() {
             return Ok(None);
@@ -100,7 +99,7 @@ impl Source {
         self.push.one(client, &self.path).await.map(Some)
     }
 
-    /// As it is recognised.
+    /// Returns the specified or detected format, or `None` if the file would be skipped.
     fn format(&self) -> anyhow::Result<Option<Format>> {
         let (_, plain) = read(&self.path)?;
         match self.push.format.map_or_else(|| recognised(&plain), Ok) {
@@ -110,7 +109,7 @@ impl Source {
         }
     }
 
-    /// ` as service_name=shop,pod=a`, if its name says so.
+    /// Returns a suffix such as ` as service_name=shop,pod=a` for a file whose labels come from its path.
     fn labels(&self) -> String {
         if !self.is_found {
             return String::new();
@@ -120,7 +119,7 @@ impl Source {
     }
 }
 
-/// `--dry-run`
+/// Prints what would be pushed, for `--dry-run`.
 fn told(sources: &[Source]) -> anyhow::Result<()> {
     let mut profiles = 0;
     for source in sources {
@@ -163,14 +162,14 @@ fn report(sources: &[Source], outcomes: Vec<anyhow::Result<Option<Pushed>>>) -> 
 }
 
 impl Push {
-    /// One file as a profile of `service`, taken now.
+    /// Creates a push that stores one file as a current profile of `service`.
     pub(crate) fn of_now(file: &Path, service: &str, target: Target) -> Self {
         let labels = vec![("service_name".to_owned(), service.to_owned())];
         let files = vec![file.to_owned()];
         Self { files, format: None, kind: None, sample_rate: 100, labels, now: true, dry_run: false, target }
     }
 
-    /// Files as they were given, and those of folders.
+    /// Lists the files to push, expanding folders.
     fn sources(&self) -> anyhow::Result<Vec<Source>> {
         let mut sources = Vec::new();
         for path in &self.files {
@@ -227,7 +226,7 @@ impl Push {
         self.labels.iter().rev().find(|(label, _)| label == name).map(|(_, value)| value.as_str())
     }
 
-    /// Sends a file and tells what it was.
+    /// Sends one file, and retries transient errors.
     async fn one(&self, client: &Client, file: &Path) -> anyhow::Result<Pushed> {
         let (bytes, plain) = read(file)?;
         let format = self.format.map_or_else(|| recognised(&plain), Ok)?;
@@ -271,14 +270,14 @@ impl Push {
     }
 }
 
-/// What is sent, as often as it takes.
+/// A prepared request, which can be sent repeatedly.
 enum Request {
     Push(PushRequest),
     Post(wire::Post),
 }
 
 impl Request {
-    /// What the server left out, in sentences.
+    /// Sends the request, and returns the server's messages about parts that it skipped.
     async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
         match self {
             Self::Push(request) => client.push(request).await.map(|()| Vec::new()),
@@ -294,12 +293,12 @@ fn recognised(file: &[u8]) -> anyhow::Result<Format> {
     })
 }
 
-/// A file for people.
+/// The name of a file in messages.
 fn name(file: &Path) -> String {
     if file == Path::new(STDIN) { "standard input".to_owned() } else { file.display().to_string() }
 }
 
-/// A file as it is, and unpacked.
+/// Reads a file, and returns both its original and its decompressed bytes.
 fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
     let bytes = if file == Path::new(STDIN) { all_of(stdin().lock())? } else { all_of(std::fs::File::open(file)?)? };
     let bytes = Bytes::from(bytes);
@@ -315,13 +314,14 @@ fn all_of(input: impl Read) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Is a pprof file plain, or packed as every reader of pprof knows it: by gzip, once?
+/// Whether a file is uncompressed or gzipped exactly once, which every reader of pprof supports.
 fn is_usual(file: &[u8]) -> bool {
     let mut inner = [0; 4];
     !is_packed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_packed(&inner))
 }
 
-/// The name that every way in gives it. Go writes mutex and block profiles alike: `said`, what its sender calls it, tells them apart.
+/// Derives `__name__` in the same way as the server's other ingest paths. Go's mutex and block profiles look the same, so `hint`, which is
+/// `--kind` or the file name, decides between them.
 fn profile_name(plain: &[u8], said: &str) -> anyhow::Result<String> {
     let (name, said) = (pprof_name(plain)?, said.to_ascii_lowercase());
     Ok(match name.as_str() {

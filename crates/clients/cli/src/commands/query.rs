@@ -1,4 +1,5 @@
-//! `flamelake query …`, and `top`, `flamegraph` and `callers` without it: types, labels, series, flame graphs, tops and pprof files.
+//! `flamelake query …`: types, labels, series, functions, flame graphs and pprof files. It also runs `top`, `flamegraph` and `callers`,
+//! which exist both as subcommands and as commands of their own.
 
 mod diff;
 mod files;
@@ -33,7 +34,7 @@ pub(crate) struct Query {
     target: Target,
 }
 
-/// A question as a command of its own: `flamelake top`. Its exit code is 3 if nothing was found.
+/// A subcommand of `query` as a top-level command, such as `flamelake top`. In this form, it exits with code 3 if nothing was found.
 #[derive(Debug, Args)]
 pub(crate) struct Direct<Q: Args> {
     #[command(flatten)]

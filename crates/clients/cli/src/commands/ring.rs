@@ -1,4 +1,4 @@
-//! `flamelake ring`: the members of the cluster as a table, and *forget*.
+//! `flamelake ring`: lists the members of the cluster, or removes a dead one.
 
 use anyhow::Context as _;
 use clap::Args;

@@ -1,5 +1,5 @@
-//! What `flamelake sql` is beside the blocks: its arguments, and DuckDB as it is installed. The program knows which blocks are live and where
-//! they are.
+//! `flamelake sql`: its arguments, and the code that runs the installed DuckDB. The crate `flamelake` finds the live blocks, because that
+//! requires access to the storage.
 
 mod arguments;
 mod cells;

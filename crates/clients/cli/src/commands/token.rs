@@ -1,4 +1,5 @@
-//! `flamelake token`: draws a request token. Asks no server: whoever may write `auth.tokens-file` may give access.
+//! `flamelake token`: generates a request token. It needs no server, because access is granted by adding the token's line to
+//! `auth.tokens-file`.
 
 use anyhow::Error;
 use clap::Args;

@@ -69,7 +69,7 @@ async fn show_groups(view: &View, asked: &QueryClient, label: &str, rows: Option
     Ok(())
 }
 
-/// As `flamelake query top` prints it, in so many lines.
+/// Returns the table of `flamelake top` as text, for `flamelake watch`.
 pub(crate) async fn top_text(asked: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
     let view = View { screen: Screen::of_stdout(), format: Format::Table, fail_if_empty: false, has_head: true };
     let Some(profile_type) = asked.profile_type().await? else { bail!(explain_empty(asked).await) };

@@ -1,5 +1,5 @@
-//! `flamelake ui FILE…`: the web page on files. A server of its own runs on a free port of this machine with its data in a temporary
-//! folder; both go when the command ends.
+//! `flamelake ui FILE…`: opens the web UI on files. It starts a local server on a free port, with its data in a temporary folder, and
+//! removes both when it ends.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -15,11 +15,11 @@ use super::push::Push;
 use crate::output::terminal::print;
 use crate::target::Target;
 
-/// A server without data starts in a second.
+/// A generous timeout: a server without data starts in about a second.
 const START_WITHIN: Duration = Duration::from_secs(60);
 
-/// How the program starts a server for a command: with its data in this folder, on this port of the machine. Port 0 is a free one. The first
-/// line on standard output holds the address, once the server is ready.
+/// Builds the command that starts a temporary server with its data in the given folder, on the given local port. Port 0 selects a free
+/// port. When the server is ready, it prints its address on the first line of standard output.
 pub type ServerCommand = fn(&Path, u16) -> anyhow::Result<std::process::Command>;
 
 #[derive(Debug, Args)]
@@ -38,7 +38,7 @@ pub(crate) struct Ui {
 
 impl Ui {
     pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
-        // From the beginning: who gives up while files are read leaves no server behind, and no folder.
+        // Handle signals from the start, so that interrupting the pushes leaves neither a server nor a folder behind.
         tokio::select! {
             () = asked_to_end() => Ok(()),
             ended = self.serve(server) => ended,
@@ -60,7 +60,7 @@ impl Ui {
     }
 }
 
-/// A server for files of the user: process and folder go with the value.
+/// A temporary server for the user's files. Dropping it kills the process and deletes its folder.
 #[derive(Debug)]
 pub(crate) struct FileServer {
     process: Child,
@@ -69,7 +69,7 @@ pub(crate) struct FileServer {
 }
 
 impl FileServer {
-    /// On this port of the machine, or on a free one.
+    /// Starts the server and waits until it is ready. Port 0 selects a free port.
     pub(crate) async fn start(server: ServerCommand, port: u16) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new().prefix("flamelake-ui-").tempdir().context("make a temporary folder")?;
         let log = folder.path().join("server.log");
@@ -91,7 +91,7 @@ impl FileServer {
         }
     }
 
-    /// What stores the files, each as a service, and the names of these.
+    /// Prepares one push per file, each as a separate service, and returns them with the names of the services.
     pub(crate) fn pushes(&self, files: &[PathBuf]) -> (Vec<Push>, Vec<String>) {
         let services = service_names(files);
         let target = || Target { url: self.url.clone(), ..Target::default() };
@@ -100,8 +100,8 @@ impl FileServer {
     }
 }
 
-/// A name for each file, no two alike: as short as that allows. First comes the name without its ending, then the whole name, then the folders
-/// that it lies in; the same file given twice gets a number.
+/// Gives each file a unique service name that is as short as possible. It tries the name without its extension, then the full name, then
+/// more and more of the parent folders. A file that is listed twice gets a number.
 fn service_names(files: &[PathBuf]) -> Vec<String> {
     let lengths = files.iter().map(|file| file.components().count()).max().unwrap_or_default();
     let mut names: Vec<String> = files.iter().map(|file| service_name(file, 0)).collect();
@@ -124,7 +124,8 @@ fn service_names(files: &[PathBuf]) -> Vec<String> {
     names
 }
 
-/// The last so many parts of a path without what a link would have to escape; 0: the file's name without its ending.
+/// Builds a name from the last `parts` components of a path, replacing characters that a link would have to escape. If `parts` is 0, it
+/// uses the file name without its extension.
 fn service_name(file: &Path, parts: usize) -> String {
     let stem = file.file_stem().unwrap_or_default();
     let all: Vec<_> = file.components().collect();
@@ -145,7 +146,7 @@ pub(crate) async fn asked_to_end() {
     }
 }
 
-/// Where there is none, the address was printed.
+/// Tries to open a browser. Failures are ignored, because the caller has printed the address.
 pub(crate) fn open_browser(page: &str) {
     let opener = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     let mut command = std::process::Command::new(opener);

@@ -1,4 +1,4 @@
-//! `flamelake watch`: the costliest functions of the last moments, drawn anew again and again, like `top`.
+//! `flamelake watch`: continuously redraws the most expensive functions of a recent window, like the Unix tool `top`.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::hints::open_queries;
 use crate::output::terminal::{Screen, print_drawn, visible};
 use crate::target::Target;
 
-/// Cursor to the corner, and everything below it forgotten.
+/// Moves the cursor to the top left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
 
 #[derive(Debug, Args)]
@@ -57,7 +57,7 @@ impl Watch {
             let now = clock.unix_nanos() / 1_000_000;
             let start = now.saturating_sub(i64::try_from(self.window.as_millis()).unwrap_or(i64::MAX));
             let asked = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
-            // A server that is away for a moment is no reason to end.
+            // Show other errors and keep going, because the server may be unavailable only briefly.
             let text = top_text(&asked, self.rows, self.cumulative).await;
             let screen = Screen::of_stdout();
             let text = match text {

@@ -4,12 +4,12 @@ use flamelake_analysis::amount::{cores, value};
 
 use super::terminal::Screen;
 
-/// What values are, and what they are drawn on.
+/// The screen to draw on, and the unit of the values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Canvas<'a> {
     pub(crate) screen: Screen,
     pub(crate) unit: &'a str,
-    /// Length of the range if values are CPU time: their sum is a number of cores then.
+    /// The length of the range if the values are CPU time, which is then also shown as a number of cores.
     pub(crate) cpu_ms: Option<i64>,
 }
 
@@ -18,7 +18,7 @@ impl Canvas<'_> {
         value(number, self.unit).replace('µ', self.screen.sign("µ", "u"))
     }
 
-    /// `, 0.028 cores`, if it is CPU time.
+    /// Returns a suffix such as `, 0.028 cores` for CPU time, and otherwise an empty string.
     pub(super) fn cores(&self, number: f64) -> String {
         self.cpu_ms.map_or_else(String::new, |ms| format!(", {}", cores(number, ms)))
     }

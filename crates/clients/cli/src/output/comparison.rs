@@ -7,10 +7,10 @@ use super::rows::Rows;
 use super::share_changes::colour;
 use super::terminal::Screen;
 
-/// What a line has before its function.
+/// Columns of a line before the name of the function.
 const COLUMNS: usize = 58;
 
-/// For programs.
+/// Returns the changed functions as rows for CSV.
 pub(crate) fn rows(changed: &[Change]) -> Rows {
     let mut rows = Rows::new(&[
         "function",
@@ -33,7 +33,7 @@ pub(crate) fn rows(changed: &[Change]) -> Rows {
     rows
 }
 
-/// For a person.
+/// Draws the result as a table for the terminal.
 pub(crate) fn table(found: &Comparison, screen: &Screen) -> String {
     let mut out = found.headline() + "\n";
     if !found.changed.is_empty() {

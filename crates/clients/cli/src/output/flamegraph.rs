@@ -20,15 +20,16 @@ const MIN_PERCENT: f64 = 0.5;
 /// Columns of a line that are taken by the numbers and the spaces around the bar.
 const FLAMEGRAPH_COLUMNS: usize = 17;
 
-/// Which frames of a flame graph are drawn.
+/// The limits on which frames of a flame graph are drawn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cut {
-    /// Smaller shares of the total are left out. Without it, a terminal gets what fits.
+    /// Frames below this percentage of the total are omitted. If it is not set, a terminal shows as many frames as fit.
     pub(crate) min_percent: Option<f64>,
     pub(crate) depth_max: usize,
 }
 
-/// One line a frame, indented by depth, the heaviest sibling first. `lines_before` are on the screen already.
+/// Draws one line per frame, indented by depth, starting with the heaviest sibling. `lines_before` is the number of lines already on the
+/// screen.
 pub(crate) fn flamegraph(tree: &CallTree, cut: Cut, canvas: &Canvas<'_>, lines_before: usize) -> String {
     let (total, screen) = (tree.total(), &canvas.screen);
     if total == 0 {
@@ -40,7 +41,7 @@ pub(crate) fn flamegraph(tree: &CallTree, cut: Cut, canvas: &Canvas<'_>, lines_b
     let columns = screen.size.map(|(columns, _)| columns);
     let bar_columns = BAR_COLUMNS[usize::from(columns.is_some_and(|columns| columns < WIDE_COLUMNS))];
     let before = FLAMEGRAPH_COLUMNS + bar_columns;
-    // Deep stacks would leave no room for names: from there on a number tells the depth.
+    // Deep stacks would leave no room for names. Beyond this indentation, show the depth as a number.
     let indent_max = columns.map_or(usize::MAX, |columns| columns.saturating_sub(before) / 2);
     let mut out = String::new();
     for Frame { depth, node } in frames {
@@ -78,7 +79,7 @@ fn shown(tree: &CallTree, cut: Cut) -> Vec<Frame<'_>> {
     tree.frames(cut.depth_max, TieOrder::LastAddedFirst, |total| percent(total, tree.total()) >= min_percent)
 }
 
-/// The same frames for programs.
+/// Returns the frames as rows for JSON and CSV.
 pub(crate) fn flamegraph_rows(tree: &CallTree, cut: Cut) -> Rows {
     let mut rows = Rows::new(&["depth", "function", "self", "total"]);
     if tree.total() > 0 {
@@ -89,7 +90,7 @@ pub(crate) fn flamegraph_rows(tree: &CallTree, cut: Cut) -> Rows {
     rows
 }
 
-/// A bar of up to so many columns, to the eighth of a column where the locale has such characters.
+/// Draws a bar that is `columns` wide at 100 %. With Unicode, it has a resolution of an eighth of a column.
 fn bar(percent: f64, columns: usize, screen: &Screen) -> String {
     let eighths = (percent.clamp(0.0, 100.0) / 100.0 * (columns * 8) as f64).round() as usize;
     if !screen.has_unicode {

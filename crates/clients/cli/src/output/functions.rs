@@ -1,4 +1,4 @@
-//! Functions by name, as `flamelake query functions` asks for them and shows them. Pure.
+//! Draws the result of `flamelake query functions`.
 
 use std::fmt::Write as _;
 
@@ -16,7 +16,7 @@ fn occurrences(index: &FunctionIndex) -> impl Iterator<Item = (&str, &IndexedSer
         .flat_map(|function| function.services.iter().map(|service| (function.name.as_str(), service)))
 }
 
-/// For programs: a row for each service of each function.
+/// Returns one row per function and service, for JSON and CSV.
 pub(crate) fn rows(index: &FunctionIndex) -> Rows {
     let mut rows = Rows::new(&["function", "service_name", "files", "profile_types", "first_ms", "last_ms"]);
     for (name, service) in occurrences(index) {
@@ -32,7 +32,7 @@ pub(crate) fn rows(index: &FunctionIndex) -> Rows {
     rows
 }
 
-/// For a person.
+/// Draws the functions as a table for the terminal.
 pub(crate) fn table(index: &FunctionIndex, screen: &Screen, zone: Zone) -> String {
     let mut out = format!("{:<19}  {:<19}  {:<24}  FUNCTION\n", "FIRST", "LAST", "SERVICE");
     for (name, service) in occurrences(index) {

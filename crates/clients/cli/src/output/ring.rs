@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::rows::Rows;
 
-/// What we show of `GET /ring?format=json`.
+/// The fields of `GET /ring?format=json` that the command shows.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Report {
     epoch: u64,
@@ -33,7 +33,7 @@ struct Row {
     shares: std::collections::BTreeMap<String, f64>,
 }
 
-/// For programs.
+/// Returns the members as rows for JSON and CSV.
 pub(crate) fn rows(report: &Report) -> Rows {
     let columns = ["member", "state", "alive", "zone", "address", "log_url", "tokens", "roles", "registered_at_ms"];
     let mut rows = Rows::new(&columns);
@@ -70,7 +70,7 @@ pub(crate) fn table(report: &Report) -> String {
     text
 }
 
-/// `LEAVING,read-only,forget`
+/// Formats the state with its flags: `LEAVING,read-only,forget`.
 fn state(row: &Row) -> String {
     let mut state = row.state.clone();
     if row.read_only_since_ms.is_some() {

@@ -1,9 +1,9 @@
-//! Answers as rows of named columns, for programs: JSON (one array) and CSV (RFC 4180). Tables for people are drawn by `render`.
+//! Results as rows with named columns, written as a JSON array or as CSV (RFC 4180).
 
 use clap::ValueEnum;
 use serde_json::{Map, Value};
 
-/// How an answer is written.
+/// The output format of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Text for the terminal.
@@ -15,7 +15,7 @@ pub enum Format {
     Csv,
 }
 
-/// Rows of the same columns.
+/// Rows that all have the same columns.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Rows {
     columns: Vec<&'static str>,
@@ -27,7 +27,7 @@ impl Rows {
         Self { columns: columns.to_vec(), rows: Vec::new() }
     }
 
-    /// Values in order of the columns.
+    /// Appends a row, whose values are in the order of the columns.
     pub(crate) fn push(&mut self, row: Vec<Value>) {
         self.rows.push(row);
     }
@@ -36,7 +36,7 @@ impl Rows {
         self.rows.is_empty()
     }
 
-    /// The text, unless a table is wanted.
+    /// Formats the rows. Returns `None` for [`Format::Table`], which each command draws itself.
     pub(crate) fn text(&self, format: Format) -> Option<String> {
         match format {
             Format::Table => None,
@@ -65,7 +65,7 @@ impl Rows {
     }
 }
 
-/// Is the text of a cell what a spreadsheet shows? It would run others as a formula: those need a `'` before them, which it does not show.
+/// Whether a spreadsheet shows this text as it is. It would run other texts as formulas, so they need a leading `'`, which it hides.
 pub(crate) fn plain_cell(text: &str) -> bool {
     !text.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']) || text.parse::<f64>().is_ok()
 }
@@ -75,7 +75,7 @@ fn cell(value: &Value) -> String {
         Value::String(text) if !plain_cell(text) => format!("'{text}"),
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
-        // Labels: as a selector writes them.
+        // Objects are label sets, so write them like a selector.
         Value::Object(fields) => {
             let pairs: Vec<String> = fields.iter().map(|(name, value)| format!("{name}={value}")).collect();
             format!("{{{}}}", pairs.join(","))

@@ -13,13 +13,13 @@ use super::terminal::Screen;
 const SPARKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const SPARKS_ASCII: [char; 8] = ['_', '.', ':', '-', '=', '+', '*', '#'];
 
-/// The steps of a series: each point stands for the one that it ends.
+/// The time steps of a series. Each point covers the step that ends at its timestamp.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grid {
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) step_ms: i64,
-    /// Bars that have room.
+    /// Maximum number of bars in a sparkline.
     pub(crate) columns: usize,
 }
 
@@ -28,7 +28,7 @@ impl Grid {
         usize::try_from((self.end - self.start + self.step_ms - 1) / self.step_ms).unwrap_or(0).max(1)
     }
 
-    /// Of so many steps a bar is the highest.
+    /// Number of steps that share one bar. The bar shows the highest of their values.
     fn steps_a_bar(&self) -> usize {
         self.steps().div_ceil(self.columns.max(1))
     }
@@ -48,7 +48,7 @@ pub(crate) fn mean(series: &Series) -> f64 {
     sum(series) / series.points.len().max(1) as f64
 }
 
-/// One line for each series: its line of bars, its sum (its mean, if it is a state), its labels. `head` tells what it is, and of when.
+/// Draws one line per series, with its sparkline, its sum (its mean for a state) and its labels. `head` is the heading.
 pub(crate) fn series(series: &[Series], grid: &Grid, head: &str, is_state: bool, canvas: &Canvas<'_>) -> String {
     if series.is_empty() {
         return "no samples\n".to_owned();
@@ -66,7 +66,7 @@ pub(crate) fn series(series: &[Series], grid: &Grid, head: &str, is_state: bool,
     out
 }
 
-/// One row a point, for programs.
+/// Returns one row per point, for JSON and CSV.
 pub(crate) fn series_rows(series: &[Series]) -> Rows {
     let mut rows = Rows::new(&["timestamp_ms", "value", "labels"]);
     for one in series {

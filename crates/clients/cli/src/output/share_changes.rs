@@ -1,4 +1,4 @@
-//! Two trees beside each other: which functions' own share of the total grew or shrank. Pure.
+//! Draws the result of `flamelake query diff`: how the share of each function differs between two trees.
 
 use std::fmt::Write as _;
 
@@ -8,10 +8,10 @@ use serde_json::json;
 use super::rows::Rows;
 use super::terminal::Screen;
 
-/// What a line has before its function.
+/// Columns of a line before the name of the function.
 const COLUMNS: usize = 47;
 
-/// Of a change of a share: more is red, less is green, and what is hardly anything has none.
+/// The colour of a change: red for an increase, green for a decrease, and none if it rounds to zero.
 pub(crate) fn colour(percentage_points: f64) -> &'static str {
     match percentage_points {
         0.005.. => "\x1b[31m",
@@ -20,7 +20,7 @@ pub(crate) fn colour(percentage_points: f64) -> &'static str {
     }
 }
 
-/// For programs.
+/// Returns the changes as rows for JSON and CSV.
 pub(crate) fn rows(changes: &[ShareChange]) -> Rows {
     let mut rows = Rows::new(&[
         "function",
@@ -43,7 +43,7 @@ pub(crate) fn rows(changes: &[ShareChange]) -> Rows {
     rows
 }
 
-/// For a person.
+/// Draws the first `rows` changes as a table for the terminal.
 pub(crate) fn table(changes: &[ShareChange], rows: usize, screen: &Screen) -> String {
     let mut out = format!("{:>8} {:>8} {:>8}  {:>8} {:>8}  FUNCTION\n", "SELF", "BEFORE", "AFTER", "TOTAL", "AFTER");
     for change in changes.iter().take(rows) {

@@ -1,24 +1,26 @@
-//! Text on its way out. Names and labels are whatever somebody put into a profile: a terminal shows their control characters and does not
-//! obey them. Files and pipes get the bytes as they are.
+//! Writes text to standard output and standard error.
+//!
+//! Names and labels come from profiles and are untrusted. Their control characters are escaped for a terminal, so that it shows them
+//! instead of interpreting them. Files and pipes get the bytes unchanged.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io::{ErrorKind, IsTerminal, Write};
 
-/// Names are not cut to fewer columns than this, however narrow the terminal is.
+/// Names are never shortened to fewer columns than this, however narrow the terminal is.
 const NAME_COLUMNS_MIN: usize = 16;
 
-/// What standard output can show.
+/// The capabilities of standard output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Screen {
-    /// Is it a terminal? Files and pipes get every row and whole names.
+    /// Whether it is a terminal. Output to files and pipes is not cut to fit a screen.
     pub(crate) is_terminal: bool,
     /// Columns and lines of the terminal, if they are known.
     pub(crate) size: Option<(usize, usize)>,
     pub(crate) has_colours: bool,
-    /// Can it move its cursor?
+    /// Whether it supports cursor movement.
     pub(crate) has_cursor: bool,
-    /// Does the locale have more than ASCII?
+    /// Whether the locale supports characters beyond ASCII.
     pub(crate) has_unicode: bool,
 }
 
@@ -28,18 +30,18 @@ impl Screen {
     pub(crate) const PIPE: Self =
         Self { is_terminal: false, size: None, has_colours: false, has_cursor: false, has_unicode: true };
 
-    /// Standard output of this process.
+    /// Detects the capabilities of this process's standard output.
     pub(crate) fn of_stdout() -> Self {
         let is_terminal = std::io::stdout().is_terminal();
         let size = if is_terminal { console::Term::stdout().size_checked() } else { None };
         Self::new(is_terminal, size, |name| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()))
     }
 
-    /// `size`: lines and columns, as terminals tell it.
+    /// `size` is lines first and then columns, as terminals report it.
     fn new(is_terminal: bool, size: Option<(u16, u16)>, variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_dumb = variable("TERM").is_some_and(|name| name == "dumb");
         let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().filter_map(&variable).find(|value| !value.is_empty());
-        // Containers have no locale at all, and their terminals are those of the people outside.
+        // Assume UTF-8 if no locale is set. Containers have none, but their output goes to the user's own terminal.
         let has_unicode = locale.is_none_or(|name| {
             let name = name.to_ascii_lowercase();
             name.contains("utf-8") || name.contains("utf8")
@@ -53,17 +55,17 @@ impl Screen {
         }
     }
 
-    /// What the locale can show of two ways to write the same.
+    /// Chooses the Unicode or the ASCII form of a symbol, depending on the locale.
     pub(crate) fn sign<'a>(&self, unicode: &'a str, ascii: &'a str) -> &'a str {
         if self.has_unicode { unicode } else { ascii }
     }
 
-    /// Text in a colour, where there are any.
+    /// Colours a text if the screen supports colours.
     pub(crate) fn painted(&self, colour: &str, text: &str) -> String {
         if self.has_colours && !colour.is_empty() { format!("{colour}{text}\x1b[0m") } else { text.to_owned() }
     }
 
-    /// A name in a line: on a terminal without control characters.
+    /// Escapes a name so that it stays on one line. For a terminal, all control characters are escaped.
     pub(crate) fn whole<'a>(&self, name: &'a str) -> Cow<'a, str> {
         let name = in_line(name);
         if !self.is_terminal {
@@ -76,7 +78,7 @@ impl Screen {
         changed.map_or(name, Cow::Owned)
     }
 
-    /// The same at the end of a line that has so many columns before it: shortened in the middle if it does not fit.
+    /// Like [`Self::escape_name`], and also shortens the name in the middle if it does not fit into the rest of the line.
     pub(crate) fn name<'a>(&self, name: &'a str, columns_before: usize) -> Cow<'a, str> {
         let name = self.whole(name);
         let Some((columns, _)) = self.size else { return name };
@@ -87,19 +89,19 @@ impl Screen {
         Cow::Owned(shortened(&name, room, self.sign("…", "~")))
     }
 
-    /// Rows that fit below and above so many other lines; the prompt that comes next has its line too.
+    /// Returns how many rows fit on the terminal besides `other_lines` and the next prompt.
     pub(crate) fn rows(&self, other_lines: usize) -> Option<usize> {
         let (_, lines) = self.size?;
         Some(lines.saturating_sub(other_lines + 1).max(3))
     }
 
-    /// The line that tells of rows which are not shown.
+    /// Returns the line that reports how many rows are not shown.
     pub(crate) fn more(&self, rows: usize) -> String {
         format!("{} and {rows} more\n", self.sign("…", "..."))
     }
 }
 
-/// The end of a name says more than its beginning, so it gets two thirds.
+/// Shortens a name in the middle. The end is more specific than the beginning, so it gets two thirds of the space.
 fn shortened(name: &str, columns: usize, mark: &str) -> String {
     let room = columns.saturating_sub(1);
     let head = first_columns(name.chars(), room / 3);
@@ -117,19 +119,19 @@ fn first_columns(chars: impl Iterator<Item = char>, columns: usize) -> Vec<char>
         .collect()
 }
 
-/// Writes to standard output; a reader that has seen enough (`| head`) is no error.
+/// Writes to standard output. It is not an error if the reader closes the pipe early, as `| head` does.
 pub fn print(text: &str) -> anyhow::Result<()> {
     let screen = Screen::of_stdout();
     let text = if screen.is_terminal { seen(text, screen.has_unicode) } else { Cow::Borrowed(text) };
     print_drawn(&text)
 }
 
-/// As [`print()`], for text that was made for the [`Screen`]: what it says of others is safe already.
+/// Like [`print()`], for text that was drawn for the [`Screen`] and whose untrusted parts are already escaped.
 pub(crate) fn print_drawn(text: &str) -> anyhow::Result<()> {
     print_bytes(text.as_bytes())
 }
 
-/// A file on standard output.
+/// Writes raw bytes to standard output.
 pub(crate) fn print_bytes(bytes: &[u8]) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
@@ -138,14 +140,14 @@ pub(crate) fn print_bytes(bytes: &[u8]) -> anyhow::Result<()> {
     }
 }
 
-/// A remark beside the answer, on standard error.
+/// Writes a line to standard error, where it does not mix with the result.
 pub fn remark(text: &str) {
     let mut out = std::io::stderr();
     let text = if out.is_terminal() { visible(text) } else { Cow::Borrowed(text) };
     let _ = writeln!(out, "{text}");
 }
 
-/// The error and its causes, for a person.
+/// Writes an error and its causes to standard error.
 pub fn say_error(error: &anyhow::Error) {
     remark(&format!("flamelake: {error:#}"));
 }
@@ -157,14 +159,14 @@ fn seen(text: &str, has_unicode: bool) -> Cow<'_, str> {
     }
 }
 
-/// Control characters as JSON writes them, so that JSON stays JSON; ends of lines and tabs stay. What turns the direction of text around
-/// counts as well: it can make one name look like another.
+/// Escapes control characters in JSON's notation, so that JSON stays valid. Line endings and tabs are kept. Bidirectional overrides are
+/// escaped too, because they can make one name look like another.
 pub(crate) fn visible(text: &str) -> Cow<'_, str> {
     let ends_line = |rest: &str| rest.starts_with("\r\n");
     escaped(text, |char, rest| !matches!(char, '\n' | '\t') && is_control(char) && !ends_line(rest))
 }
 
-/// A name in a line of a table: it cannot end the line.
+/// Escapes line breaks, so that a name cannot end its row in a table.
 pub(crate) fn in_line(name: &str) -> Cow<'_, str> {
     escaped(name, |char, _| matches!(char, '\n' | '\r' | '\u{b}' | '\u{c}' | '\u{85}' | '\u{2028}' | '\u{2029}'))
 }
@@ -173,7 +175,7 @@ fn is_control(char: char) -> bool {
     char.is_control() || matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// `is_odd` sees a character and the text that begins with it.
+/// Escapes the characters for which `needs_escape` is true. It is called with each character and the text that starts at it.
 fn escaped(text: &str, is_odd: impl Fn(char, &str) -> bool) -> Cow<'_, str> {
     let Some(first) = text.char_indices().position(|(at, char)| is_odd(char, &text[at..])) else {
         return Cow::Borrowed(text);

@@ -19,7 +19,7 @@ fn example() -> CallTree {
 
 const COUNTS: Canvas<'_> = Canvas { screen: Screen::PIPE, unit: "count", cpu_ms: None };
 
-/// A terminal of so many columns and lines.
+/// A canvas for a terminal of the given size.
 fn terminal(columns: usize, lines: usize) -> Canvas<'static> {
     let screen = Screen { is_terminal: true, size: Some((columns, lines)), ..Screen::PIPE };
     Canvas { screen, ..COUNTS }

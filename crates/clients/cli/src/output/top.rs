@@ -14,7 +14,7 @@ use super::rows::Rows;
 /// Columns of a line before the name of the function.
 const TOP_COLUMNS: usize = 35;
 
-/// The costliest functions for programs.
+/// Returns the most expensive functions as rows for JSON and CSV.
 pub(crate) fn top_rows(tree: &CallTree, rows: usize, cumulative: bool) -> Rows {
     let mut out = Rows::new(&["function", "self", "total"]);
     for FunctionCost { name, own, total: all } in rank(tree, cumulative).into_iter().take(rows) {
@@ -27,7 +27,7 @@ fn rank(tree: &CallTree, cumulative: bool) -> Vec<FunctionCost<'_>> {
     tree.top(if cumulative { FunctionValue::Total } else { FunctionValue::Own })
 }
 
-/// The costliest functions.
+/// Draws the most expensive functions as a table.
 pub(crate) fn top(tree: &CallTree, rows: usize, cumulative: bool, canvas: &Canvas<'_>) -> String {
     let total = tree.total();
     let functions = rank(tree, cumulative);
@@ -56,7 +56,7 @@ pub(crate) fn top(tree: &CallTree, rows: usize, cumulative: bool, canvas: &Canva
     out
 }
 
-/// The groups that have most.
+/// Draws the first `rows` groups as a table.
 pub(crate) fn groups(groups: &[Group], rows: usize, label: &str, canvas: &Canvas<'_>) -> String {
     let mut out = format!("{:>9}  {}\n", "VALUE", label.to_uppercase());
     for group in groups.iter().take(rows) {
@@ -70,7 +70,7 @@ pub(crate) fn groups(groups: &[Group], rows: usize, label: &str, canvas: &Canvas
     out
 }
 
-/// The same for programs.
+/// Returns the groups as rows for JSON and CSV.
 pub(crate) fn group_rows(groups: &[Group]) -> Rows {
     let mut rows = Rows::new(&["name", "value", "profiles"]);
     groups.iter().for_each(|group| rows.push(vec![json!(group.name), json!(group.value), json!(group.profiles)]));

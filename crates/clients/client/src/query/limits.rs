@@ -1,14 +1,14 @@
-//! A range that is longer than a server answers at once, in pieces that it does answer. Pure.
+//! Splits a time range into requests that stay within the server's limits.
 
 use flamelake_config::parse_duration;
 use serde::Deserialize;
 
-/// More pieces than this take too long to be what somebody wants.
+/// Maximum number of pieces. A query that needs more would take too long, and is probably a mistake.
 const PIECES_MAX: i64 = 400;
-/// The server's clock may be so much ahead of ours, and it counts the look-back by its own.
+/// How far the server's clock may be ahead of ours. The server measures the look-back with its own clock.
 const SKEW_MS: i64 = 60_000;
 
-/// What a server says of itself (`/api/v1/tenant_limits`). One that does not say has none.
+/// The limits that a server reports at `/api/v1/tenant_limits`. Missing values mean no limit.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Limits {
@@ -21,35 +21,35 @@ fn ms(text: &str) -> Option<i64> {
     i64::try_from(parse_duration(text)?.as_millis()).ok().filter(|ms| *ms > 0)
 }
 
-/// A question for points at the start of the range and each step behind it, up to its end. Each stands for the step before it, and the first one also for
-/// the moment at which that begins.
+/// One time series request, with a point at the start of the range and after each step up to its end. Each point covers the step before it.
+/// The first point also includes the instant at which its step starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Points {
     pub(super) range: [i64; 2],
     pub(super) step_ms: i64,
-    /// The first point belongs to the question before.
+    /// Whether to drop the first point, because the previous request already covers it.
     pub(super) skips_first: bool,
 }
 
 impl Limits {
-    /// How far queries look back, as the server words it.
+    /// The shorter of the look-back and the retention period, in the server's notation.
     pub fn lookback(&self) -> Option<&str> {
         let texts = [self.max_query_lookback.as_str(), self.retention_period.as_str()];
         texts.into_iter().filter_map(|text| ms(text).map(|ms| (ms, text))).min().map(|(_, text)| text)
     }
 
-    /// Longest range of a query, in milliseconds.
+    /// Maximum length of a query's range, in milliseconds.
     pub fn length_ms(&self) -> i64 {
         ms(&self.max_query_length).unwrap_or(i64::MAX)
     }
 
-    /// What of a range queries see: before the look-back there is nothing to ask.
+    /// Removes the part of a range that is older than the look-back, because queries find nothing there.
     pub(super) fn seen(&self, [start, end]: [i64; 2], now_ms: i64) -> [i64; 2] {
         let oldest = self.lookback().and_then(ms).map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
         [start.max(oldest).min(end), end]
     }
 
-    /// The range in pieces that together hold each moment of it once.
+    /// Splits a range into pieces that cover each millisecond exactly once.
     pub(super) fn pieces(&self, [start, end]: [i64; 2]) -> Result<Vec<[i64; 2]>, String> {
         let length = self.length_ms();
         if end.saturating_sub(start) <= length {
@@ -60,7 +60,7 @@ impl Limits {
         Ok(starts.map(|first| [first, end.min(first + length - 1)]).collect())
     }
 
-    /// The range in steps, the last of which may be shorter. Together they hold each moment of it once.
+    /// Plans time series requests whose steps cover each millisecond exactly once. The last step may be shorter.
     pub(super) fn steps(&self, [start, end]: [i64; 2], step_ms: i64) -> Result<Vec<Points>, String> {
         self.check(end.saturating_sub(start))?;
         let most = (self.length_ms() / step_ms).max(1);
@@ -73,7 +73,8 @@ impl Limits {
                 Points { range: [first, done + count * step_ms], step_ms, skips_first: !is_first }
             } else {
                 let at = end.min(done + step_ms);
-                // What lies exactly at its start belongs to the step before; but servers know no step below a millisecond.
+                // The first millisecond belongs to the previous step, so leave it out. A step cannot be shorter than one millisecond,
+                // however.
                 let step_ms = at - done - i64::from(!is_first);
                 Points { range: [at, at], step_ms: step_ms.max(1), skips_first: false }
             };
@@ -123,7 +124,7 @@ mod tests {
         assert_eq!(of("1h", HOUR), [HOUR, HOUR]);
     }
 
-    /// The moments that a question counts, by the rule of docs/compatibility/query.md.
+    /// The timestamps that a request covers, by the rule of docs/compatibility/query.md.
     fn counted(points: &Points) -> Vec<i64> {
         let Points { range: [start, end], step_ms, skips_first } = *points;
         let counts = |moment: &i64| (start - step_ms..=end).contains(moment) && (!skips_first || *moment > start);

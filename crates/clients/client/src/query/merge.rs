@@ -1,11 +1,11 @@
-//! Several pprof profiles of one type as one: pieces of a range that a server does not answer at once. Pure.
+//! Merges pprof profiles of one type, for ranges that have to be queried in several pieces.
 
 use std::collections::HashMap;
 
 use flamelake_api::google::v1::{Label, Profile, Sample, ValueType};
 use prost::Message as _;
 
-/// The sum of all profiles. The first one says the types and the period.
+/// Adds up the profiles. The first one determines the sample types and the period.
 pub(super) fn merged(profiles: Vec<Profile>) -> Profile {
     let mut all = Merged::default();
     all.text("");
@@ -15,7 +15,7 @@ pub(super) fn merged(profiles: Vec<Profile>) -> Profile {
     all.profile
 }
 
-/// Entries are known by their bytes with an id of 0.
+/// The result so far, with indexes that deduplicate its entries. The key of an entry is its encoding with the ID set to 0.
 #[derive(Default)]
 struct Merged {
     profile: Profile,
@@ -116,7 +116,7 @@ mod tests {
 
     use super::*;
 
-    /// Stacks of one function each; ids and texts are numbered anew in each profile.
+    /// Builds a profile with one single-frame stack per function. Each profile numbers its IDs and strings independently.
     fn profile(functions: &[(&str, i64)], duration_nanos: i64) -> Profile {
         let mut string_table = vec![String::new(), "cpu".to_owned()];
         string_table.extend(functions.iter().map(|(name, _)| (*name).to_owned()));

@@ -1,4 +1,4 @@
-//! `callers_and_callees`: one function between those that call it and those that it calls.
+//! `callers_and_callees`: the callers of one function, and the functions that it calls.
 
 use flamelake_analysis::call_tree::Recursion;
 use schemars::JsonSchema;
@@ -18,7 +18,7 @@ use crate::selection::Which;
 
 const DEPTH: usize = 4;
 const DEPTH_MAX: usize = 100;
-/// Smaller frames say little about the function.
+/// Frames below this percentage of the function's cost are omitted, because they say little about it.
 const PERCENT_MIN: i64 = 1;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]

@@ -1,4 +1,4 @@
-//! `compare`: what changed between two times, versions or other labels, by the server's test over single profiles.
+//! `compare`: what changed between two times, versions or other label values, according to the server's statistical test.
 
 use std::collections::BTreeMap;
 
@@ -24,10 +24,10 @@ use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
 const FUNCTIONS_MAX: usize = 100;
-/// Steps in which a side either has profiles or has none.
+/// The range of each side is divided into this many steps, to find out how much of it has profiles.
 const STEPS: i64 = 60;
 const STEP_MIN_MS: i64 = 15_000;
-/// Smaller differences that nothing is known of are not worth a line.
+/// Untested functions are mentioned only if their share differs by at least this fraction.
 const UNJUDGED_MIN: f64 = 0.005;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -46,14 +46,14 @@ pub(super) struct Compare {
     max_bytes: usize,
 }
 
-/// One side with what its sums mean.
+/// One side of the comparison, with what is needed to turn its sums into rates.
 struct Side {
     profiles: Profiles,
     measure: Measure,
-    /// How much of the range had profiles.
+    /// The length of the part of the range that has profiles.
     covered_ms: i64,
     has_rates: bool,
-    /// Sums of the functions that are told.
+    /// The sums of the functions that the answer lists.
     functions: BTreeMap<String, i64>,
     whole: i64,
 }
@@ -74,7 +74,7 @@ impl Question for Compare {
         let found = context.queries.compare([&before, &after], by, limit).await?;
         let mut unjudged = found.unjudged.clone();
         unjudged.retain(|one| (one.candidate - one.baseline).abs() >= UNJUDGED_MIN);
-        // What the test cannot judge is told only where it judged nothing to have changed.
+        // List untested functions only if the test found no changes.
         unjudged.truncate(if found.changed.is_empty() { limit } else { 0 });
         let names: Vec<&str> = found.changed.iter().map(|change| change.function.as_str()).collect();
         let names: Vec<&str> = names.into_iter().chain(unjudged.iter().map(|one| one.function.as_str())).collect();
@@ -98,7 +98,7 @@ impl Question for Compare {
     }
 }
 
-/// The other side.
+/// Derives the baseline from the argument `against`.
 fn against(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ApiError> {
     let ([start, end], text) = (after.range, text.trim());
     let length = end - start;
@@ -148,7 +148,7 @@ async fn side(profiles: Profiles, names: &[&str], by: FunctionValue, context: &C
 }
 
 impl Side {
-    /// What a sum means beside that of a side of another length: cores, an average, or a sum per minute.
+    /// Formats a sum so that sides of different length can be compared: as cores, as an average, or as a sum per minute.
     fn rate(&self, sum: i64) -> String {
         let value = self.measure.of(sum);
         if self.measure.is_state || !self.has_rates {

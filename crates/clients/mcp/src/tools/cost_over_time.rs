@@ -1,4 +1,4 @@
-//! `cost_over_time`: a service or a function as a series, when something began.
+//! `cost_over_time`: the cost of a service or a function as a time series, which shows when a change began.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -22,7 +22,7 @@ use crate::times::show;
 const POINTS: usize = 12;
 const POINTS_MAX: usize = 200;
 const STEP_MIN_MS: i64 = 15_000;
-/// Groups side by side.
+/// Maximum number of groups, each of which becomes a column.
 const GROUPS: usize = 5;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -40,7 +40,7 @@ pub(super) struct CostOverTime {
     max_bytes: usize,
 }
 
-/// Values by time, of each group.
+/// The name of each group, with its values by timestamp.
 type Columns = Vec<(String, BTreeMap<i64, f64>)>;
 
 impl Question for CostOverTime {
@@ -111,7 +111,7 @@ fn rows(columns: &[(String, BTreeMap<i64, f64>)], grid: Grid, measure: &Measure)
         let from = show(time - grid.step_ms);
         let texts: Vec<String> = values.iter().map(text).collect();
         let numbers: Vec<Option<f64>> = values.iter().map(|value| value.map(f64::round)).collect();
-        // The last points are those that people ask about.
+        // If not all points fit, keep the most recent ones, which usually matter most.
         Row { weight: time as f64, text: format!("{from} {}", texts.join("; ")), json: json!([from, numbers]) }
     };
     times.map(row).collect()
@@ -133,7 +133,7 @@ async fn of_function(
 ) -> Result<Columns, ApiError> {
     let (queries, which) = (&context.queries, Functions::Named(vec![function]));
     let costs = queries.functions(profiles, &which, FunctionValue::Total, POINTS_MAX, grid, label).await?;
-    // A sum over the profiles of a step says nothing of a state: it is divided by how many they are.
+    // For a state, the sum of a step is meaningless. Divide it by the number of profiles in the step.
     let counts: HashMap<(String, i64), f64> = if is_state {
         let (sums, averages) = futures::try_join!(
             queries.series(profiles, label, grid, false),

@@ -1,4 +1,4 @@
-//! `find_hotspots`: the functions that cost most, and where they stand in the source.
+//! `find_hotspots`: the functions that cost most, with their source locations.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -44,7 +44,7 @@ impl Question for FindHotspots {
         let grid = Grid::whole(profiles.range);
         let functions = queries.functions(&profiles, &Functions::All, self.sort_by.into(), limit, grid, None);
         let (costs, count, pprof) = futures::join!(functions, queries.count(&profiles), queries.pprof(&profiles));
-        // Without places the answer is still one.
+        // The answer is still useful without source locations, so ignore a failure to fetch them.
         let (costs, count, places) = (costs?, count?, pprof.map(|profile| Places::of(&profile)).unwrap_or_default());
         let (measure, whole) = (profiles.measure(count, context.site.has_rates), costs.total());
         let sort = if self.sort_by == By::Own { "self" } else { "total" };

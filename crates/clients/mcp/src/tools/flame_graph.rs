@@ -1,4 +1,4 @@
-//! `explore_flame_graph`: the merged call tree as indented text, whole or below one function.
+//! `explore_flame_graph`: the merged call tree as indented text, either complete or below one function.
 
 use flamelake_analysis::call_tree::{CallTree, Frame, TieOrder};
 use flamelake_model::tree::OTHER;
@@ -89,11 +89,11 @@ pub(super) fn frames_below_root(tree: &CallTree, levels: usize, total_min: i64) 
     frames.into_iter().skip(1).map(|frame| Frame { depth: frame.depth - 1, ..frame }).collect()
 }
 
-/// Indented lines.
+/// Formats frames as indented rows.
 pub(super) fn rows(frames: &[Frame<'_>], whole: i64, measure: &Measure) -> Vec<Row> {
     let row = |frame: &Frame<'_>| {
         let total = measure.of(frame.node.total);
-        // What the server summed up is no function.
+        // `other` is the server's sum of truncated nodes, not a function.
         let name = if frame.node.name == OTHER { "smaller ones together".to_owned() } else { quote(&frame.node.name) };
         let text = format!(
             "{:indent$}{} {} {name}",

@@ -1,4 +1,4 @@
-//! A function as the assistant names it: whole, copied from an answer, or a part of the name.
+//! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
 use flamelake_analysis::call_tree::ends_with_part;
 use flamelake_model::function_series::FunctionValue;
@@ -9,18 +9,18 @@ use crate::profiles::Profiles;
 use crate::queries::{FunctionCost, FunctionCosts, Functions, Grid};
 use crate::quote::{containing, meant, quote};
 
-/// Functions that a part of a name may mean.
+/// Maximum number of matching functions to fetch.
 const CANDIDATES: usize = 50;
-/// Those named beside the one that was taken.
+/// Maximum number of other matches to mention besides the chosen one.
 const OTHERS: usize = 4;
 
-/// The function that was meant, with its exact cost.
+/// The chosen function with its exact cost.
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub(super) cost: FunctionCost,
-    /// What all functions cost together.
+    /// The total cost of the selected profiles.
     pub(super) whole: i64,
-    /// Others that fit.
+    /// The other functions that match.
     others: Vec<String>,
 }
 
@@ -29,14 +29,14 @@ impl Found {
         &self.cost.function
     }
 
-    /// A line where others fit too.
+    /// Returns a line that lists the other matches, if there are any.
     pub(super) fn note(&self, text: &str) -> Option<String> {
         let others: Vec<String> = self.others.iter().take(OTHERS).map(|name| quote(name)).collect();
         (!others.is_empty()).then(|| format!("{} also fits {}.", quote(text), others.join(", ")))
     }
 }
 
-/// The function of exactly this name, else the costliest whose name ends with the text, else the costliest that has it somewhere.
+/// Prefers an exact match, then the most expensive function whose name ends with the text, then the most expensive one that contains it.
 pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> Result<Found, ApiError> {
     if text.trim().is_empty() {
         return Err(ApiError("say which function: its name, or a part of it that find_hotspots shows".to_owned()));

@@ -1,4 +1,4 @@
-//! `label_values`: what profiles can be filtered and grouped by, and what each value costs.
+//! `label_values`: the labels by which profiles can be filtered and grouped, and the cost of each value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::quote::{quote, visible};
 use crate::selection::{Which, nothing};
 use crate::times::show_range;
 
-/// Values named beside a label.
+/// Number of example values listed for each label.
 const EXAMPLES: usize = 4;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -50,7 +50,7 @@ impl LabelValues {
         let profiles = self.which.profiles(context)?;
         let mut labels: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (name, value) in context.queries.label_sets(&profiles, &[]).await?.into_iter().flatten() {
-            // Those with two underscores say what the profile type says.
+            // Labels that start with two underscores only repeat the profile type.
             if !name.starts_with("__") {
                 labels.entry(name).or_default().insert(value);
             }
@@ -89,7 +89,7 @@ impl LabelValues {
         page.fact("unit", json!(measure.unit));
         let rows = groups.iter().map(|group| {
             let name = if group.name.is_empty() { "(without this label)".to_owned() } else { quote(&group.name) };
-            // Averages of a state are no parts of a whole.
+            // The averages of a state do not add up to a total, so they have no share.
             let share = if measure.is_state { String::new() } else { format!(", {}", percent(group.value, whole)) };
             let text = format!("{name}: {}{share}", measure.explain(group.value));
             Row {

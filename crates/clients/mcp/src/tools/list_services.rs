@@ -1,4 +1,4 @@
-//! `list_services`: what is there, what it costs, and whether that grew.
+//! `list_services`: the services that have profiles, their cost, and how it changed.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::quote::{quote, visible};
 use crate::selection::{Which, nothing, type_of};
 use crate::times::show_range;
 
-/// Types whose costs are asked for at once.
+/// Maximum number of profile types whose costs are queried.
 const TYPES_MAX: usize = 8;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -32,7 +32,7 @@ pub(super) struct ListServices {
     max_bytes: usize,
 }
 
-/// A service with the type that it is ranked by.
+/// A service, with the profile type by which it is ranked.
 struct Service {
     name: String,
     types: Vec<String>,
@@ -52,7 +52,7 @@ impl Question for ListServices {
         let all = self.which.profiles(context)?;
         let mut services = services(&self.which, &all, context).await?;
         add_costs(&mut services, &all, context).await?;
-        // Values of different types do not compare: the type that most services have comes first.
+        // Values of different types cannot be compared, so group the services by type, starting with the most common one.
         let mut count: BTreeMap<String, usize> = BTreeMap::new();
         services.iter().for_each(|service| *count.entry(service.type_id.clone()).or_default() += 1);
         services.sort_by(|one, other| {
@@ -91,7 +91,7 @@ async fn services(which: &Which, all: &Profiles, context: &Context) -> Result<Ve
     for (name, types) in types {
         match type_of(&which.profile_type, &types) {
             Ok(type_id) => services.push(Service { name, types, type_id, cost: 0.0, before: 0.0 }),
-            // Without CPU time it is ranked by whatever it has.
+            // A service without CPU time is ranked by its first profile type.
             Err(_) if is_open => {
                 services.push(Service { name, type_id: types[0].clone(), types, cost: 0.0, before: 0.0 })
             }
@@ -104,7 +104,7 @@ async fn services(which: &Which, all: &Profiles, context: &Context) -> Result<Ve
     }
 }
 
-/// Two buckets: the range, and as long a time before it.
+/// Fetches the cost of each service in two steps: the range itself, and an equally long period before it.
 async fn add_costs(services: &mut [Service], all: &Profiles, context: &Context) -> Result<(), ApiError> {
     let mut types: Vec<String> = services.iter().map(|service| service.type_id.clone()).collect();
     types.sort();
@@ -132,7 +132,7 @@ async fn add_costs(services: &mut [Service], all: &Profiles, context: &Context) 
     Ok(())
 }
 
-/// The types that most services have.
+/// The most common set of profile types among the services.
 fn common_types(services: &[Service]) -> Vec<String> {
     let mut count: BTreeMap<&[String], usize> = BTreeMap::new();
     services.iter().for_each(|service| *count.entry(&service.types).or_default() += 1);

@@ -1,7 +1,7 @@
-//! The CPU profiler: a timer of the kernel interrupts whoever runs, and the stack is noted.
+//! The CPU profiler. A kernel timer interrupts the running thread, and the handler records its stack.
 //!
-//! A process has one such timer, so profiles are taken in turn: who profiles all the time gives way to a person, and of persons one profiles
-//! and one waits.
+//! A process has only one such timer, so profiles are taken one at a time. Continuous profiling yields to a request from an operator. A
+//! second request waits for the first, and further ones are rejected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,21 +14,21 @@ use tokio::sync::{Mutex, Notify, Semaphore};
 use super::own_symbols::OwnSymbols;
 use super::stacks::{Line, Stacks, Taken};
 
-/// Not 100, so that it does not keep step with what happens every hundredth of a second.
+/// The rate is not 100, so that samples do not synchronise with work that runs every 10 ms.
 const SAMPLES_A_SECOND: i32 = 99;
 const PERIOD_NANOS: i64 = 1_000_000_000 / SAMPLES_A_SECOND as i64;
-/// Persons at once: one profiles, one waits for it.
+/// Maximum number of concurrent requests: one that is being served, and one that waits.
 const PERSONS_MAX: usize = 2;
-/// Code in these libraries may hold what unwinding needs: who is interrupted there is left out.
+/// Samples that interrupt these libraries are dropped, because their code may hold locks that unwinding needs.
 const NOT_UNWOUND: [&str; 4] = ["libc.so", "libgcc", "pthread", "vdso"];
 
-/// See the module.
+/// Serialises the use of the process's profiling timer.
 #[derive(Debug)]
 pub(crate) struct CpuProfiler {
     clock: SharedClock,
     turn: Mutex<()>,
     persons: Semaphore,
-    /// A person waits.
+    /// Tells continuous profiling that a request is waiting.
     asked: Notify,
     symbols: Arc<OwnSymbols>,
 }
@@ -39,7 +39,7 @@ impl CpuProfiler {
         Self { clock, turn, persons, asked, symbols: Arc::default() }
     }
 
-    /// A profile for a person: gzipped pprof, at once.
+    /// Takes a profile for a request, ending a running slice early. Returns gzipped pprof.
     pub(crate) async fn profile(&self, time: Duration) -> Result<Vec<u8>, StatusError> {
         let Ok(_person) = self.persons.try_acquire() else {
             let message = "others take CPU profiles of this process already: ask again when they are done";
@@ -50,7 +50,7 @@ impl CpuProfiler {
         Ok(self.sample(self.clock.sleep(time)).await?.bytes)
     }
 
-    /// A profile of this time, or of less if a person wants one; `None` if the process did nothing.
+    /// Takes one slice of the continuous profile. It lasts for `time`, or until a request arrives. Returns `None` if there were no samples.
     pub(super) async fn slice(&self, time: Duration) -> Result<Option<Vec<u8>>, StatusError> {
         let _turn = self.turn.lock().await;
         let until = async {
@@ -63,7 +63,7 @@ impl CpuProfiler {
         Ok((!taken.is_empty).then_some(taken.bytes))
     }
 
-    /// Dropped before its end it stops the timer.
+    /// Samples until the future `until` completes. Dropping the returned future stops the timer.
     async fn sample(&self, until: impl Future<Output = ()>) -> Result<CpuProfile, StatusError> {
         let failed =
             |what: &str, error: String| StatusError::internal(format!("{what} a CPU profile of this process: {error}"));
@@ -86,7 +86,7 @@ impl CpuProfiler {
     }
 }
 
-/// Gzipped pprof, whole also if there is no sample in it.
+/// Gzipped pprof, which is valid even if it has no samples.
 struct CpuProfile {
     bytes: Vec<u8>,
     is_empty: bool,
@@ -99,7 +99,7 @@ fn written(report: &pprof::Report, symbols: &OwnSymbols, taken: Taken) -> std::i
     for (frames, count) in &report.data {
         let stack = frames.frames.iter().map(|location| {
             let mut lines: Vec<Line> = location.iter().map(line).collect();
-            // What the others were inlined into is the function that the symbol table names.
+            // The last line is the function into which the others were inlined. The symbol table has its full name.
             if let (Some(last), Some(name)) = (lines.last_mut(), address(location).and_then(|at| names.get(&at))) {
                 last.function = name.to_string();
             }
@@ -112,7 +112,7 @@ fn written(report: &pprof::Report, symbols: &OwnSymbols, taken: Taken) -> std::i
     Ok(CpuProfile { bytes: stacks.finish(taken)?, is_empty })
 }
 
-/// Where the code of a location stands; all of its symbols say the same.
+/// The code address of a location, which is the same for all of its symbols.
 fn address(location: &[pprof::Symbol]) -> Option<usize> {
     location.last()?.addr.map(|address| address as usize)
 }

@@ -1,5 +1,5 @@
-//! What is allocated and not freed, as far as jemalloc samples it. It does so only if it was told to when the process began: noting stacks
-//! costs memory and time.
+//! The heap profiler, which reports sampled allocations that have not been freed. jemalloc samples them only if that was enabled when the
+//! process started, because recording stacks costs memory and time.
 
 use std::ffi::c_void;
 use std::sync::Arc;
@@ -12,16 +12,16 @@ use jemalloc_pprof::PROF_CTL;
 use super::own_symbols::OwnSymbols;
 use super::stacks::{Line, Stacks, Taken};
 
-/// What to do for there to be one.
+/// The error message, which explains how to enable heap profiles.
 const OFF: &str = "heap profiles are off: start this process with _RJEM_MALLOC_CONF=prof:true,lg_prof_sample:19 in its environment \
     (a sample every 512 KiB)";
 
-/// Was jemalloc told to sample?
+/// Whether jemalloc's sampling is enabled.
 pub(super) fn is_on() -> bool {
     PROF_CTL.is_some()
 }
 
-/// The heap now: gzipped pprof.
+/// Returns the current heap profile as gzipped pprof.
 pub(super) async fn profile(clock: &SharedClock) -> Result<Vec<u8>, StatusError> {
     let Some(control) = PROF_CTL.as_ref() else { return Err(StatusError::new(ErrorCode::FailedPrecondition, OFF)) };
     let failed = |error: String| StatusError::internal(format!("write a heap profile of this process: {error}"));
@@ -32,7 +32,7 @@ pub(super) async fn profile(clock: &SharedClock) -> Result<Vec<u8>, StatusError>
         let dumped = control.dump_profile().map_err(|error| format!("{error:#}"))?;
         drop(control);
         let mut stacks = Stacks::new(&[("inuse_space", "bytes")], ("space", "bytes"));
-        // Return addresses: the calls are before them.
+        // The stack holds return addresses. Subtract one to get an address within the call instruction.
         let calls = |stack: &[usize]| stack.iter().rev().map(|address| address.saturating_sub(1)).collect::<Vec<_>>();
         let names = OwnSymbols::default().names(dumped.stacks.iter().flat_map(|(stack, _)| calls(&stack.addrs)));
         for (stack, _) in &dumped.stacks {
@@ -44,7 +44,8 @@ pub(super) async fn profile(clock: &SharedClock) -> Result<Vec<u8>, StatusError>
     spawn_blocking(write).await.map_err(|error| failed(error.to_string()))?.map_err(failed)
 }
 
-/// Names for an address, from the innermost inlined function; `function` is what the symbol table says of the outermost.
+/// Resolves an address to its lines, starting with the innermost inlined function. `function` is the symbol table's name for the outermost
+/// one.
 fn lines(address: usize, function: Option<&Arc<str>>) -> Vec<Line> {
     let mut lines = Vec::new();
     backtrace::resolve(address as *mut c_void, |symbol| {

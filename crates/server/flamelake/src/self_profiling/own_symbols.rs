@@ -1,6 +1,7 @@
-//! Whole names for functions of this program. Its debug information has lines only: the names in it are bare (`{async_block#0}`), while the symbol
-//! table has them with their paths. That table is tens of megabytes, so it is read from the file when an address is new, and only names that were
-//! asked for are kept.
+//! Resolves addresses in this program to full function names.
+//!
+//! The debug information has only line tables, with bare names such as `{async_block#0}`. The symbol table has the full paths, but is tens
+//! of megabytes in size. So it is read from the file only for new addresses, and only the requested names are cached.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -10,18 +11,18 @@ use std::sync::Arc;
 use object::{Object as _, ObjectSegment as _, ObjectSymbol as _, ReadCache, SymbolKind};
 use parking_lot::Mutex;
 
-/// More names than this are forgotten and looked up anew.
+/// The cache is cleared when it would exceed this many entries.
 const NAMES_MAX: usize = 50_000;
 
-/// See the module.
+/// A cache of function names by address.
 #[derive(Debug, Default)]
 pub(super) struct OwnSymbols {
-    /// `None`: the table has no function there.
+    /// `None` records that the symbol table has no function at the address.
     names: Mutex<HashMap<usize, Option<Arc<str>>>>,
 }
 
 impl OwnSymbols {
-    /// The names of functions that hold these addresses of the running program; what is not of its own file is left out.
+    /// Returns the names of the functions that contain these addresses. Addresses outside the program's own file are omitted.
     pub(super) fn names(&self, addresses: impl IntoIterator<Item = usize>) -> HashMap<usize, Arc<str>> {
         let mut known = self.names.lock();
         let addresses: Vec<usize> = addresses.into_iter().collect();
@@ -33,7 +34,7 @@ impl OwnSymbols {
             if known.len() + unknown.len() > NAMES_MAX {
                 known.clear();
             }
-            // Without the file there are the bare names.
+            // If the file cannot be read, the profile keeps the bare names.
             let found = look_up(&unknown).unwrap_or_default();
             known.extend(unknown.into_iter().map(|address| (address, found.get(&address).cloned())));
         }
@@ -41,12 +42,12 @@ impl OwnSymbols {
     }
 }
 
-/// Of sorted addresses.
+/// Searches the symbol table for the addresses, which must be sorted.
 fn look_up(addresses: &[usize]) -> Option<HashMap<usize, Arc<str>>> {
     let program = ReadCache::new(File::open("/proc/self/exe").ok()?);
     let program = object::File::parse(&program).ok()?;
     let loaded_at = loaded_at()?;
-    // Pages begin at multiples of their size.
+    // The mapping starts at a page boundary, so round down.
     let first = program.segments().map(|segment| segment.address()).min()? & !0xfff;
     let moved = loaded_at.wrapping_sub(first as usize);
     let mut found = HashMap::new();
@@ -59,21 +60,21 @@ fn look_up(addresses: &[usize]) -> Option<HashMap<usize, Arc<str>>> {
             continue;
         }
         let Ok(name) = symbol.name() else { continue };
-        // The hash of a version of a crate at its end is left out.
+        // The alternate format omits the hash at the end of the name.
         let name: Arc<str> = format!("{:#}", rustc_demangle::demangle(name)).into();
         found.extend(addresses[of_this].iter().map(|address| (*address, Arc::clone(&name))));
     }
     Some(found)
 }
 
-/// Where the beginning of the program's file lies in memory.
+/// Returns the address at which the start of the program's file is mapped.
 fn loaded_at() -> Option<usize> {
     let own = std::fs::read_link("/proc/self/exe").ok()?;
     let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
     maps.lines().find_map(|line| parse_mapping(line, &own))
 }
 
-/// The address of a mapping of this file, if it is that of its beginning: `start-end rights offset device inode  path`.
+/// Parses a line of `/proc/self/maps` (`start-end rights offset device inode path`). Returns its address if it maps the start of `file`.
 fn parse_mapping(line: &str, file: &Path) -> Option<usize> {
     let mut words = line.split_whitespace();
     let (start, _) = words.next()?.split_once('-')?;

@@ -1,5 +1,5 @@
-//! Pushes profiles of this process to a server, one interval after the other. What cannot be delivered is dropped and counted: it must never
-//! pile up in the process that it is about.
+//! Pushes a profile of this process to a server after each interval. A profile that cannot be delivered is dropped and counted, so that
+//! profiles never accumulate in the process that they describe.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,16 +19,16 @@ use crate::config::SelfProfilingConfig;
 
 const SERVICE: &str = "flamelake";
 
-/// Labels of what is pushed.
+/// The labels that identify this process in its profiles.
 #[derive(Clone, Debug)]
 pub(crate) struct Origin {
-    /// `target` as configured.
+    /// The configured value of `target`.
     pub(crate) role: String,
-    /// Of the ring.
+    /// The name of this process in the ring.
     pub(crate) instance: String,
 }
 
-/// See the module.
+/// The task that takes and pushes the profiles.
 pub(crate) struct Pusher {
     to: PushClient,
     interval: Duration,
@@ -36,12 +36,12 @@ pub(crate) struct Pusher {
     cpu: Arc<CpuProfiler>,
     clock: SharedClock,
     pushed: IntCounterVec,
-    /// What was logged last; empty = it went well.
+    /// The last error, or empty after a success. Only changes are logged.
     complaint: String,
 }
 
 impl Pusher {
-    /// `None` if the configuration names no server.
+    /// Returns `None` if `self-profiling.push-url` is not set.
     pub(crate) fn new(
         config: &SelfProfilingConfig,
         origin: Origin,
@@ -62,7 +62,7 @@ impl Pusher {
         Ok(Some(Self { to, interval, origin, cpu, clock, pushed, complaint }))
     }
 
-    /// Until told to stop.
+    /// Pushes profiles until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         while let Some(done) = stop.run_until_cancelled(self.once()).await {
             let outcome = if done.is_ok() { "pushed" } else { "failed" };
@@ -80,7 +80,8 @@ impl Pusher {
         }
     }
 
-    /// Takes at least a second, whatever happens.
+    /// Profiles one interval and pushes the result. If profiling fails, it still waits for the interval, so that the caller's loop does not
+    /// spin.
     async fn once(&self) -> anyhow::Result<()> {
         let mut series = Vec::new();
         match self.cpu.slice(self.interval).await {

@@ -1,4 +1,4 @@
-//! `/debug/pprof/`: what `go tool pprof` and agents that scrape ask for.
+//! `/debug/pprof/`: the routes that `go tool pprof` and scraping agents use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const SECONDS_MAX: u64 = 300;
 const INDEX: &str = "profiles of this process, as gzipped pprof:\n  /debug/pprof/profile?seconds=30   CPU, of the next seconds (1 to 300)\n  \
     /debug/pprof/heap                 what is allocated, where the process was started with _RJEM_MALLOC_CONF=prof:true\n";
 
-/// The routes; they are an operator's.
+/// Builds the routes, which are meant for operators only.
 pub(crate) fn routes(cpu: Arc<CpuProfiler>, clock: SharedClock) -> Router {
     Router::new()
         .route("/debug/pprof/", get(async || INDEX))

@@ -1,4 +1,4 @@
-//! Stacks of this process as a pprof profile.
+//! Encodes stacks of this process as a pprof profile.
 
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;
 
-/// A place in the code; several make a location where the compiler inlined.
+/// A source line. A location has several if the compiler inlined functions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Line {
     pub(super) function: String,
@@ -16,19 +16,19 @@ pub(super) struct Line {
     pub(super) line: i64,
 }
 
-/// What is measured, as `(type, unit)`.
+/// A sample type, as `(type, unit)`.
 pub(super) type Measure = (&'static str, &'static str);
 
-/// When and how a profile was taken.
+/// The time, duration and sampling period of a profile.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Taken {
     pub(super) time_nanos: i64,
     pub(super) duration_nanos: i64,
-    /// One sample stands for so many of the period type.
+    /// The amount of the period type that one sample stands for.
     pub(super) period: i64,
 }
 
-/// Collects samples; equal texts, functions and locations are kept once.
+/// Collects samples, and deduplicates their strings, functions and locations.
 #[derive(Debug)]
 pub(super) struct Stacks {
     profile: pprof::Profile,
@@ -50,7 +50,8 @@ impl Stacks {
         stacks
     }
 
-    /// A stack from its leaf, each location from the innermost inlined function, and one value for each measure.
+    /// Adds a sample with one value per sample type. The stack starts at the leaf, and each location starts at the innermost inlined
+    /// function.
     pub(super) fn add(&mut self, stack: impl IntoIterator<Item = Vec<Line>>, value: Vec<i64>) {
         let location_id = stack.into_iter().map(|lines| self.location(lines)).collect();
         self.profile.sample.push(pprof::Sample { location_id, value, label: Vec::new() });
@@ -60,7 +61,7 @@ impl Stacks {
         self.profile.sample.is_empty()
     }
 
-    /// The message, packed by gzip as everybody expects it.
+    /// Encodes the profile and compresses it with gzip, as readers of pprof expect.
     pub(super) fn finish(mut self, taken: Taken) -> std::io::Result<Vec<u8>> {
         let Taken { time_nanos, duration_nanos, period } = taken;
         (self.profile.time_nanos, self.profile.duration_nanos, self.profile.period) =

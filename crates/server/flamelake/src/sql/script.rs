@@ -1,4 +1,4 @@
-//! What DuckDB runs first: where the blocks lie, how to get at them, and the views of `docs/formats/tenant.sql`.
+//! The setup script for DuckDB: the paths of the blocks, the credentials for them, and the views of `docs/formats/tenant.sql`.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -7,25 +7,25 @@ use anyhow::{Context as _, bail};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{S3Config, StorageConfig};
 
-/// The views, as they are published.
+/// The views, taken from the published file.
 const VIEWS: &str = include_str!("../../../../../docs/formats/tenant.sql");
 
-/// Live blocks.
+/// The live blocks of a tenant.
 pub(super) struct Blocks<'a> {
     pub(super) tenant: &'a TenantId,
     pub(super) ids: Vec<String>,
 }
 
-/// What becomes of credentials.
+/// Whether the script contains the credentials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Secrets {
-    /// For DuckDB alone.
+    /// The real credentials, for a script that only DuckDB reads.
     Written,
-    /// For eyes.
+    /// Placeholders, for a script that is printed.
     LeftOut,
 }
 
-/// The script; the error says which stores DuckDB cannot read by itself.
+/// Builds the script. Fails for storage backends that DuckDB cannot read directly.
 pub(super) fn script(storage: &StorageConfig, blocks: &Blocks<'_>, secrets: Secrets) -> anyhow::Result<String> {
     let (access, root) = match storage.backend.as_str() {
         "filesystem" => (String::new(), folder(Path::new(&storage.filesystem.dir))?),
@@ -54,7 +54,7 @@ pub(super) fn script(storage: &StorageConfig, blocks: &Blocks<'_>, secrets: Secr
     Ok(text)
 }
 
-/// DuckDB may be started elsewhere.
+/// Makes the path absolute, because DuckDB may be started in another folder.
 fn folder(dir: &Path) -> anyhow::Result<String> {
     let whole = std::fs::canonicalize(dir).with_context(|| format!("the folder {}", dir.display()))?;
     whole.to_str().map(str::to_owned).with_context(|| format!("the name of {} is not UTF-8", whole.display()))
@@ -64,7 +64,7 @@ fn s3(config: &S3Config, secrets: Secrets) -> String {
     let mut options = vec!["TYPE s3".to_owned()];
     let mut text = "INSTALL httpfs;\nLOAD httpfs;\n".to_owned();
     if config.access_key_id.is_empty() {
-        // As the server does: variables, files and roles of the machine.
+        // Like the server, look for credentials in the environment, in files and in the machine's role.
         text.push_str("INSTALL aws;\nLOAD aws;\n");
         options.push("PROVIDER credential_chain".to_owned());
     } else {
@@ -90,12 +90,12 @@ fn s3(config: &S3Config, secrets: Secrets) -> String {
     text + &format!("CREATE OR REPLACE SECRET flamelake ({});\n\n", options.join(", "))
 }
 
-/// A text of SQL.
+/// Quotes a text as an SQL string literal.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// Names of files may hold what DuckDB takes for a pattern.
+/// Escapes the characters of a path that DuckDB would read as a glob pattern.
 fn without_wildcards(path: &str) -> String {
     path.chars()
         .map(|char| if matches!(char, '*' | '?' | '[') { format!("[{char}]") } else { char.to_string() })

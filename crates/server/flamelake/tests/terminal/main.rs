@@ -1,4 +1,4 @@
-//! A server and the commands that talk to it: start, push, look, stop.
+//! Tests the commands against a real server: start it, push, query, and stop it.
 
 mod tasks;
 mod output;
@@ -20,7 +20,7 @@ struct Server {
 }
 
 impl Server {
-    /// On free ports, with its state in `folder`.
+    /// Starts a server on free ports, with its data in `folder`.
     fn start(folder: &Path) -> Self {
         Self::start_with(folder, &[])
     }
@@ -51,7 +51,7 @@ impl Server {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// SIGTERM, as an operator would; the exit status must be good.
+    /// Sends SIGTERM, as an operator would, and checks that the server exits successfully.
     fn stop(mut self) {
         let kill = Command::new("kill").arg("-TERM").arg(self.process.id().to_string()).status().unwrap();
         assert!(kill.success());
@@ -60,14 +60,14 @@ impl Server {
 }
 
 impl Drop for Server {
-    /// Only after a failed test is there still something to kill.
+    /// The process is still running only if the test failed.
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// CPU time: main;work 300 ms, main 100 ms.
+/// A CPU profile with 300 ms in `main;work` and 100 ms in `main`.
 fn profile() -> Vec<u8> {
     let string_table = ["", "cpu", "nanoseconds", "main", "work"].map(str::to_owned).into();
     let cpu = ValueType { r#type: 1, unit: 2 };
@@ -163,7 +163,7 @@ fn each_format_is_recognised_and_stored() {
     server.stop();
 }
 
-/// Wall time stays wall time without `--kind`, and a profile may be packed more than once.
+/// Wall time is stored as wall time without `--kind`, and a profile may be compressed more than once.
 #[test]
 fn the_file_decides_what_is_stored() {
     let folder = tempfile::tempdir().unwrap();
@@ -181,7 +181,7 @@ fn the_file_decides_what_is_stored() {
     server.stop();
 }
 
-/// A pipe, its format forced; what is no profile is an error that says what to do.
+/// Pushes from a pipe, with detected and with explicit formats. Invalid input must give an error that says what to do.
 fn standard_input(server: &Server) {
     let push = |arguments: &[&str], input: &[u8]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flamelake"));
@@ -236,12 +236,12 @@ fn programs_read_too(server: &Server) {
     };
     assert_eq!(code(&["query", "top", "--query", "{service_name=\"nobody\"}", "--fail-if-empty"]), Some(3));
     assert_eq!(code(&["query", "top", "--query", "{service_name=\"nobody\"}"]), Some(0));
-    // There is nothing to compare with.
+    // The baseline has no profiles, so the check cannot run.
     assert_eq!(code(&["query", "diff", "--fail-over", "76%"]), Some(1));
     assert!(server.run(&["query", "diff"]).contains("+75.00%    0.00%   75.00%"));
 }
 
-/// What a command says of its failure, with its exit code.
+/// Runs a command, and returns its exit code and its standard error.
 fn failure(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flamelake"));
     let output = command.args(arguments).args(["--url", &server.url]).stdin(Stdio::null()).output().unwrap();

@@ -1,4 +1,4 @@
-//! How commands behave where somebody reads on, where nothing is found, where they are used wrongly, and after Tab.
+//! Tests the commands in pipes, with empty results, with wrong usage, and in shell completion.
 
 use super::person::{Person, Terminal};
 use super::{Server, push};
@@ -10,7 +10,7 @@ fn readers_and_scripts_get_what_they_expect() {
     let Some(person) = Person::new("readers_and_scripts_get_what_they_expect", folder.path(), &server.url) else {
         return;
     };
-    // Far more than a pipe holds.
+    // The output is much larger than the buffer of a pipe.
     let stacks: String = (0..5000).map(|number| format!("main;a_function_with_a_name_{number} 1\n")).collect();
     push(&server, "shop", "cpu", &stacks);
     for typed in ["flamelake top shop -n 5000 | head -n 1", "flamelake query top --output csv | head -n 1"] {

@@ -1,4 +1,4 @@
-//! Somebody at a terminal: commands typed into a shell in a pseudo-terminal, and what stands there afterwards.
+//! Simulates a user who types commands into a shell in a pseudo-terminal, and captures the output.
 
 use std::fs;
 use std::io::Write as _;
@@ -11,14 +11,14 @@ use flamelake_testkit::{ProfileBuilder, tools};
 const MINUTE_NS: i64 = 60_000_000_000;
 const DAY_NS: i64 = 24 * 60 * MINUTE_NS;
 
-/// In a folder of his own, with `flamelake` on the path and a server by its variable.
+/// A user with a home folder, with `flamelake` on the `PATH`, and with `FLAMELAKE_URL` set to a server.
 pub(crate) struct Person {
     script: PathBuf,
     folder: PathBuf,
     url: String,
 }
 
-/// How a terminal is set up.
+/// The size and environment of a terminal.
 #[derive(Clone, Copy)]
 pub(crate) struct Terminal<'a> {
     pub(crate) columns: usize,
@@ -27,7 +27,7 @@ pub(crate) struct Terminal<'a> {
 }
 
 impl Person {
-    /// `None` where the machine has no pseudo-terminals to give; a line says so.
+    /// Returns `None` and reports a skipped test if the program `script`, which provides the pseudo-terminal, is missing.
     pub(crate) fn new(who: &str, folder: &Path, url: &str) -> Option<Self> {
         let script = tools::program(who, "script", &["--version"])?;
         fs::create_dir_all(folder.join("bin")).unwrap();
@@ -41,7 +41,7 @@ impl Person {
         for name in ["LC_ALL", "LC_CTYPE", "NO_COLOR", "COLUMNS", "LINES", "FLAMELAKE_TOKEN", "FLAMELAKE_TENANT"] {
             command.env_remove(name);
         }
-        // What Go has compiled already.
+        // Reuse Go's build cache, although `HOME` is changed below.
         if let Some(home) = std::env::var_os("HOME") {
             command.env("GOCACHE", Path::new(&home).join(".cache/go-build"));
         }
@@ -60,7 +60,7 @@ impl Person {
         command
     }
 
-    /// The exit code and everything that the terminal got, after these keys.
+    /// Runs a command in a pseudo-terminal and types `keys`. Returns the exit code and everything that the terminal received.
     pub(crate) fn types(&self, typed: &str, terminal: &Terminal<'_>, keys: &str) -> (Option<i32>, String) {
         let Terminal { columns, lines, variables } = terminal;
         let typed = format!("stty columns {columns} rows {lines}; {typed}");
@@ -69,13 +69,13 @@ impl Person {
         let mut running = command.spawn().unwrap();
         let mut keyboard = running.stdin.take().unwrap();
         keyboard.write_all(keys.as_bytes()).unwrap();
-        // It stays plugged in until the end: its end would be an end of file.
+        // Keep standard input open until the command exits, because closing it would send an end of file.
         let output = running.wait_with_output().unwrap();
         drop(keyboard);
         (output.status.code(), String::from_utf8(output.stdout).unwrap().replace("\r\n", "\n"))
     }
 
-    /// The same where no terminal is: what a program reads, and what was said beside it.
+    /// Runs a command without a terminal. Returns the exit code, standard output and standard error.
     pub(crate) fn pipes(&self, typed: &str, variables: &[(&str, &str)]) -> (Option<i32>, String, String) {
         let mut command = self.command(Path::new("/bin/bash"), variables);
         let output = command.args(["-c", typed]).stdin(Stdio::null()).output().unwrap();
@@ -84,8 +84,11 @@ impl Person {
     }
 }
 
-/// A folder of profiles whose names say what they are: `shop` in two versions over the last minutes before `now_ns`, the same a day earlier, when
-/// `json.Marshal` cost less, and two services with memory, of which the smaller one is measured more often.
+/// Writes a folder of profiles whose paths give their labels:
+///
+/// - `shop` in two versions, during the last minutes before `now_ns`.
+/// - The same a day earlier, when `json.Marshal` cost less.
+/// - Two services with memory profiles, of which the smaller one is profiled more often.
 pub(crate) fn profiles(folder: &Path, now_ns: i64) {
     let write = |name: String, profile: ProfileBuilder, time_ns: i64| {
         let file = folder.join(name);

@@ -1,11 +1,11 @@
-//! What commands print at 80 and 200 columns, in a pipe, without colours and in the C locale, word for word.
+//! Compares the exact output of the commands at 80 and 200 columns, in a pipe, without colours, and in the C locale.
 
 use flamelake_testkit::{assert_golden, package_dir};
 
 use super::Server;
 use super::person::{Person, Terminal, profiles};
 
-/// 2024-03-05 15:00 UTC, so that nothing depends on the day of the test.
+/// 2024-03-05 15:00 UTC, so that the output does not depend on when the test runs.
 const NOW_NS: i64 = 1_709_650_800_000_000_000;
 const HOUR: &str = "--from '2024-03-05 14:00' --until '2024-03-05 15:00'";
 const COMMANDS: [&str; 10] = [

@@ -1,4 +1,4 @@
-//! The ten tasks that engineers come with, as `docs/terminal.md` tells them to type: each in a pseudo-terminal, and short.
+//! Runs the ten common tasks of `docs/terminal.md` in a pseudo-terminal, and checks that each command stays short.
 
 use flamelake_api::google::v1::Profile;
 use flamelake_runtime::clock::SystemClock;
@@ -10,9 +10,9 @@ use super::person::{Person, Terminal, profiles};
 
 struct Task {
     typed: &'static str,
-    /// Most keys that it may take.
+    /// Maximum length of the command.
     keys_max: usize,
-    /// What is typed when it asks.
+    /// The input for the command's prompts.
     answers: &'static str,
     code: i32,
     seen: &'static [&'static str],
@@ -20,7 +20,7 @@ struct Task {
 
 const NO_LIMIT: usize = usize::MAX;
 
-/// In this order: the folder is pushed first, and a service is deleted last.
+/// The order matters: the folder is pushed first, and a service is deleted last.
 const TASKS: [Task; 10] = [
     Task { typed: "flamelake push profiles", keys_max: NO_LIMIT, answers: "", code: 0, seen: &["pushed 42 profiles"] },
     Task {
@@ -122,7 +122,7 @@ fn ten_tasks_take_a_line_each() {
     }
     let week = std::fs::read_to_string(folder.path().join("week.csv")).unwrap();
     let sum: f64 = week.lines().skip(1).filter_map(|line| line.split(',').nth(1)?.parse::<f64>().ok()).sum();
-    // Yesterday's and today's, in one answer.
+    // One result covers the profiles of both yesterday and today.
     let of = |marshal: i64| (1..=8).map(|number| marshal + number + 40 + 300 + number + 7).sum::<i64>() * 1_000_000;
     assert_eq!(sum as i64, of(200) + of(400) + 2 * of(100));
     assert_eq!(person.pipes("flamelake query labels service_name", &[]).1, "billing\nshop\n");
@@ -151,7 +151,7 @@ fn long_ranges_are_merged_and_states_averaged() {
     for side in ["baseline", "candidate"] {
         assert_eq!(diff[side]["profiles"], 16, "eight a day: {diff}");
     }
-    // The first of two profiles is a millisecond older than the range.
+    // The first of the two profiles is one millisecond before the start of the range.
     let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
     for (name, at_ms) in [("before", now_ms - 1), ("within", now_ms)] {
         let file = folder.path().join(name);
@@ -162,7 +162,7 @@ fn long_ranges_are_merged_and_states_averaged() {
     let (from, until) = (now_ms.to_string(), (now_ms + 1000).to_string());
     let top = server.run(&["query", "top", "edge", "-t", "memory", "--from", &from, "--until", &until]);
     assert!(top.starts_with("total 4.00KiB\n"), "{top}");
-    // Four profiles are in the range, and five just before it.
+    // Four profiles are in the range, and five are just before it.
     let top = server.run(&["query", "top", "cart", "-t", "memory", "--from", "270s"]);
     assert!(top.starts_with("total 500.0MiB\n"), "{top}");
     server.stop();

@@ -1,11 +1,11 @@
-//! A comparison as a table for a pull request.
+//! Formats a comparison as a Markdown table, for example for a pull request.
 
 use std::fmt::Write as _;
 
 use super::{Change, Comparison};
 
 impl Comparison {
-    /// GitHub's Markdown: what changed, and how sure that is.
+    /// Returns the changed functions and the confidence of the result in GitHub's Markdown.
     pub fn markdown(&self) -> String {
         let mut out = format!("### {}\n\n", self.headline());
         if !self.changed.is_empty() {
@@ -29,7 +29,7 @@ impl Comparison {
         out
     }
 
-    /// `2 of 50 functions changed their own share`.
+    /// Summarises the result: `2 of 50 functions changed their own share`.
     pub fn headline(&self) -> String {
         if self.tested == 0 {
             return "No function could be judged".to_owned();
@@ -42,7 +42,7 @@ impl Comparison {
         format!("{changed} of {} functions changed their {share}", self.tested)
     }
 
-    /// What the verdicts rest on, as a line.
+    /// Returns a line with the numbers of profiles and the test that the result is based on.
     pub fn footing(&self) -> String {
         format!(
             "{} profiles before, {} after. Chance of any false alarm: at most {} % (Welch's t-test, Holm's correction). {} \
@@ -69,18 +69,18 @@ fn row(change: &Change) -> String {
     )
 }
 
-/// `0.031` or `< 0.0001`.
+/// Formats a p-value: `0.0310` or `< 0.0001`.
 pub(super) fn probability(p: f64) -> String {
     if p < 0.0001 { "< 0.0001".to_owned() } else { format!("{p:.4}") }
 }
 
-/// Without the dust that multiplying leaves.
+/// Rounds to three decimals without trailing zeros, which hides floating-point errors.
 fn number(value: f64) -> String {
     let text = format!("{value:.3}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// A name in a cell of a table.
+/// Formats a function name as code that cannot break out of its table cell.
 fn code(name: &str) -> String {
     let plain: String = name
         .chars()
@@ -90,7 +90,7 @@ fn code(name: &str) -> String {
             char => char,
         })
         .collect();
-    // A backslash before a bar would escape the backslash of the bar: only HTML says both.
+    // A backslash before `|` would cancel the backslash that escapes the `|`. Only HTML entities can express both characters.
     if plain.contains("\\|") {
         let html = |char: char| if char.is_ascii_punctuation() { format!("&#{};", char as u32) } else { char.into() };
         return format!("<code>{}</code>", plain.chars().map(html).collect::<String>());
@@ -103,7 +103,7 @@ mod tests {
     use super::super::{Side, Unjudged};
     use super::*;
 
-    /// One function that grew, one that is new, one that is not judged.
+    /// A comparison in which one function shrank, one is new, and one could not be tested.
     pub(in super::super) fn example() -> Comparison {
         let change = |function: &str, baseline, candidate: f64, relative, p_adjusted| Change {
             function: function.to_owned(),

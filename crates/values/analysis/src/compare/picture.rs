@@ -1,14 +1,14 @@
-//! A comparison as a picture: a bar for each function that changed, with its confidence interval. SVG 1.1.
+//! Draws a comparison as SVG 1.1, with a bar and a confidence interval for each function that changed.
 
 use std::fmt::Write as _;
 
 use super::{Change, Comparison};
 
-/// Bars drawn.
+/// Maximum number of bars.
 const BARS_MAX: usize = 40;
-/// Characters of a name that are drawn.
+/// Maximum number of characters shown of a name.
 const NAME_MAX: usize = 60;
-/// Lengths in pixels.
+/// This and the following sizes are in pixels.
 const WIDTH: f64 = 1000.0;
 const NAMES_WIDTH: f64 = 420.0;
 const VALUES_WIDTH: f64 = 130.0;
@@ -19,7 +19,7 @@ const GREW: &str = "#c0392b";
 const SHRANK: &str = "#2471a3";
 
 impl Comparison {
-    /// The picture, at most 40 bars.
+    /// Returns the chart as an SVG document with at most 40 bars.
     pub fn svg(&self) -> String {
         let bars = &self.changed[..self.changed.len().min(BARS_MAX)];
         let height = HEAD + ROW * bars.len().max(1) as f64 + FOOT;
@@ -68,7 +68,7 @@ fn bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
     let _ = writeln!(out, "<text x=\"{}\" y=\"{base}\" text-anchor=\"end\">{value}</text></g>", WIDTH - 12.0);
 }
 
-/// Changes to pixels.
+/// Maps changes of a share to x coordinates.
 struct Scale {
     least: f64,
     most: f64,
@@ -86,7 +86,7 @@ impl Scale {
     }
 }
 
-/// The end of a long name tells more than its beginning.
+/// Keeps the end of a long name, which is more specific than its beginning.
 fn shortened(name: &str) -> String {
     let length = name.chars().count();
     if length <= NAME_MAX {

@@ -1,9 +1,11 @@
-//! A second opinion on Welch's test, where values are skewed and one side has fewer of them than the other.
+//! A permutation test that double-checks Welch's test when the values are skewed and the sides differ in size.
 //!
-//! There the test errs: of a function that every twentieth profile has, twenty profiles may well have none, and then seem to say with no
-//! error at all that it costs nothing. So profiles are shuffled between the sides, and how often a shuffle looks as unlikely as what was
-//! found is counted. Beyond the rarest shuffles their probabilities are taken to fall as Welch's do, but slower, as slow as the rarest say.
-//! The test is studentised: sides may vary differently. Nothing is drawn by chance from run to run.
+//! Welch's test is unreliable in that case. If a function occurs in one profile in twenty, a side of twenty profiles may not contain it at
+//! all, and then appears to show, without any error, that the function costs nothing. So the profiles are shuffled between the sides, and
+//! the test counts how often a shuffle looks at least as unlikely as the observed result. Beyond the rarest shuffles, the p-value is
+//! extrapolated: it falls like Welch's, but at the slower rate that the rarest shuffles show.
+//!
+//! The test is studentised, so the sides may have different variances. The shuffles are the same in every run.
 
 use std::cmp::Reverse;
 
@@ -12,25 +14,25 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::student;
 use super::welch::{Sample, Statistic};
 
-/// Profiles that all shuffles together go through for one function: gives their number, within bounds.
+/// The number of profiles that all shuffles together visit for one function. It determines the number of shuffles, within the bounds below.
 const STEPS: usize = 2_000_000;
 const SHUFFLES_MIN: usize = 999;
 const SHUFFLES_MAX: usize = 4_999;
-/// One shuffle of so many is among the rarest, which say how probabilities fall beyond them.
+/// The rarest one in this many shuffles form the tail from which smaller p-values are extrapolated.
 const RAREST: usize = 20;
-/// Relative error of Welch's probability from which on it is doubted.
+/// Welch's p-value is double-checked if its estimated relative error exceeds this.
 const DOUBT: f64 = 0.25;
 
-/// Which profiles the smaller side has after each shuffle: a bit a profile, those before first.
+/// The profiles that end up on the smaller side in each shuffle, as a bit set with one bit per profile. The baseline's profiles come first.
 pub(super) struct Shuffles {
     counts: [usize; 2],
-    /// Words of a shuffle.
+    /// Number of 64-bit words per shuffle.
     words: usize,
     bits: Vec<u64>,
 }
 
 impl Shuffles {
-    /// Of sides with so many profiles.
+    /// Generates the shuffles for two sides with these numbers of profiles.
     pub(super) fn new(counts: [usize; 2]) -> Self {
         let (all, smaller) = (counts[0] + counts[1], counts[0].min(counts[1]));
         let words = all.div_ceil(64);
@@ -40,7 +42,7 @@ impl Shuffles {
         for shuffle in bits.chunks_mut(words.max(1)) {
             for at in 0..smaller {
                 drawn += 1;
-                // The bias of the remainder is of the order of 2⁻⁵⁰.
+                // The modulo bias is of the order of 2⁻⁵⁰, which is negligible.
                 profiles.swap(at, at + (xxh3_64(&drawn.to_le_bytes()) % (all - at) as u64) as usize);
                 shuffle[profiles[at] / 64] |= 1 << (profiles[at] % 64);
             }
@@ -48,7 +50,7 @@ impl Shuffles {
         Self { counts, words, bits }
     }
 
-    /// How likely so large a difference of the samples is among shuffled profiles. `values` are those other than 0 of each side.
+    /// Returns the probability that shuffled profiles differ as much as the samples do. `values` holds the non-zero values of each side.
     pub(super) fn probability(&self, values: [&[f64]; 2], samples: &[Sample; 2]) -> f64 {
         let centred = Centred::of(values, self.counts);
         let mut found: Vec<Statistic> =
@@ -57,7 +59,7 @@ impl Shuffles {
         let probability =
             |statistic: &Statistic| student::two_sided(statistic.t, statistic.freedom).max(f64::MIN_POSITIVE);
         let p = probability(&statistic(&samples[0], &samples[1]));
-        // Rounding must not tell a shuffle from the same one.
+        // The tolerance makes a shuffle that equals the observed split count as equally rare, despite rounding errors.
         let as_rare = found.partition_point(|statistic| probability(statistic) <= p * (1.0 + 1e-6));
         let counted = (as_rare + 1) as f64 / (found.len() + 1) as f64;
         let rarest = found.len() / RAREST;
@@ -89,12 +91,13 @@ impl Shuffles {
     }
 }
 
-/// Welch's, but no side is steadier than both together let it be: else the shuffles that leave a side nothing at all would be the rarest.
+/// Welch's statistic, with the variance of each side shrunk towards the pooled variance. Otherwise, the shuffles that leave one side with
+/// only zeros would always be the rarest.
 fn statistic(left: &Sample, right: &Sample) -> Statistic {
     Statistic::of(&left.drawn_to(right), &right.drawn_to(left))
 }
 
-/// Values of both sides, and their sums, all less the mean.
+/// The values of both sides with their overall mean, and the sums of their deviations from that mean.
 struct Centred<'a> {
     values: [&'a [f64]; 2],
     mean: f64,
@@ -144,8 +147,9 @@ impl Sums {
     }
 }
 
-/// Is Welch's probability in doubt? By the first term of Edgeworth's series for the skewness of the difference, as far as the values
-/// are more skewed than so many of a normal distribution may be by chance. Sides of equal length cancel out.
+/// Whether Welch's p-value may be too inaccurate. The error is estimated from the first term of the Edgeworth series, which depends on the
+/// skewness of the difference. Only skewness beyond what a normal sample of this size has by chance counts. For sides of equal size, the
+/// term cancels out.
 pub(super) fn is_doubtful(values: [&[f64]; 2], samples: &[Sample; 2], p: f64) -> bool {
     let (mut squares, mut cubes, mut all) = (0.0, 0.0, 0.0);
     for (values, sample) in values.iter().zip(samples) {
@@ -161,7 +165,8 @@ pub(super) fn is_doubtful(values: [&[f64]; 2], samples: &[Sample; 2], p: f64) ->
     let skewness = (skewness.abs() - 2.0 * (6.0 / all).sqrt()).max(0.0);
     let [before, after] = [0, 1].map(|side| 1.0 / samples[side].count as f64);
     let of_difference = skewness * (before.powi(2) - after.powi(2)).abs() / (before + after).powf(1.5);
-    // About the number of standard errors that `p` stands for; far out, where the series says little, as many as four.
+    // Roughly the number of standard errors that `p` corresponds to. It is capped at four, because the series is inaccurate in the far
+    // tail.
     let errors = (-2.0 * p.max(f64::MIN_POSITIVE).ln() - 2.0).clamp(4.0, 16.0).sqrt();
     of_difference * errors.powi(3) / 6.0 > DOUBT
 }

@@ -1,13 +1,13 @@
-//! Student's t distribution, by the regularised incomplete beta function.
+//! Student's t distribution, computed with the regularised incomplete beta function.
 
-/// Rounds of the continued fraction; it needs about the root of its larger parameter.
+/// Maximum number of iterations of the continued fraction. It needs about the square root of its larger parameter.
 const ROUNDS_MAX: u32 = 20_000;
-/// Where the continued fraction ends.
+/// The continued fraction has converged when an iteration changes it by less than this factor.
 const PRECISION: f64 = 1e-14;
-/// Stands for 0 where something is divided by it.
+/// Replaces 0 in denominators.
 const TINY: f64 = 1e-300;
 
-/// How likely a t of this size or larger, of either sign, is by chance. `freedom` is above 0.
+/// Returns the two-sided p-value of `t`. `freedom` is the number of degrees of freedom, and must be positive.
 pub(super) fn two_sided(t: f64, freedom: f64) -> f64 {
     if t.is_infinite() {
         return 0.0;
@@ -15,7 +15,7 @@ pub(super) fn two_sided(t: f64, freedom: f64) -> f64 {
     incomplete_beta(freedom / 2.0, 0.5, freedom / (freedom + t * t)).clamp(0.0, 1.0)
 }
 
-/// The t that [`two_sided`] gives this probability, between 0 and 1; to twelve digits.
+/// Inverts [`two_sided`] by bisection, to twelve digits. The probability must be between 0 and 1.
 pub(super) fn quantile(two_sided_probability: f64, freedom: f64) -> f64 {
     let is_too_small = |t: f64| two_sided(t, freedom) > two_sided_probability;
     let (mut low, mut high) = (0.0, 1.0);
@@ -33,13 +33,13 @@ pub(super) fn quantile(two_sided_probability: f64, freedom: f64) -> f64 {
     high
 }
 
-/// I_x(a, b).
+/// The regularised incomplete beta function I_x(a, b).
 fn incomplete_beta(a: f64, b: f64, x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return if x <= 0.0 { 0.0 } else { 1.0 };
     }
     let front = (ln_gamma(a + b) - ln_gamma(a) - ln_gamma(b) + a * x.ln() + b * (-x).ln_1p()).exp();
-    // On this side of the mean the fraction converges fast.
+    // The fraction converges quickly only on this side of the mean. On the other side, use the function's symmetry.
     if x < (a + 1.0) / (a + b + 2.0) {
         front * fraction(a, b, x) / a
     } else {
@@ -71,7 +71,7 @@ fn fraction(a: f64, b: f64, x: f64) -> f64 {
     value
 }
 
-/// The logarithm of the gamma function above 0, by Lanczos' approximation (g = 7, nine terms).
+/// The logarithm of the gamma function for positive `x`, by the Lanczos approximation (g = 7, nine terms).
 fn ln_gamma(x: f64) -> f64 {
     const TERMS: [f64; 8] = [
         676.520_368_121_885_1,
@@ -110,7 +110,7 @@ mod tests {
         near(ln_gamma(1000.0), 5_905.220_423_209_181, 1e-13);
     }
 
-    /// Values in closed form: one and two degrees of freedom, and the normal distribution far out.
+    /// Closed forms exist for one and two degrees of freedom. With very many degrees of freedom, the distribution becomes normal.
     #[test]
     fn probabilities_in_closed_form() {
         for t in [0.0_f64, 0.3, 1.0, 2.5, 12.706, 1e4] {
@@ -121,7 +121,7 @@ mod tests {
         assert_eq!((two_sided(f64::INFINITY, 7.0), two_sided(0.0, 7.0)), (0.0, 1.0));
     }
 
-    /// Printed tables of the t distribution: degrees of freedom, two-sided probability, critical value.
+    /// Each case is from a printed table of the t distribution: degrees of freedom, two-sided probability, critical value.
     #[test]
     fn probabilities_of_printed_tables() {
         for (freedom, probability, t) in [

@@ -1,4 +1,4 @@
-//! Comparisons of synthetic services: what changed is found, what did not is left alone.
+//! Compares synthetic services, to check that real changes are found and that unchanged functions are not reported.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
 use flamelake_model::function_series::{FunctionPoint, FunctionTotals, PartialFunctionSeries, TotalPoint};
@@ -10,27 +10,27 @@ use super::*;
 const FUNCTIONS: usize = 50;
 const PROFILES: usize = 200;
 
-/// A service whose function `n` has a share of about `1 / (n + 2)` of what the first has.
+/// A synthetic service in which the cost of function `n` is proportional to `1 / (n + 2)`.
 #[derive(Clone, Copy, Debug)]
 struct Service {
     profiles: usize,
-    /// Standard deviation of a function's cost from profile to profile, relative.
+    /// Relative standard deviation of a function's cost between profiles.
     noise: f64,
-    /// How often a function is in a profile at all.
+    /// Probability that a function occurs in a profile.
     presence: f64,
-    /// Function 3 costs so many times as much.
+    /// Multiplies the cost of function 3.
     factor: f64,
     measured: Measured,
 }
 
-/// What a profile says of a function's cost.
+/// How a profile measures the cost of a function.
 #[derive(Clone, Copy, Debug)]
 enum Measured {
-    /// The cost.
+    /// The cost itself, with the service's noise.
     Exactly,
-    /// The cost, which is mostly small and sometimes large: its logarithm has a standard deviation of one.
+    /// A log-normal cost that is mostly small and sometimes large. Its logarithm has a standard deviation of one.
     Bursting,
-    /// The number of samples that fell into it, of so many a profile on the average.
+    /// The number of samples that hit the function, given this average number of samples per profile.
     Samples(f64),
 }
 
@@ -52,7 +52,7 @@ fn poisson(random: &mut StdRng, mean: f64) -> i64 {
 }
 
 impl Service {
-    /// In all functions together.
+    /// The sum of the costs of all functions.
     const COST: f64 = 3.5188;
 
     fn value(self, random: &mut StdRng, load: f64, cost: f64) -> i64 {
@@ -68,7 +68,7 @@ impl Service {
         let mut totals = Vec::new();
         for profile in 0..self.profiles {
             let timestamp = TimestampMs(profile as i64);
-            // Load that varies tenfold must not matter.
+            // The load varies tenfold, which must not affect the result.
             let load = 1e9 * (1.0 + 9.0 * random.random::<f64>());
             let mut total = 0;
             for (number, points) in points.iter_mut().enumerate() {
@@ -97,7 +97,7 @@ impl Service {
 const OPTIONS: CompareOptions =
     CompareOptions { by: FunctionValue::Own, confidence: 0.95, change_min: 0.0, limit: 1000 };
 
-/// How many of `rounds` comparisons name what `is_told` looks for.
+/// Returns the fraction of `rounds` comparisons for which `is_reported` is true.
 fn rate(rounds: u64, before: Service, after: Service, is_told: impl Fn(&Comparison) -> bool) -> f64 {
     let told = (0..rounds).filter(|seed| {
         let mut random = StdRng::seed_from_u64(*seed);
@@ -118,7 +118,7 @@ fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
     }
 }
 
-/// In how many of a thousand comparisons of the same any function is named.
+/// Checks that at most 5 % of a thousand comparisons of an unchanged service report any function.
 fn false_alarms(kind: &str, before: Service, after: Service) {
     let alarms = rate(1_000, before, after, |comparison| !comparison.changed.is_empty());
     println!("false alarms, {kind}: {:.1} %", alarms * 100.0);
@@ -143,7 +143,7 @@ fn a_thousand_comparisons_of_the_same_raise_five_percent_of_false_alarms() {
     }
 }
 
-/// Welch's test alone raises up to a hundred percent here.
+/// In these cases, Welch's test alone raises a false alarm in up to 100 % of the comparisons.
 #[test]
 fn sides_of_different_length_and_noise_are_compared_fairly() {
     let of = |profiles, service: Service| Service { profiles, ..service };
@@ -166,7 +166,7 @@ fn sides_of_different_length_and_noise_are_compared_fairly() {
     }
 }
 
-/// What is tested twice is still found.
+/// The additional permutation test must not hide real changes.
 #[test]
 fn changes_are_found_where_welch_is_in_doubt() {
     let samples = Service { measured: Measured::Samples(30.0), ..STEADY };
@@ -188,7 +188,7 @@ fn a_change_is_told_with_its_size() {
     let first = &found.changed[0];
     assert_eq!((first.function.as_str(), found.tested, found.unjudged_count), ("f03", FUNCTIONS, 0));
     assert_eq!((found.baseline.profiles, found.candidate.profiles), (PROFILES, PROFILES));
-    // A fifth of the first function's cost, of 3.53 times that in all; half more of it leaves 3.63.
+    // Function 3 costs 0.2 out of a total of 3.52. With 50 % more, it costs 0.3 out of 3.62.
     let (share, more) = (0.2 / 3.5188, 0.3 / 3.6188);
     assert!((first.baseline - share).abs() < 0.001 && (first.candidate - more).abs() < 0.001, "{first:?}");
     assert!((first.relative.unwrap() - (more / share - 1.0)).abs() < 0.02);

@@ -1,22 +1,22 @@
-//! Welch's test of two means, and Holm's correction for many tests at once.
+//! Welch's t-test for two means, and Holm's correction for multiple tests.
 
 use super::student;
 
-/// So many values count as if they had varied like both sides together.
+/// The weight of the pooled variance, in degrees of freedom, when the variance of one side is shrunk towards it.
 const DRAW: f64 = 3.0;
 
-/// Values of one side, of which most may be 0.
+/// The summary statistics of one side. Most of its values may be 0.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Sample {
-    /// How many values, zeros included; at least 2.
+    /// Number of values, including zeros. It is at least 2.
     pub(super) count: usize,
     pub(super) mean: f64,
-    /// Unbiased.
+    /// The unbiased sample variance.
     pub(super) variance: f64,
 }
 
 impl Sample {
-    /// Of the values other than 0, and the number of all.
+    /// Computes the statistics from the non-zero values and the total number of values.
     pub(super) fn of(values: &[f64], count: usize) -> Self {
         let all = count as f64;
         let mean = values.iter().sum::<f64>() / all;
@@ -25,35 +25,34 @@ impl Sample {
         Self { count, mean, variance: (squares + of_zeros) / (all - 1.0) }
     }
 
-    /// With a variance between its own and that of both: a few values that agree by luck must not pass for exact.
+    /// Shrinks the variance towards the pooled variance of both sides, so that a few values that agree by luck do not appear exact.
     pub(super) fn drawn_to(&self, other: &Self) -> Self {
         let [own, others] = [self, other].map(|sample| sample.count as f64 - 1.0);
         let of_both = (own * self.variance + others * other.variance) / (own + others);
         Self { variance: (own * self.variance + DRAW * of_both) / (own + DRAW), ..*self }
     }
 
-    /// Variance of the mean.
     fn of_mean(&self) -> f64 {
         self.variance / self.count as f64
     }
 }
 
-/// What a test says of the difference of two means.
+/// The result of testing the difference of two means.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Verdict {
-    /// After less before.
+    /// The mean after minus the mean before.
     pub(super) difference: f64,
-    /// Ends of the confidence interval of the difference.
+    /// The bounds of the confidence interval of the difference.
     pub(super) interval: [f64; 2],
-    /// How likely so large a difference is by chance alone.
+    /// The probability of a difference at least this large by chance alone.
     pub(super) p: f64,
 }
 
-/// Welch's t-test: the variances may differ.
+/// Runs Welch's t-test, which allows the variances to differ.
 pub(super) fn test(before: &Sample, after: &Sample, confidence: f64) -> Verdict {
     let difference = after.mean - before.mean;
     let statistic = Statistic::of(before, after);
-    // Equal to the last digit, time after time: what differs then differs for certain, unless it is rounding.
+    // Both sides are constant, so the t distribution does not apply. Any difference beyond rounding errors is certain.
     if statistic.error <= f64::EPSILON * before.mean.abs().max(after.mean.abs()) {
         let is_same = difference.abs() <= 1e-9 * before.mean.abs().max(after.mean.abs());
         return Verdict { difference, interval: [difference; 2], p: if is_same { 1.0 } else { 0.0 } };
@@ -66,12 +65,12 @@ pub(super) fn test(before: &Sample, after: &Sample, confidence: f64) -> Verdict 
     }
 }
 
-/// How far two means are apart, in standard errors.
+/// The distance between two means, measured in standard errors.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Statistic {
     /// Standard error of the difference.
     pub(super) error: f64,
-    /// The difference in standard errors, without sign; infinite if these are 0.
+    /// The absolute difference divided by `error`. It is infinite if the means differ and the error is 0.
     pub(super) t: f64,
     /// Degrees of freedom.
     pub(super) freedom: f64,
@@ -91,22 +90,23 @@ impl Statistic {
         }
     }
 
-    /// Rises as the probability falls, and costs less. After Wallace: about half the square of the normal value of the same probability.
+    /// A score that rises as the p-value falls, and is cheaper to compute. It uses Wallace's approximation of the square of the normal
+    /// deviate with the same probability.
     pub(super) fn surprise(&self) -> f64 {
         let scale = (8.0 * self.freedom + 1.0) / (8.0 * self.freedom + 3.0);
         scale.powi(2) * self.freedom * (self.t.powi(2) / self.freedom).ln_1p()
     }
 }
 
-/// Satterthwaite's degrees of freedom.
+/// The Welch–Satterthwaite degrees of freedom.
 fn freedom(before: &Sample, after: &Sample) -> f64 {
     let (left, right) = (before.of_mean(), after.of_mean());
     let parts = left.powi(2) / (before.count as f64 - 1.0) + right.powi(2) / (after.count as f64 - 1.0);
     (left + right).powi(2) / parts
 }
 
-/// Holm's step-down with weights: probabilities that may be compared with one level for all tests together, in the order given.
-/// Weights are above 0 and sum to at most 1; what lacks to 1 is kept in reserve.
+/// Applies the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the input; they can all be compared with
+/// one significance level. The weights must be positive and sum to at most 1. The remainder is kept in reserve.
 pub(super) fn holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     let weighted: Vec<f64> = probabilities.iter().zip(weights).map(|(p, weight)| p / weight).collect();
     let mut order: Vec<usize> = (0..weighted.len()).collect();
@@ -130,7 +130,7 @@ mod tests {
         assert!((found - expected).abs() < 5e-5 * expected.abs().max(1e-3), "{found} is not {expected}");
     }
 
-    /// Two samples with far different variances; t and degrees of freedom reckoned by hand.
+    /// Two samples with very different variances, whose t and degrees of freedom are worked out below.
     #[test]
     fn unequal_variances() {
         let before = Sample::of(&[1.0, 2.0, 3.0, 4.0, 5.0], 5);
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn weights_share_out_the_level() {
-        // The first may use half of it, the others a fifth and a tenth; a fifth is never used.
+        // The first test may use half of the significance level, and the others a fifth and a tenth. The remaining fifth is never used.
         let adjusted = holm(&[0.01, 0.02, 0.02], &[0.5, 0.2, 0.1]);
         for (found, expected) in adjusted.iter().zip([0.02, 0.3 / 0.8 * 0.1, 0.3 / 0.8 * 0.1]) {
             near(*found, expected);
@@ -187,7 +187,7 @@ mod tests {
         near(alone[0], 0.0375);
     }
 
-    /// Five values that agree by luck are not as sure as four hundred: 4 degrees of freedom, and a bit.
+    /// Five values that agree by luck are less certain than four hundred, so they give only a little more than 4 degrees of freedom.
     #[test]
     fn agreement_by_luck_gives_no_degrees_of_freedom() {
         let sample = |count, variance| Sample { count, mean: 0.0, variance };

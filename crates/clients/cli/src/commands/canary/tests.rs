@@ -1,4 +1,4 @@
-//! The canary against a server that stores, forgets, doubles or refuses, as it is told.
+//! Tests the canary against a fake server that stores, loses, duplicates or rejects profiles.
 
 use std::sync::{Arc, Mutex};
 
@@ -12,12 +12,12 @@ use flamelake_testkit::clock::FakeClock;
 
 use super::*;
 
-/// What the server does, and what it has: moments in milliseconds and values.
+/// The behaviour of the fake server, and the timestamps (in milliseconds) and values that it has stored.
 #[derive(Debug, Default)]
 struct Server {
-    /// So many pushes are refused as `unavailable` first.
+    /// Number of pushes to reject as `unavailable` before accepting any.
     refusals: usize,
-    /// Each profile is there so many times.
+    /// How many times a query counts each profile.
     copies: i64,
     stored: Vec<(i64, i64)>,
 }
@@ -86,7 +86,7 @@ impl Case {
         Self { flight, server, clock, registry }
     }
 
-    /// A whole round: what became of it, and what was counted.
+    /// Runs one round, and returns its outcome and the non-zero counters.
     async fn round(&self) -> (Result<(), String>, Vec<String>) {
         let outcome = match self.flight.push().await {
             Ok(pushed) => self.flight.read(&pushed, Age::New).await,

@@ -1,4 +1,4 @@
-//! What is imported, and how a merged profile becomes one that can be pushed. Pure.
+//! Plans which series and steps to import, and turns a merged profile into one that can be pushed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,14 @@ use flamelake_api::types::v1::Labels;
 /// The label that holds a series' profile type.
 const PROFILE_TYPE: &str = "__profile_type__";
 
-/// One series and one of its types.
+/// The unit of an import: one series with one profile type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Unit {
-    /// Five parts with colons.
+    /// The five-part type ID.
     pub(super) profile_type: String,
-    /// Labels that people see.
+    /// The labels that do not start with `__`.
     labels: BTreeMap<String, String>,
-    /// Names that other series of the type have and this one has not.
+    /// Label names that other series of this type have, but this one lacks.
     absent: BTreeSet<String>,
 }
 
@@ -27,7 +27,8 @@ impl std::fmt::Display for Unit {
     }
 }
 
-/// What the answer of `Series` holds, each once. Labels with `__` are the servers' own; series that differ only in them are one.
+/// Derives the distinct units from a `Series` response. Labels that start with `__` are internal to a server, so series that differ only in
+/// them form one unit.
 pub(super) fn units(sets: Vec<Labels>) -> anyhow::Result<Vec<Unit>> {
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut found: BTreeSet<(String, BTreeMap<String, String>)> = BTreeSet::new();
@@ -48,11 +49,11 @@ pub(super) fn units(sets: Vec<Labels>) -> anyhow::Result<Vec<Unit>> {
     Ok(found.into_iter().map(unit).collect())
 }
 
-/// Pieces of a grid of steps, each of at most so many points: first and last point.
+/// Splits the steps of a range into windows of at most `points_max` points. Yields the first and last point of each window.
 pub(super) fn windows(start: i64, end: i64, step_ms: i64, points_max: usize) -> impl Iterator<Item = (i64, i64)> {
     let length = step_ms.saturating_mul(i64::try_from(points_max).unwrap_or(i64::MAX));
     let first = (0..).map(move |number: i64| start.saturating_add(number.saturating_mul(length)));
-    // A step that is not over is left for the next run.
+    // An incomplete last step is left for the next run.
     let last = start + (end - start) / step_ms * step_ms;
     first
         .take_while(move |first| *first <= last)
@@ -60,21 +61,21 @@ pub(super) fn windows(start: i64, end: i64, step_ms: i64, points_max: usize) -> 
 }
 
 impl Unit {
-    /// Finds exactly this series.
+    /// Returns a selector that matches this series only, and not those with additional labels.
     pub(super) fn selector(&self) -> String {
         let has = self.labels.iter().map(|(name, value)| format!("{name}={}", quoted(value)));
         let has_not = self.absent.iter().map(|name| format!("{name}=\"\""));
         format!("{{{}}}", has.chain(has_not).collect::<Vec<_>>().join(","))
     }
 
-    /// As a client sends them. The values are stored as they come: they are differences already.
+    /// The labels for the push. `__delta__=false` makes the server store the values unchanged, because they are already deltas.
     pub(super) fn push_labels(&self) -> impl Iterator<Item = (&str, &str)> {
         let name = self.profile_type.split(':').next().unwrap_or_default();
         let own = [("__name__", name), ("__delta__", "false")];
         own.into_iter().chain(self.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())))
     }
 
-    /// The merged profile with the time and the type that it has to have.
+    /// Sets the timestamp and the profile type of a merged profile, so that it is stored under the original type.
     pub(super) fn restore(&self, mut profile: Profile, time_nanos: i64) -> anyhow::Result<Profile> {
         let parts: Vec<&str> = self.profile_type.split(':').collect();
         ensure!(parts.len() >= 5, "{} is not a profile type", self.profile_type);

@@ -1,4 +1,5 @@
-//! What an import has done, as lines of JSON: the first tells which import it is, each other one that a step was begun or finished.
+//! The state file of an import, in JSON Lines. The first line identifies the import. Each further line records that a step was started or
+//! finished.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{File, OpenOptions};
@@ -12,16 +13,17 @@ use serde_json::Value;
 
 use super::plan::Unit;
 
-/// One line.
+/// The record of one step.
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     unit: String,
-    /// End of the step, Unix milliseconds.
+    /// End of the step in Unix milliseconds.
     at: i64,
     done: bool,
 }
 
-/// Of one series and type: the steps that are finished, and the one that is begun. A later run may start earlier.
+/// The finished steps of one unit, and the step that was started last. Finished steps are a set, because a later run may start at an
+/// earlier time.
 #[derive(Clone, Debug, Default)]
 struct Progress {
     done: HashSet<i64>,
@@ -38,7 +40,7 @@ impl Progress {
     }
 }
 
-/// See the module.
+/// The open state file, with the progress that earlier runs recorded in it.
 #[derive(Debug)]
 pub(super) struct ProgressFile {
     path: PathBuf,
@@ -46,7 +48,7 @@ pub(super) struct ProgressFile {
 }
 
 impl ProgressFile {
-    /// Reads what an earlier run noted. The error says that the file is of another import.
+    /// Opens or creates the file, and reads the recorded progress. Fails if the file belongs to an import other than `what`.
     pub(super) fn open(path: &Path, what: &Value) -> anyhow::Result<Self> {
         let name = path.display();
         let mut progress: HashMap<String, Progress> = HashMap::new();
@@ -71,14 +73,14 @@ impl ProgressFile {
             }
         }
         for line in lines {
-            // The last line may be cut: then its step counts as not noted.
+            // A line may be truncated by a crash. Its step then counts as not recorded.
             let Ok(Line { unit, at, done }) = serde_json::from_str(&line?) else { continue };
             progress.entry(unit).or_default().note(at, done);
         }
         if file.metadata()?.len() == 0 {
             writeln!(file, "{what}")?;
         } else {
-            // Ends a line that was cut.
+            // Terminate a line that may have been truncated.
             writeln!(file)?;
         }
         Ok(Self { path: path.to_owned(), state: Mutex::new((file, progress)) })

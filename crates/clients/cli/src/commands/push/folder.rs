@@ -1,4 +1,5 @@
-//! The files of a folder, and what their names say of them: `shop/cpu.pb.gz`, `shop-heap.pprof`, `service_name=shop,pod=a/wall.folded`.
+//! Lists the files of a folder, and derives labels and kinds from their paths: `shop/cpu.pb.gz`, `shop-heap.pprof`,
+//! `service_name=shop,pod=a/wall.folded`.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -6,9 +7,9 @@ use anyhow::{Context as _, ensure};
 use flamelake_formats::is_kind;
 use flamelake_model::label_name::SERVICE_NAME;
 
-/// More files than this in one folder are a mistake.
+/// Maximum number of files. A folder with more was probably given by mistake.
 const FILES_MAX: usize = 100_000;
-/// Endings that say how a file is written.
+/// File extensions that name a format or a compression.
 const ENDINGS: [&str; 19] = [
     "gz",
     "pb",
@@ -30,7 +31,7 @@ const ENDINGS: [&str; 19] = [
     "otlp",
     "perf",
 ];
-/// Words that say what a profile measures, with the kind that `--kind` has for it.
+/// Words in file names that indicate what a profile measures, each with its value for `--kind`. An empty value marks a filler word.
 const MEASURED: [(&str, &str); 15] = [
     ("cpu", "cpu"),
     ("wall", "wall"),
@@ -49,7 +50,7 @@ const MEASURED: [(&str, &str); 15] = [
     ("samples", ""),
 ];
 
-/// A file and what its name says.
+/// A file, with the labels and kind that its path implies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) path: PathBuf,
@@ -57,7 +58,7 @@ pub(super) struct Found {
     pub(super) kind: Option<String>,
 }
 
-/// Every file below a folder, in order of names. Hidden ones are not looked at, nor are links to folders followed.
+/// Lists all files below a folder, sorted by path. Hidden entries are skipped, and symbolic links to folders are not followed.
 pub(super) fn files(root: &Path) -> anyhow::Result<Vec<Found>> {
     let whole = std::fs::canonicalize(root).with_context(|| root.display().to_string())?;
     let own_name = whole.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -86,7 +87,8 @@ pub(super) fn files(root: &Path) -> anyhow::Result<Vec<Found>> {
     Ok(found)
 }
 
-/// Labels and kind of a path below the folder. A service is named by a label, else by the folder of the file, else by the file.
+/// Derives the labels and the kind from a path below the folder `root`. The service comes from the first of these that exists: a label, a
+/// folder in the path, the file name, `root`.
 fn said(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
     let parts: Vec<String> = path
         .components()
@@ -128,7 +130,7 @@ fn said(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
     (labels, kind)
 }
 
-/// `a=b,c=d`
+/// Parses a name of the form `a=b,c=d`.
 fn labels_of(part: &str) -> Option<Vec<(String, String)>> {
     let pair = |text: &str| {
         text.split_once('=').filter(|(name, _)| !name.is_empty()).map(|(a, b)| (a.to_owned(), b.to_owned()))
@@ -136,7 +138,7 @@ fn labels_of(part: &str) -> Option<Vec<(String, String)>> {
     part.split(',').map(pair).collect()
 }
 
-/// A file's name without the words at its end that say what was measured, and when.
+/// Strips the trailing words of a file name that give the kind or the time, and stores the kind in `kind`.
 fn own_name<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'a str {
     if stem.is_empty() {
         return stem;
@@ -154,7 +156,7 @@ fn measured(word: &str) -> Option<&'static str> {
     MEASURED.iter().find(|(name, _)| word.eq_ignore_ascii_case(name)).map(|(_, kind)| *kind)
 }
 
-/// `20261122T150000Z`, `2026-11-22`, `7`, or nothing.
+/// Whether a word looks like a time or a counter: `20261122T150000Z`, `2026-11-22`, `7`. An empty word also counts.
 fn is_time(word: &str) -> bool {
     word.chars().all(|char| char.is_ascii_digit() || "TZ:-".contains(char))
 }

@@ -1,4 +1,5 @@
-//! How a file that is no pprof goes over the wire: `POST /ingest` with what its format does not say in the query, or OTLP.
+//! Sends files in formats other than pprof. They go either to the OTLP route, or to `POST /ingest` with the missing metadata in the query
+//! string.
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use super::Push;
 
 const OTLP_PATH: &str = "v1development/profiles";
 
-/// A body and where it goes.
+/// A prepared POST request.
 #[derive(Clone, Debug)]
 pub(super) struct Post {
     path: String,
@@ -22,23 +23,23 @@ pub(super) struct Post {
     answer: Answer,
 }
 
-/// How the server answers.
+/// The format of the server's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
-    /// With nothing, if all is stored.
+    /// The response of `/ingest`, which is empty if everything was stored.
     Ingested,
     Protobuf,
     Json,
 }
 
-/// What `/ingest` answers if it did not store everything.
+/// The response of `/ingest` if it did not store everything.
 #[derive(Debug, Deserialize)]
 struct Ingested {
     stored: u64,
     skipped: Vec<String>,
 }
 
-/// `ExportProfilesServiceResponse`.
+/// OTLP's `ExportProfilesServiceResponse`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Exported {
     #[prost(message, optional, tag = "1")]
@@ -53,10 +54,10 @@ struct PartialSuccess {
     error_message: String,
 }
 
-/// Prepares a body that has been unpacked.
+/// Prepares the request for a decompressed file.
 pub(super) fn post(push: &Push, format: Format, body: Bytes) -> anyhow::Result<Post> {
     let (path, content_type, answer) = match format {
-        // It carries its own labels and times; who gives others sends it as any file.
+        // OTLP carries its own labels and times. If the user overrides them, the file goes to `/ingest` like any other.
         Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", Answer::Protobuf),
         Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", Answer::Json),
         _ => (ingest(push, format)?, "application/octet-stream", Answer::Ingested),
@@ -68,15 +69,15 @@ fn is_plain(push: &Push) -> bool {
     push.labels.is_empty() && !push.now
 }
 
-/// The query of `/ingest`: the name is `service.kind{label=value,…}`.
+/// Builds the path and query string for `/ingest`. The parameter `name` has the form `service.kind{label=value,…}`.
 fn ingest(push: &Push, format: Format) -> anyhow::Result<String> {
     let service = push.label("service_name").unwrap_or("unknown_service");
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
     let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_kind(end));
-    // Of speedscope, an end like `.cpu` would say what the file measures.
+    // For speedscope, the server would read a suffix such as `.cpu` as the kind.
     let is_misleading = format == Format::Speedscope && kind.is_none() && ends_in_kind();
-    // Any text may be a label, not any text an application.
+    // An application name allows fewer characters than a label value. If necessary, use a placeholder; the label still names the service.
     let is_name = service.chars().all(is_app) && !is_misleading;
     let mut name = if is_name { service.to_owned() } else { "push".to_owned() };
     if let Some(kind) = kind {
@@ -103,8 +104,8 @@ fn ingest(push: &Push, format: Format) -> anyhow::Result<String> {
     Ok(format!("ingest?{}", query.finish()))
 }
 
-/// What the name has to say is measured. Stacks alone do not tell, and are CPU time unless `--kind` is given. A speedscope file states its unit:
-/// there the server takes what is usual for that unit.
+/// Returns the kind to put into the name. Formats with bare stacks do not state one, so they default to CPU time. A speedscope file states
+/// its unit, from which the server derives the default.
 fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
     let given = push.kind.as_deref();
     let kind = match format {
@@ -123,7 +124,7 @@ fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
 }
 
 impl Post {
-    /// What the server left out, in sentences.
+    /// Sends the request, and returns the server's messages about parts that it skipped.
     pub(super) async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
         let answer = client.post_body(&self.path, self.content_type, self.body.clone()).await?;
         let refused = |message| Err(CallError::Refused { code: "invalid_argument".to_owned(), message });
@@ -142,7 +143,7 @@ impl Post {
     }
 }
 
-/// Servers that store everything answer nothing.
+/// Parses the response of `/ingest`. An empty body means that everything was stored.
 fn ingested(answer: &[u8]) -> anyhow::Result<Ingested> {
     if answer.is_empty() {
         return Ok(Ingested { stored: 1, skipped: Vec::new() });
@@ -151,7 +152,7 @@ fn ingested(answer: &[u8]) -> anyhow::Result<Ingested> {
 }
 
 impl Answer {
-    /// How many profiles were not stored, and why.
+    /// Returns the number of rejected profiles and the reason.
     fn rejected(self, answer: Bytes) -> anyhow::Result<(i64, String)> {
         match self {
             Self::Ingested => Ok((0, String::new())),
@@ -163,7 +164,7 @@ impl Answer {
                 let answer: Value = serde_json::from_slice(&answer)?;
                 let (profiles, why) =
                     (&answer["partialSuccess"]["rejectedProfiles"], &answer["partialSuccess"]["errorMessage"]);
-                // 64-bit numbers are text in protobuf's JSON.
+                // Protobuf's JSON mapping writes 64-bit integers as strings.
                 let profiles = profiles.as_i64().or_else(|| profiles.as_str()?.parse().ok()).unwrap_or_default();
                 Ok((profiles, why.as_str().unwrap_or_default().to_owned()))
             }

@@ -1,4 +1,4 @@
-//! Merged profiles as files: for `go tool pprof`, and for `go build -pgo`.
+//! Writes merged profiles to files, for `go tool pprof` and for `go build -pgo`.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -19,8 +19,8 @@ use crate::hints::explain_empty;
 use crate::output::terminal::{Screen, print, print_bytes};
 use crate::time::show_range;
 
-/// `default_sample_type = 0` in as many bytes as `go tool pprof` takes from a file to see whether it is one of perf. From a pipe they are gone when it
-/// reads the profile. Where they are not, the profile's own field comes later and wins.
+/// Padding for output to a pipe. `go tool pprof` first reads eight bytes to check for a perf file, and on a pipe those bytes are then lost.
+/// The padding encodes `default_sample_type = 0`, so other readers accept it, and the profile's own field overrides it.
 const LOST_IN_PIPES: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(asked: &QueryClient, output: &Path) -> anyhow::Result<()> {
@@ -53,7 +53,7 @@ pub(super) async fn go_pgo(asked: &QueryClient, output: &Path, keep_locations: u
     }
 }
 
-/// The given type or the one of the selection, which has to be CPU time: go build reads nothing else.
+/// Resolves the profile type, which must be a CPU profile because `go build` accepts no other type.
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     let mut types = match queries.wanted_type.as_deref() {
         Some(whole) if is_whole(whole) => vec![whole.to_owned()],
@@ -80,7 +80,7 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     }
 }
 
-/// What one of so many profiles holds on average, as `top` shows it: a sum of states means nothing.
+/// Divides all values by the number of profiles, as `top` does, because the sum of a state is meaningless.
 fn average(mut profile: Profile, profiles: i64) -> Bytes {
     let profiles = profiles.max(1);
     let values = profile.sample.iter_mut().flat_map(|sample| &mut sample.value);

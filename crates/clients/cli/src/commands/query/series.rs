@@ -17,10 +17,10 @@ use crate::view::View;
 
 /// Default number of groups in a table.
 const GROUPS: usize = 20;
-/// Points of a series if `--step` is not given, and the fewest on a narrow terminal.
+/// Number of points if `--step` is not given. A narrow terminal gets fewer, down to `POINTS_MIN`.
 const POINTS: usize = 60;
 const POINTS_MIN: usize = 20;
-/// Bars of a line in a pipe.
+/// Maximum width of a sparkline when the output is not a terminal.
 const BARS: usize = 200;
 
 pub(super) async fn show(
@@ -35,7 +35,7 @@ pub(super) async fn show(
     let profile_type = found.clone().unwrap_or_default();
     let unit = unit_of(&profile_type);
     let [start, end] = asked.range;
-    // Beside the points stand a sum and the labels.
+    // Leave room for the sum and the labels.
     let columns = view.screen.size.map_or(BARS, |(columns, _)| columns.saturating_sub(40).max(POINTS_MIN));
     let step = match step {
         Some(text) => parse_duration(text)
@@ -45,7 +45,7 @@ pub(super) async fn show(
     };
     let limit = limit.or((view.format == Format::Table).then_some(GROUPS));
     let is_state = is_state(&profile_type);
-    // The server keeps the groups with the largest sums, which says nothing of states: they are ranked here.
+    // The server's limit keeps the groups with the largest sums, which are meaningless for states. Rank those here instead.
     let kept = limit.filter(|_| !is_state);
     let mut series = match found {
         Some(_) => asked.points(&profile_type, &group_by, step, kept, is_state).await?,

@@ -1,4 +1,4 @@
-//! Arguments of `flamelake sql`: a statement, flags of its own, and those of the server.
+//! Parses the arguments of `flamelake sql`: a statement, the command's own flags, and flags of the server.
 
 use anyhow::{Context as _, bail, ensure};
 use flamelake_config::{KeySpec, flag_name, normal};
@@ -8,29 +8,29 @@ use flamelake_runtime::clock::SystemClock;
 use crate::output::rows::Format;
 use crate::time;
 
-/// See [`super::USAGE`].
+/// The parsed arguments, which [`super::USAGE`] describes.
 #[derive(Clone, Debug)]
 pub struct Arguments {
-    /// SQL; without it a prompt opens.
+    /// The SQL statement. Without one, the command opens a prompt.
     pub statement: Option<String>,
-    /// Whose blocks.
+    /// The tenant whose blocks are read.
     pub tenant: TenantId,
-    /// Only print the views.
+    /// Whether to print the views instead of running DuckDB.
     pub print: bool,
-    /// How the answer is written.
+    /// The output format.
     pub output: Format,
-    /// Blocks that end earlier are left out.
+    /// Blocks that end before this time are skipped.
     pub from_ms: Option<i64>,
-    /// Blocks that begin later are left out.
+    /// Blocks that start after this time are skipped.
     pub until_ms: Option<i64>,
-    /// A server that has newer profiles.
+    /// A server that should first write its recent profiles to blocks.
     pub url: Option<String>,
-    /// The flags that configure a server: they say where the blocks are.
+    /// The flags of the server, which specify the storage.
     pub flags: Vec<String>,
 }
 
 impl Arguments {
-    /// `None` asks for help.
+    /// Parses the arguments, using `specs` to recognise which server flags take a value. Returns `None` if the user asked for help.
     pub fn parse(arguments: &[String], specs: &[KeySpec]) -> anyhow::Result<Option<Self>> {
         let mut all = Self {
             statement: None,
@@ -90,7 +90,7 @@ fn output(text: &str) -> anyhow::Result<Format> {
 mod tests {
     use super::*;
 
-    /// A key of a server.
+    /// Describes a configuration key of the server.
     fn key(key: &'static str, kind: &'static str) -> KeySpec {
         let (aliases, default, doc, section) = (Vec::new(), String::new(), String::new(), String::new());
         KeySpec { key, aliases, field: key, kind, default, doc, section, secret: false, structured: false }

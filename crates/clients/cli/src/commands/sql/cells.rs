@@ -1,11 +1,11 @@
-//! CSV of DuckDB on its way out: a text that a spreadsheet would run as a formula gets what makes it a text there, as in `flamelake query`.
+//! Filters DuckDB's CSV output. As in `flamelake query`, a cell that a spreadsheet would run as a formula gets a leading `'`.
 
 use std::io::{BufRead, Write};
 
 use crate::output::rows::plain_cell;
 use crate::output::terminal::visible;
 
-/// Copies RFC 4180 cell by cell. `is_seen`: by a person, in a terminal.
+/// Copies CSV (RFC 4180) cell by cell. If `is_terminal` is set, control characters are escaped too.
 pub(super) fn copy(mut csv: impl BufRead, mut out: impl Write, is_seen: bool) -> std::io::Result<()> {
     let (mut cell, mut is_quoted) = (Vec::new(), false);
     loop {
@@ -27,7 +27,7 @@ pub(super) fn copy(mut csv: impl BufRead, mut out: impl Write, is_seen: bool) ->
     }
 }
 
-/// A cell with what ends it.
+/// Writes one cell, including its trailing separator.
 fn write(cell: &[u8], out: &mut impl Write, is_seen: bool) -> std::io::Result<()> {
     let text = String::from_utf8_lossy(cell);
     let content = text.trim_end_matches([',', '\r', '\n']);
@@ -43,7 +43,7 @@ mod tests {
 
     fn copied(csv: &str, is_seen: bool) -> String {
         let mut out = Vec::new();
-        // A buffer so small that cells and line ends are split.
+        // The buffer is small enough to split cells and line endings.
         copy(std::io::BufReader::with_capacity(3, csv.as_bytes()), &mut out, is_seen).unwrap();
         String::from_utf8(out).unwrap()
     }

@@ -1,4 +1,5 @@
-//! DuckDB as it is installed: its shell, or the module of a Python. What is too old for the encodings of our blocks is not taken.
+//! Finds and runs the installed DuckDB, either its shell or its Python module. Versions that cannot read the encodings of our blocks are
+//! rejected.
 
 use std::fs::File;
 use std::io::{BufReader, ErrorKind, IsTerminal as _, Write as _};
@@ -16,23 +17,23 @@ use crate::exit::Exit;
 use crate::output::rows::Format;
 use crate::state_folder::own_folder;
 
-/// Reads integers of BYTE_STREAM_SPLIT, which blocks have.
+/// The oldest major version that reads integers in the BYTE_STREAM_SPLIT encoding, which blocks use.
 const MAJOR_VERSION_MIN: u32 = 2;
 const SIGPIPE: i32 = 13;
-/// Runs the script and a statement with the module, or a prompt.
+/// A Python program that runs the setup script, and then a statement or a prompt.
 const PYTHON: &str = include_str!("duckdb.py");
 
-/// How to run it.
+/// An installation of DuckDB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DuckDb {
-    /// `duckdb`
+    /// The program `duckdb`.
     Shell(PathBuf),
-    /// `python3` with the module.
+    /// `python3` with the module `duckdb`.
     Python(PathBuf),
 }
 
 impl DuckDb {
-    /// The first one on `PATH` that is new enough; the error says how to get one.
+    /// Finds an installation on `PATH` that is new enough, preferring the shell. The error explains how to install one.
     pub fn find() -> anyhow::Result<Self> {
         let mut old = Vec::new();
         let shell = version(Command::new("duckdb").arg("--version"));
@@ -58,7 +59,7 @@ impl DuckDb {
         }
     }
 
-    /// Prints the answer to a statement.
+    /// Runs the setup script and a statement, and prints the result.
     pub async fn run(&self, script: &str, statement: &str, output: Format) -> anyhow::Result<()> {
         let file = written(script)?;
         let mut command = match self {
@@ -86,17 +87,17 @@ impl DuckDb {
         command.stdin(Stdio::null());
         let ended = match output {
             Format::Csv => copied(command).await,
-            // DuckDB shows control characters itself.
+            // DuckDB escapes control characters itself in these formats.
             Format::Table | Format::Json => ended(command, CtrlC::Ends).await,
         };
         let ended = ended.with_context(|| format!("run {}", self.name()))?;
-        // A reader that has seen enough (`| head`) is no failure.
+        // It is not a failure if the reader closes the pipe early, as `| head` does.
         let is_good = ended.success() || ended.signal() == Some(SIGPIPE);
         ensure!(is_good, "{} could not run the statement ({ended})", self.name());
         Ok(())
     }
 
-    /// For a person.
+    /// Runs the setup script and opens an interactive prompt.
     pub async fn shell(&self, script: &str) -> anyhow::Result<()> {
         let file = written(script)?;
         let mut command = match self {
@@ -112,21 +113,21 @@ impl DuckDb {
             }
         };
         command.env("FLAMELAKE_SQL_HISTORY", history().unwrap_or_default());
-        // How a person left the shell is no failure.
+        // Ignore the exit status of an interactive session.
         ended(command, CtrlC::IsForTheProgram).await.with_context(|| format!("run {}", self.name()))?;
         Ok(())
     }
 }
 
-/// What the key does while a program runs: the terminal sends it to both.
+/// What Ctrl-C does while DuckDB runs. The terminal sends the signal to both processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CtrlC {
     Ends,
-    /// Its prompt drops a line or a statement.
+    /// Only DuckDB reacts, by discarding the current line or cancelling the statement.
     IsForTheProgram,
 }
 
-/// Runs a program to its end, which comes with ours at the latest.
+/// Runs a program until it exits. If a signal ends this command first, the program is killed.
 async fn ended(command: Command, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> {
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
     wait(&mut running, ctrl_c).await
@@ -147,7 +148,7 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
     bail!(Exit::Signal(number.as_raw_value().try_into().unwrap_or_default()))
 }
 
-/// Runs it with its cells made safe.
+/// Runs a program, and filters its CSV output with [`cells::copy`].
 async fn copied(mut command: Command) -> anyhow::Result<ExitStatus> {
     command.stdout(Stdio::piped());
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
@@ -159,20 +160,21 @@ async fn copied(mut command: Command) -> anyhow::Result<ExitStatus> {
     });
     let ended = wait(&mut running, CtrlC::Ends).await?;
     match copying.await? {
-        // The reader has seen enough (`| head`); the program learns it by itself.
+        // The reader closed the pipe early, as `| head` does. DuckDB notices that itself on its next write.
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(ExitStatus::default()),
         copied => Ok(copied.map(|()| ended)?),
     }
 }
 
-/// Where the prompt keeps what was typed; DuckDB's own shell has its own place.
+/// The history file of the Python prompt. DuckDB's own shell keeps its history elsewhere.
 fn history() -> Option<PathBuf> {
     let folder = own_folder()?;
     std::fs::create_dir_all(&folder).ok()?;
     Some(folder.join("sql_history"))
 }
 
-/// In a file that only this user may read: it may hold credentials. Gone with the value.
+/// Writes the script to a temporary file, which is deleted when the result is dropped. Only this user can read it, because it may contain
+/// credentials.
 fn written(script: &str) -> anyhow::Result<NamedTempFile> {
     let mut file =
         tempfile::Builder::new().prefix("flamelake-").suffix(".sql").tempfile().context("a temporary file")?;
@@ -180,14 +182,14 @@ fn written(script: &str) -> anyhow::Result<NamedTempFile> {
     Ok(file)
 }
 
-/// What it says of itself; `None` if it cannot be run.
+/// Returns the first word that the command prints, or `None` if it fails.
 fn version(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.split_whitespace().next().unwrap_or_default().to_owned())
 }
 
-/// `2` of `v2.0.1`.
+/// Extracts the major version: `2` from `v2.0.1`.
 fn major(version: &str) -> Option<u32> {
     version.trim_start_matches('v').split('.').next()?.parse().ok()
 }
