@@ -1,70 +1,67 @@
-//! Which crate may depend on which. An arrow that is not here is a change of the design: argue it in its own commit.
+//! Which crate may depend on which. A new dependency changes the design, so justify it in a commit of its own.
 
 /// The folders of `crates`, lowest first. A crate depends only on crates of its own layer and of lower ones.
 const LAYERS: &[&str] = &["values", "foundation", "storage", "net", "services", "roles", "clients", "server", "tools"];
 
 const ROLES: &[&str] = &["distributor", "ingester", "store-gateway", "querier", "compactor"];
 
-/// The crates that `name` knows, all of them; `None` = it has no line here.
+/// All dependencies of the crate `name`, or `None` if the table does not list that crate.
 #[rustfmt::skip]
 fn allowed(name: &str) -> Option<&'static [&'static str]> {
     Some(match name {
-        // Values: no I/O, no async.
+        // values: no I/O and no async code.
         "model" => &[],
         "pprof" => &["model"],
         "formats" => &["model", "pprof"],
-        // Foundation: no product knowledge beyond tenant and limits.
+        "analysis" => &["model"],
+        // foundation: knows tenants and limits, but no profiles.
         "config" => &["model"],
         "runtime" => &[],
         "telemetry" => &["config", "runtime"],
-        // Storage.
+        // storage: works without a server.
         "object-storage" => &["config", "model", "runtime"],
         "symbols" => &["pprof"],
         "block" => &["model", "object-storage", "runtime", "symbols"],
         "journal" => &["config", "model", "object-storage", "runtime"],
         "catalog" => &["block", "config", "model", "object-storage", "runtime"],
         "query-engine" => &["block", "model", "pprof", "runtime", "symbols"],
-        // Cluster.
+        // net: knows no storage.
         "api" => &["model", "pprof"],
-        "rpc" => &["config", "model", "runtime", "telemetry"],
+        "auth" => &["config", "model", "runtime"],
+        "rpc" => &["auth", "config", "model", "runtime", "telemetry"],
         "ring" => &["config", "model", "runtime"],
-        // The page knows only its own files.
-        "web" => &[],
-        // Names for addresses: uploads in, symbols out.
+        // services: they reach the roles only through the traits in `api::roles`.
         "debuginfo" => &["api", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
-        // Source code beside profiles: a client of code hosts.
-        "vcs" => &["api", "config", "model", "rpc", "runtime"],
-        // Not roles: PromQL works on any source of series; the services send their queries through traits in `api::roles`.
         "promql" => &["model", "runtime"],
         "recording-rules" => &["api", "config", "model", "object-storage", "rpc", "runtime"],
         "tenant-documents" => &["api", "config", "model", "object-storage", "pprof", "rpc", "runtime"],
-        // The life of a member, for the server and for the simulation.
-        "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
-        // Roles: none knows another.
-        "distributor" => &["api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry"],
+        "vcs" => &["api", "auth", "config", "model", "rpc", "runtime"],
+        "web" => &[],
+        // roles: no role depends on another.
+        "distributor" => &["analysis", "api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry"],
         "ingester" => &[
             "api", "block", "catalog", "config", "debuginfo", "journal", "model", "object-storage", "pprof", "query-engine", "rpc",
             "runtime", "symbols",
         ],
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
-        "querier" => &["api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry"],
+        "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry"],
         "compactor" => &["api", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "symbols"],
-        // For assistants: over the public API, in the server and in the command line.
-        "mcp" => &["api", "config", "model", "runtime"],
-        // The commands meet a server over its public API.
-        "cli" => &["api", "config", "formats", "mcp", "model", "rpc", "runtime", "telemetry"],
-        // The program builds what roles are given, and `flamelake admin` looks at blocks, catalogs and logs without a server.
+        // clients: they use only the public API.
+        "client" => &["analysis", "api", "config", "model", "runtime"],
+        "mcp" => &["analysis", "api", "client", "config", "model", "runtime"],
+        "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "runtime", "telemetry"],
+        // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
+        "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "api", "block", "catalog", "cli", "cluster", "compactor", "config", "debuginfo", "distributor", "formats", "ingester", "journal",
-            "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc", "runtime", "store-gateway", "telemetry",
-            "tenant-documents", "vcs", "web",
+            "api", "auth", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo", "distributor", "formats",
+            "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc", "runtime",
+            "store-gateway", "telemetry", "tenant-documents", "vcs", "web",
         ],
-        // Builds what the program builds, over a world of its own.
+        // tools: the simulation builds the roles itself. The other tools reach a server only over the network.
         "sim" => &[
             "api", "catalog", "cluster", "compactor", "config", "distributor", "ingester", "journal", "model", "object-storage",
             "querier", "ring", "rpc", "runtime", "store-gateway", "testkit",
         ],
-        // Other tests and tools meet the server only over the network.
         "testkit" => &["model", "pprof", "runtime"],
         "integration-tests" | "loadgen" => &["api", "testkit"],
         "tidy" => &[],
@@ -88,7 +85,7 @@ fn crates_know_each_other_as_the_table_says() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// A dependency that no file names is an arrow all the same: it makes the crate wait for the other to compile.
+/// An unused dependency still slows the build, because the crate waits for it to compile.
 #[test]
 fn every_dependency_is_used() {
     let files = flamelake_tidy::rust_files().unwrap();
