@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Lists sentences that readers stumble over, by the patterns of scripts/check/words.toml: in Markdown, in the chart's comments, in help texts and
-in messages. `words-check.py PATH…` checks only these files and folders."""
+"""Lists sentences that readers stumble over, by the patterns of scripts/check/words.toml: in Markdown, in the chart's comments, in all Rust
+comments and in messages. `words-check.py PATH…` checks only these files and folders."""
 import bisect
 import pathlib
 import re
@@ -10,15 +10,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# What people read of each kind. Tools that only developers run are not in it.
-READ = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "docs/**/*.md", "changes/**/*.md", "web/README.md", "helm/**/*.md", "helm/**/*.yaml",
-        "helm/**/NOTES.txt", "crates/*/*/src/**/*.rs"]
-SKIP = re.compile(r"/(?:node_modules|target|testkit|tidy|sim|loadgen|tests|benches)/|/tests\.rs$")
-# Files whose `///` comments become help texts.
-HELP = re.compile(r"/config\.rs$|flamelake/src/config/|config/src/limits\.rs$|crates/clients/cli/")
+READ = ["*.md", "docs/**/*.md", "web/README.md", "helm/**/*.md", "helm/**/*.yaml", "helm/**/NOTES.txt", "crates/**/*.rs",
+        "integration-tests/src/**/*.rs", "integration-tests/tests/**/*.rs"]
+SKIP = re.compile(r"/(?:node_modules|target)/")
+# Only developers see the strings of tests and tools, and many of them are test data.
+WITHOUT_MESSAGES = re.compile(r"/(?:tools|tests|benches|integration-tests)/|/(?:tests|build)\.rs$")
 RUST = re.compile(r'(?P<comment>//[^\n]*)|r(?P<fence>#*)"(?P<raw>.*?)"(?P=fence)|"(?P<text>(?:\\.|[^"\\])*)"|\'(?:\\.[^\']*|[^\'\\])\'', re.S)
-
-ITEM = re.compile(r"\s*(?:#\[[^\n]*\n\s*)*(?:pub(?:\(\w+\))? )?(?:async |unsafe )*(?:fn|const|static|type|mod|trait|impl|use)\b")
 
 
 class Block(NamedTuple):
@@ -48,12 +45,22 @@ def markdown(text: str) -> Iterator[Block]:
 
 
 def comments(text: str, mark: str) -> Iterator[Block]:
-    """Neighbouring lines that start with `mark` are one text. What stands before a function or a constant is no help text."""
+    """Neighbouring lines that start with `mark` are one text."""
     for match in re.finditer(rf"(?:^[ \t]*{mark}[^\n]*\n?)+", text, re.M):
-        if ITEM.match(text, match.end()):
-            continue
         plain = re.sub(rf"^[ \t]*{mark} ?", "", match[0], flags=re.M)
         yield Block(text.count("\n", 0, match.start()) + 1, plain)
+
+
+def rust_comments(text: str) -> Iterator[Block]:
+    """The paragraphs of all comments. Doc comments are Markdown, so the comments are read as a page in which all code is left blank."""
+    lines, line, position = [""] * (text.count("\n") + 1), 0, 0
+    for match in RUST.finditer(text):
+        if match["comment"]:
+            line, position = line + text.count("\n", position, match.start()), match.start()
+            lines[line] = re.sub(r"^//[/!]? ?", "", match["comment"])
+    for block in markdown("\n".join(lines)):
+        if block.text.strip():
+            yield Block(block.line + block.text.startswith("\n"), block.text.lstrip("\n"))
 
 
 def messages(text: str) -> Iterator[Block]:
@@ -70,9 +77,9 @@ def messages(text: str) -> Iterator[Block]:
 def blocks(path: pathlib.Path) -> Iterator[Block]:
     text = path.read_text()
     if path.suffix == ".rs":
-        if HELP.search(str(path)):
-            yield from comments(text, "///")
-        yield from messages(text)
+        yield from rust_comments(text)
+        if not WITHOUT_MESSAGES.search(f"/{path.relative_to(ROOT) if path.is_relative_to(ROOT) else path}"):
+            yield from messages(text)
     elif path.suffix == ".yaml":
         yield from comments(text, "#")
     else:
