@@ -53,6 +53,6 @@ async fn what_the_page_loads_is_there() {
     for path in loaded {
         assert_eq!(status(path).await, 200, "{path}");
     }
-    // The policy lets nothing run that stands in the page itself.
+    // The content security policy forbids inline scripts.
     assert!(!page.contains("<style") && !page.contains("<script>") && !page.contains(" style="), "{page}");
 }

@@ -1,7 +1,7 @@
-//! Files of profilers become series of tables: what the push path takes. One decoder a format, for every way in.
+//! Decodes the files of profilers into the series of tables that the push path takes. Every route uses the same decoder for a format.
 //!
-//! Decoders judge only what the push path cannot see any more: the shape of the input, and bounds on what it may grow to. Everything
-//! else (labels, window, samples, rate) is judged there, once, for all protocols. No I/O, no async.
+//! Decoders check only what the push path can no longer see: the shape of the input, and how large it may grow. The push path checks
+//! labels, time window, samples and rate once for all protocols. The crate has no I/O and no async code.
 
 mod format;
 mod series;
@@ -39,30 +39,30 @@ pub use series::{Content, Decoded, PushSeries, RawProfile};
 pub use text_type::is_kind;
 pub use unpack::{is_packed, unpacked};
 
-/// No profile is older, and no machine has run for so long.
+/// Smaller timestamps count from the boot of a machine: no profile predates 2001, and no machine has been up for 31 years.
 const YEAR_2001_NS: i64 = 1_000_000_000_000_000_000;
 
-/// What a decoder may grow to; no bound is zero.
+/// Limits for decoding one body. The limits of sizes and counts must be above zero.
 #[derive(Clone, Copy, Debug)]
 pub struct DecodeLimits {
-    /// Of a part once it is unpacked, and of the profile that is made of it, as a pprof message.
+    /// Maximum size of a decompressed part, and of the resulting profile as a pprof message.
     pub bytes_max: usize,
-    /// Distinct stacks.
+    /// Maximum number of distinct stacks.
     pub samples_max: usize,
-    /// Frames of a stack: those beyond, on the leaf side, are cut.
+    /// Maximum number of frames per stack. Deeper stacks are cut on the leaf side.
     pub depth_max: usize,
-    /// Bytes of a frame's name in the format `tree`.
+    /// Maximum length of a frame's name in the format `tree`.
     pub name_bytes_max: usize,
-    /// Of a file that is packed, once it is unpacked: no more than of one that comes as it is.
+    /// Maximum size of a file after decompression. It equals the limit for an uncompressed body.
     pub body_bytes_max: usize,
-    /// Profiles older than this are refused, nanoseconds; 0 = any age.
+    /// Maximum age of a profile. 0 = no limit.
     pub age_max_ns: i64,
-    /// As `age_max_ns`, ahead of now.
+    /// How far a profile's time may be in the future. 0 = no limit.
     pub ahead_max_ns: i64,
 }
 
 impl DecodeLimits {
-    /// Only the size counts: of a file that its owner looks at.
+    /// Limits only the size, for a file that is viewed and not stored.
     pub const fn of_bytes(bytes: usize) -> Self {
         Self {
             bytes_max: bytes,
@@ -76,22 +76,22 @@ impl DecodeLimits {
     }
 }
 
-/// What the query of a request says of its profile.
+/// What the query string of a request states about its profile.
 #[derive(Clone, Debug)]
 pub struct Source {
     /// The name of the application, with its labels.
     pub app: AppName,
-    /// Nanoseconds since the epoch.
+    /// Start of the profile, in nanoseconds since the Unix epoch.
     pub from_ns: i64,
-    /// As `from_ns`.
+    /// End of the profile, in nanoseconds since the Unix epoch.
     pub until_ns: i64,
-    /// The profile is taken as made at `from_ns`, whatever time its file says.
+    /// If true, the profile gets the time `from_ns`, whatever time its file states.
     pub is_now: bool,
-    /// Does the query say when it was made? Otherwise `from_ns` is now, and a file that says its time counts.
+    /// Whether the query string states a time. If not, `from_ns` is the current time, and a time in the file takes precedence.
     pub has_time: bool,
-    /// Samples a second; 0 = values are not scaled.
+    /// Samples per second. 0 = values are not scaled.
     pub sample_rate: u32,
-    /// The profiler, as the client calls it.
+    /// The client's name for the profiler.
     pub spy: String,
 }
 
@@ -105,24 +105,24 @@ impl Source {
         self.until_ns.saturating_sub(self.from_ns).max(0)
     }
 
-    /// Start and length of a profile whose file says when it was taken, first moment and last. The query counts before the file, and a
-    /// file that is older than the tenant's profiles may be is taken now, as is one whose clock counts from the start of its machine.
+    /// Start and duration of a profile whose file states its first and last moment. The query string takes precedence over the file. A
+    /// file gets the current time if it is outside the tenant's window, or if its clock counts from the boot of its machine.
     pub(crate) fn time_of(&self, (start_ns, end_ns): (i64, i64), limits: DecodeLimits) -> (i64, i64) {
         if self.has_time || start_ns < YEAR_2001_NS {
             return (self.from_ns, self.duration_ns());
         }
-        // Less than the limit by a little: it is judged a moment later.
+        // Stay a little within the limit, because the push path checks the age a moment later.
         let oldest_ns = self.from_ns.saturating_sub(limits.age_max_ns - limits.age_max_ns / 60);
         let newest_ns = self.from_ns.saturating_add(limits.ahead_max_ns);
         let is_taken = |time_ns: &i64| {
             (limits.age_max_ns == 0 || *time_ns >= oldest_ns) && (limits.ahead_max_ns == 0 || *time_ns <= newest_ns)
         };
-        // Of a long recording that has just ended, the end may still be new enough.
+        // If a long recording has just ended, its end may be recent enough although its start is not.
         let time_ns = [start_ns, end_ns].into_iter().find(is_taken).unwrap_or(self.from_ns);
         (time_ns, end_ns.saturating_sub(start_ns).max(0))
     }
 
-    /// A series of one profile: `service` names it unless the client does, `more` are labels of the format.
+    /// Builds a series with one profile. `service` applies unless the client names a service. `more` holds the format's own labels.
     pub(crate) fn series(&self, service: &str, name: &str, more: &[(&str, &str)], content: Content) -> PushSeries {
         let mut labels: Vec<(String, String)> = self
             .app
@@ -157,28 +157,28 @@ impl Source {
 /// Why a body is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// It is not what its format says.
+    /// The body does not match its format.
     #[error("{0}")]
     Malformed(String),
-    /// Its name does not say what is measured: told apart because the answer differs by format.
+    /// The application's name does not state what is measured. This is a variant of its own because the response depends on the format.
     #[error(
         "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the name in .cpu, .wall, .inuse_space or another of docs/ingest.md"
     )]
     UnknownType(String),
-    /// It is an export of OTLP: a protocol with a decoder of its own.
+    /// The body is an OTLP export. The caller passes it to [`otlp::decode`] with its memory budget.
     #[error("OTLP profiles go to /v1development/profiles")]
     Otlp {
-        /// Unpacked.
+        /// The decompressed body.
         plain: bytes::Bytes,
-        /// Or protobuf.
+        /// True for JSON, false for protobuf.
         is_json: bool,
     },
-    /// It parses, and what it holds is too much.
+    /// The body is well formed, but exceeds a limit.
     #[error("{message}")]
     Limit {
-        /// Which limit.
+        /// The limit that is exceeded.
         reason: RejectReason,
-        /// What to do.
+        /// Tells the client what to change.
         message: String,
     },
 }
@@ -188,7 +188,7 @@ impl Refused {
         Self::Malformed(what.into())
     }
 
-    /// Under what it is counted.
+    /// The reason under which metrics count the refusal.
     pub fn reason(&self) -> RejectReason {
         match self {
             Self::Malformed(_) | Self::UnknownType(_) | Self::Otlp { .. } => RejectReason::MalformedProfile,
