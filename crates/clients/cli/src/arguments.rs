@@ -11,13 +11,13 @@ use crate::exit::Exit;
 
 /// The words after a command that select series.
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Which {
+pub(crate) struct SeriesArgs {
     /// Service, or LABEL=VALUE. Several words must all match: shop pod=shop-1
     #[arg(value_name = "SERVICE|LABEL=VALUE")]
     pub(crate) words: Vec<String>,
 }
 
-impl Which {
+impl SeriesArgs {
     /// Combines the words with the selector of `--query`.
     pub(crate) fn selector(&self, query: &str) -> anyhow::Result<String> {
         let words = std::iter::once(query).chain(self.words.iter().map(String::as_str));
@@ -36,6 +36,6 @@ pub(crate) fn percent(text: &str) -> Result<f64, String> {
 }
 
 /// Accepts `service` as a short form of the label `service_name`.
-pub(crate) fn label_of(name: &str) -> String {
+pub(crate) fn canonical_label(name: &str) -> String {
     if name == "service" { SERVICE_NAME.to_owned() } else { name.to_owned() }
 }

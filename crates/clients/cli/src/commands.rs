@@ -44,11 +44,11 @@ enum Command {
     /// Copy the profiles of another server that supports the Pyroscope API.
     Import(import::Import),
     /// Show the functions that cost most: flamelake top shop
-    Top(query::Direct<top::Top>),
+    Top(query::TopLevel<top::Top>),
     /// Show a merged flame graph as text: flamelake flamegraph shop
-    Flamegraph(query::Direct<flamegraph::Flamegraph>),
+    Flamegraph(query::TopLevel<flamegraph::Flamegraph>),
     /// Show the callers of a function: flamelake callers shop json.Marshal
-    Callers(query::Direct<callers::Callers>),
+    Callers(query::TopLevel<callers::Callers>),
     /// Query what is stored: profile types, labels, series, functions and merged profiles.
     Query(query::Query),
     /// Show the functions whose share of the total changed, with a statistical test.

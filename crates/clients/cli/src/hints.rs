@@ -36,7 +36,7 @@ pub(crate) async fn open_baseline(candidate: &QueryClient, selector: String, ran
 /// Reports that no series has a label, and suggests a similar name.
 pub(crate) async fn explain_missing_label(queries: &QueryClient, name: &str) -> String {
     let known = queries.label_names().await.unwrap_or_default();
-    let near = alike(name, known.iter()).map_or_else(String::new, |near| format!("; did you mean {near}?"));
+    let near = find_similar(name, known.iter()).map_or_else(String::new, |near| format!("; did you mean {near}?"));
     format!("no series of {} has the label {name:?} from {}{near}", queries.selector, show_range(queries.range))
 }
 
@@ -58,7 +58,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
             text += &format!("; {service} has other profiles in this range: check its labels and --type");
         } else if lately.contains(&service) {
             text += &format!("; {service} has profiles in the last {} h: try --from", day / HOUR_MS);
-        } else if let Some(near) = alike(&service, then.iter().chain(&lately)) {
+        } else if let Some(near) = find_similar(&service, then.iter().chain(&lately)) {
             text += &format!("; did you mean {near}?");
         }
     }
@@ -74,7 +74,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
 }
 
 /// Finds the name that a misspelt word probably means, ignoring case and a few wrong letters.
-fn alike<'a>(word: &str, names: impl Iterator<Item = &'a String> + Clone) -> Option<&'a str> {
+fn find_similar<'a>(word: &str, names: impl Iterator<Item = &'a String> + Clone) -> Option<&'a str> {
     let same = names.clone().find(|name| name.to_lowercase() == word.to_lowercase());
     same.map(String::as_str).or_else(|| nearest(word, names.map(String::as_str)))
 }

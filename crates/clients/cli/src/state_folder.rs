@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 /// Returns Flamelake's state folder for the current user.
-pub(crate) fn own_folder() -> Option<PathBuf> {
+pub(crate) fn user_state_folder() -> Option<PathBuf> {
     state_folder(|name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from))
 }
 

@@ -41,7 +41,7 @@ pub(crate) fn secret(text: &str) -> Result<Secret, std::convert::Infallible> {
 }
 
 /// Returns the secret from the command line, or else reads it from the file, without trailing line breaks.
-pub(crate) fn given_or_read(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
+pub(crate) fn secret_or_file(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
     let (None, Some(file)) = (&given, file) else { return Ok(given) };
     let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
     let text = text.trim_end_matches(['\r', '\n']);
@@ -51,7 +51,7 @@ pub(crate) fn given_or_read(given: Option<Secret>, file: Option<&Path>, flag: &s
 
 impl Target {
     pub(crate) fn client(&self) -> anyhow::Result<Client> {
-        let token = given_or_read(self.token.clone(), self.token_file.as_deref(), "--token-file")?;
+        let token = secret_or_file(self.token.clone(), self.token_file.as_deref(), "--token-file")?;
         let token = token.or_else(|| session::load(&self.url));
         let Self { url, tenant, tls_ca, tls_cert, tls_key, .. } = self.clone();
         Client::new(&ClientOptions { url, tenant, token, tls_ca, tls_cert, tls_key })

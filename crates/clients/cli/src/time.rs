@@ -54,12 +54,12 @@ impl Zone {
     }
 
     /// Converts Unix time to local wall-clock time, counted as if it were UTC.
-    fn wall(self, ms: i64) -> i64 {
+    fn to_wall_time(self, ms: i64) -> i64 {
         ms.saturating_add((self.0)(ms))
     }
 
     /// Converts local wall-clock time back to Unix time.
-    fn moment(self, wall: i64) -> i64 {
+    fn unix_time(self, wall: i64) -> i64 {
         // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
         wall - (self.0)(wall - (self.0)(wall))
     }
@@ -72,12 +72,12 @@ impl Zone {
 
     /// Goes back by `span_ms`. A span of whole days keeps the local time of day, even across a daylight saving change.
     pub(crate) fn earlier(self, ms: i64, span_ms: i64) -> i64 {
-        if span_ms % DAY_MS == 0 { self.moment(self.wall(ms) - span_ms) } else { ms.saturating_sub(span_ms) }
+        if span_ms % DAY_MS == 0 { self.unix_time(self.to_wall_time(ms) - span_ms) } else { ms.saturating_sub(span_ms) }
     }
 
     /// Formats Unix milliseconds in this zone: `2026-11-22 15:00:00`.
     pub(crate) fn show(self, ms: i64) -> String {
-        let shown = DateTime::from_timestamp_millis(self.wall(ms)).unwrap_or_default();
+        let shown = DateTime::from_timestamp_millis(self.to_wall_time(ms)).unwrap_or_default();
         shown.format("%Y-%m-%d %H:%M:%S").to_string()
     }
 

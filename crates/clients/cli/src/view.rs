@@ -2,7 +2,7 @@
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::call_tree::CallTree;
-use flamelake_analysis::type_name::{is_cpu_time, short};
+use flamelake_analysis::type_name::{is_cpu_time, short_name};
 use flamelake_client::query::QueryClient;
 
 use crate::exit::Exit;
@@ -21,19 +21,19 @@ pub(crate) struct View {
     pub(crate) fail_if_empty: bool,
     /// Whether tables get a heading with the profile type, selector and range. `flamelake query` omits it in a pipe, so that scripts that
     /// parse its output keep working.
-    pub(crate) has_head: bool,
+    pub(crate) has_heading: bool,
 }
 
 impl View {
     /// Prints the rows as JSON or CSV, or else draws the table. If there are no rows, it explains why.
-    pub(crate) async fn tell(
+    pub(crate) async fn show(
         &self,
-        asked: &QueryClient,
+        queries: &QueryClient,
         rows: &Rows,
         table: impl FnOnce() -> String,
     ) -> anyhow::Result<()> {
         self.print(rows, table)?;
-        if rows.is_empty() { self.nothing(asked).await } else { Ok(()) }
+        if rows.is_empty() { self.report_empty(queries).await } else { Ok(()) }
     }
 
     pub(crate) fn print(&self, rows: &Rows, table: impl FnOnce() -> String) -> anyhow::Result<()> {
@@ -44,47 +44,47 @@ impl View {
         }
     }
 
-    pub(crate) async fn nothing(&self, asked: &QueryClient) -> anyhow::Result<()> {
-        self.missing(explain_empty(asked).await)
+    pub(crate) async fn report_empty(&self, queries: &QueryClient) -> anyhow::Result<()> {
+        self.report_missing(explain_empty(queries).await)
     }
 
     /// Reports that something was not found: as an error if `fail_if_empty` is set, and otherwise on standard error.
-    pub(crate) fn missing(&self, text: String) -> anyhow::Result<()> {
+    pub(crate) fn report_missing(&self, text: String) -> anyhow::Result<()> {
         ensure!(!self.fail_if_empty, Exit::Empty(text));
         remark(&format!("flamelake: {text}"));
         Ok(())
     }
 
     /// Resolves the profile type. Returns `None` if the selection has no profiles.
-    pub(crate) async fn profile_type(&self, asked: &QueryClient) -> anyhow::Result<Option<String>> {
-        let found = asked.profile_type().await?;
-        if found.is_none() && asked.all_profile_types().await?.is_empty() {
+    pub(crate) async fn profile_type(&self, queries: &QueryClient) -> anyhow::Result<Option<String>> {
+        let found = queries.profile_type().await?;
+        if found.is_none() && queries.all_profile_types().await?.is_empty() {
             // The tenant has no profiles at all in this range, which is an error even without `--fail-if-empty`.
-            bail!(Exit::Empty(explain_empty(asked).await));
+            bail!(Exit::Empty(explain_empty(queries).await));
         }
         Ok(found)
     }
 
     /// Fetches the merged tree and its profile type. Both are empty if the selection has no profiles.
-    pub(crate) async fn tree(&self, asked: &QueryClient) -> anyhow::Result<(CallTree, String)> {
-        let Some(profile_type) = self.profile_type(asked).await? else {
+    pub(crate) async fn tree(&self, queries: &QueryClient) -> anyhow::Result<(CallTree, String)> {
+        let Some(profile_type) = self.profile_type(queries).await? else {
             return Ok((CallTree::default(), String::new()));
         };
-        Ok((asked.tree(&profile_type).await?, profile_type))
+        Ok((queries.tree(&profile_type).await?, profile_type))
     }
 
     /// Formats the heading: `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`.
-    pub(crate) fn head(&self, asked: &QueryClient, profile_type: &str) -> String {
-        let text = format!("{} of {}, {}", short(profile_type), asked.selector, show_range(asked.range));
-        self.screen.name(&text, 0).into_owned()
+    pub(crate) fn head(&self, queries: &QueryClient, profile_type: &str) -> String {
+        let text = format!("{} of {}, {}", short_name(profile_type), queries.selector, show_range(queries.range));
+        self.screen.fit_name(&text, 0).into_owned()
     }
 
-    pub(crate) fn with_head(&self, asked: &QueryClient, profile_type: &str, table: &str) -> String {
-        if self.has_head { self.head(asked, profile_type) + "\n" + table } else { table.to_owned() }
+    pub(crate) fn with_heading(&self, queries: &QueryClient, profile_type: &str, table: &str) -> String {
+        if self.has_heading { self.head(queries, profile_type) + "\n" + table } else { table.to_owned() }
     }
 
-    pub(crate) fn canvas<'a>(&self, asked: &QueryClient, profile_type: &str, unit: &'a str) -> Canvas<'a> {
-        let [start, end] = asked.range;
+    pub(crate) fn canvas<'a>(&self, queries: &QueryClient, profile_type: &str, unit: &'a str) -> Canvas<'a> {
+        let [start, end] = queries.range;
         Canvas { screen: self.screen, unit, cpu_ms: is_cpu_time(profile_type).then_some(end - start) }
     }
 

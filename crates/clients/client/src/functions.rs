@@ -51,7 +51,7 @@ pub struct IndexedFunction {
     pub services: Vec<IndexedService>,
 }
 
-/// Where and when one service ran a function.
+/// The occurrences of a function in the profiles of one service.
 #[derive(Clone, Debug, Deserialize)]
 pub struct IndexedService {
     /// The value of the label `service_name`.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_analysis::call_tree::CallTree;
-use flamelake_analysis::type_name::{is_state, is_whole, named, usual};
+use flamelake_analysis::type_name::{default_type, is_full_id, is_state, resolve_type};
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
@@ -25,8 +25,8 @@ use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
 
 pub use self::limits::Limits;
-use self::limits::Points;
-use self::merge::merged;
+use self::limits::PointsRequest;
+use self::merge::merge_profiles;
 use crate::functions::{FunctionIndex, FunctionSearch};
 use crate::{Client, UsageError};
 
@@ -73,7 +73,7 @@ impl QueryClient {
         // Short ranges save the request for the limits. A server that allows less than an hour reports that when it is queried.
         let limits =
             if range[1].saturating_sub(range[0]) > HOUR_MS { fetch_limits(&client).await } else { Limits::default() };
-        Self { client, selector, wanted_type, range: limits.seen(range, now_ms()), limits }
+        Self { client, selector, wanted_type, range: limits.within_lookback(range, now_ms()), limits }
     }
 
     /// Returns a client for all series and profile types in another range. It reuses the limits and does not cut the range.
@@ -128,21 +128,21 @@ impl QueryClient {
         let types = self.selected_types().await?;
         Ok(match self.wanted_type.as_deref() {
             None => types,
-            Some(name) if is_whole(name) => types.into_iter().filter(|one| one == name).collect(),
-            Some(name) => named(name, &types).map_or_else(|several| several, |one| vec![one]),
+            Some(name) if is_full_id(name) => types.into_iter().filter(|one| one == name).collect(),
+            Some(name) => resolve_type(name, &types).map_or_else(|several| several, |one| vec![one]),
         })
     }
 
     /// Resolves `wanted_type` to one type ID. The default is CPU time, or the only type that exists. Returns `None` if the selection has no
     /// profiles.
     pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
-        if let Some(whole) = self.wanted_type.as_deref().filter(|name| is_whole(name)) {
+        if let Some(whole) = self.wanted_type.as_deref().filter(|name| is_full_id(name)) {
             return Ok(Some(whole.to_owned()));
         }
         let types = self.selected_types().await?;
         let found = match self.wanted_type.as_deref() {
             _ if types.is_empty() => return Ok(None),
-            Some(name) => named(name, &types).map_err(|several| match &several[..] {
+            Some(name) => resolve_type(name, &types).map_err(|several| match &several[..] {
                 [] => format!(
                     "no profile type is called {name:?}: specify one of these with --type:\n  {}",
                     types.join("\n  ")
@@ -151,7 +151,7 @@ impl QueryClient {
                     format!("--type {name} matches several types: write more of the name:\n  {}", several.join("\n  "))
                 }
             }),
-            None => usual(&types).ok_or_else(|| {
+            None => default_type(&types).ok_or_else(|| {
                 format!("there are no CPU profiles: specify another type with --type:\n  {}", types.join("\n  "))
             }),
         };
@@ -214,13 +214,13 @@ impl QueryClient {
         is_average: bool,
     ) -> anyhow::Result<Vec<Series>> {
         let step_ms = i64::try_from(step.as_millis()).unwrap_or(i64::MAX).max(1);
-        let questions = self.limits.steps(self.range, step_ms).map_err(UsageError)?;
-        if let [points] = questions[..] {
-            return self.points_of(points, profile_type, group_by, limit, is_average).await;
+        let requests = self.limits.steps(self.range, step_ms).map_err(UsageError)?;
+        if let [points] = requests[..] {
+            return self.select_series(points, profile_type, group_by, limit, is_average).await;
         }
         let mut all: BTreeMap<Vec<(String, String)>, Series> = BTreeMap::new();
-        for points in questions {
-            for mut one in self.points_of(points, profile_type, group_by, None, is_average).await? {
+        for points in requests {
+            for mut one in self.select_series(points, profile_type, group_by, None, is_average).await? {
                 one.points.retain(|point| !points.skips_first || point.timestamp > points.range[0]);
                 if one.points.is_empty() {
                     continue;
@@ -240,9 +240,9 @@ impl QueryClient {
         Ok(all)
     }
 
-    async fn points_of(
+    async fn select_series(
         &self,
-        Points { range: [start, end], step_ms, .. }: Points,
+        PointsRequest { range: [start, end], step_ms, .. }: PointsRequest,
         profile_type: &str,
         group_by: &[String],
         limit: Option<usize>,
@@ -270,8 +270,8 @@ impl QueryClient {
         let mut all: BTreeMap<String, Group> = BTreeMap::new();
         for [start, end] in self.pieces()? {
             // A single point covers the step that ends at it, including both edges. With this step, that is exactly the range.
-            let whole = Points { range: [end, end], step_ms: (end - start).max(1), skips_first: false };
-            let of = |is_average| self.points_of(whole, profile_type, &group_by, None, is_average);
+            let whole = PointsRequest { range: [end, end], step_ms: (end - start).max(1), skips_first: false };
+            let of = |is_average| self.select_series(whole, profile_type, &group_by, None, is_average);
             let (sums, averages) = tokio::try_join!(of(false), of(true))?;
             let name = |series: &Series| series.labels.first().map(|label| label.value.clone()).unwrap_or_default();
             let averages: BTreeMap<String, f64> = averages.iter().map(|series| (name(series), sum(series))).collect();
@@ -361,22 +361,22 @@ impl QueryClient {
             let answer = self.stacktraces(profile_type, range, ProfileFormat::Pprof).await?;
             profiles.push(match answer.pprof.and_then(|pprof| pprof.profile) {
                 Some(profile) => profile.encode_to_vec().into(),
-                None => self.as_it_comes(profile_type, range, None).await?,
+                None => self.select_merge_profile(profile_type, range, None).await?,
             });
         }
-        one(profiles)
+        merge_pieces(profiles)
     }
 
     /// Returns the merged pprof profile of the selected stacks.
     pub async fn merged(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {
-            profiles.push(self.as_it_comes(profile_type, range, Some(stacks.clone())).await?);
+            profiles.push(self.select_merge_profile(profile_type, range, Some(stacks.clone())).await?);
         }
-        one(profiles)
+        merge_pieces(profiles)
     }
 
-    async fn as_it_comes(
+    async fn select_merge_profile(
         &self,
         profile_type: &str,
         [start, end]: [i64; 2],
@@ -396,17 +396,17 @@ impl QueryClient {
 
 /// Fetches the limits of the tenant. A server that does not report any is treated as having no limits.
 pub async fn fetch_limits(client: &Client) -> Limits {
-    let told = client.get_text("api/v1/tenant_limits").await.ok();
-    told.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+    let response = client.get_text("api/v1/tenant_limits").await.ok();
+    response.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
 /// Merges the profiles of the pieces of a range. A single profile is returned unchanged.
-fn one(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
+fn merge_pieces(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
     if profiles.len() == 1 {
         return Ok(profiles.remove(0));
     }
     let profiles: Result<Vec<Profile>, _> = profiles.into_iter().map(Profile::decode).collect();
-    Ok(merged(profiles.context("cannot read the server's profile")?).encode_to_vec().into())
+    Ok(merge_profiles(profiles.context("cannot read the server's profile")?).encode_to_vec().into())
 }
 
 /// Narrows a selector to one profile type, if a type is given.

@@ -41,7 +41,7 @@ pub(crate) const PARTIAL_HEADER: &str = "x-flamelake-partial";
 
 /// Turns an error response into a message, with a hint if authentication failed. If the body is not the usual JSON, only the status is
 /// reported.
-pub(crate) fn refusal(status: u16, body: &[u8]) -> ApiError {
+pub(crate) fn to_api_error(status: u16, body: &[u8]) -> ApiError {
     let Ok(ServerError { code, message }) = serde_json::from_slice(body) else {
         return ApiError(format!("the server answered with status {status}"));
     };
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn refusals_say_what_to_do() {
-        let of = |body: &str| refusal(400, body.as_bytes()).0;
+        let of = |body: &str| to_api_error(400, body.as_bytes()).0;
         assert_eq!(of(r#"{"code":"invalid_argument","message":"no"}"#), "no (invalid_argument)");
         assert!(of(r#"{"code":"unauthenticated","message":"no org id"}"#).contains("--tenant"));
         assert!(of(r#"{"code":"unauthenticated"}"#).contains("token"));

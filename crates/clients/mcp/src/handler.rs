@@ -16,25 +16,25 @@ use rmcp::{RoleServer, ServerHandler, ServiceExt as _};
 
 use crate::api::{Api, ApiError};
 use crate::context::{Context, Site};
-use crate::inside::Inside;
-use crate::page::failure;
+use crate::local::LocalRoutes;
+use crate::page::format_error;
 use crate::queries::Queries;
 use crate::remote::Remote;
 use crate::{guide, tools};
 
 /// Where the tools send their queries.
 #[derive(Clone)]
-pub(crate) enum Door {
+pub(crate) enum Backend {
     /// To this process, on behalf of the sender of each request.
-    Inside(Arc<Inside>),
+    Local(Arc<LocalRoutes>),
     /// To a server, on behalf of the user who started this process.
-    Outside(Arc<dyn Api>, Site),
+    Remote(Arc<dyn Api>, Site),
 }
 
 /// Handles MCP requests. It is cheap to clone and keeps no state between requests.
 #[derive(Clone)]
 pub(crate) struct Handler {
-    door: Door,
+    backend: Backend,
     clock: SharedClock,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Handler {
 /// # Errors
 /// Fails if the assistant does not complete the protocol's handshake, or if its messages cannot be read.
 pub fn serve_stdio(client: Client, site: Site, clock: SharedClock) -> BoxFuture<'static, std::io::Result<()>> {
-    let handler = Handler::new(Door::Outside(Arc::new(Remote(client)), site), clock);
+    let handler = Handler::new(Backend::Remote(Arc::new(Remote(client)), site), clock);
     // The future is boxed so that calling crates do not compile the protocol code again.
     Box::pin(async move {
         let running = handler.serve((tokio::io::stdin(), tokio::io::stdout())).await.map_err(std::io::Error::other)?;
@@ -53,17 +53,17 @@ pub fn serve_stdio(client: Client, site: Site, clock: SharedClock) -> BoxFuture<
 }
 
 impl Handler {
-    pub(crate) fn new(door: Door, clock: SharedClock) -> Self {
-        Self { door, clock }
+    pub(crate) fn new(backend: Backend, clock: SharedClock) -> Self {
+        Self { backend, clock }
     }
 
     fn context(&self, request: &RequestContext<RoleServer>) -> Result<Context, ErrorData> {
-        let (api, site) = match &self.door {
-            Door::Outside(api, site) => (Arc::clone(api), site.clone()),
-            Door::Inside(inside) => {
+        let (api, site) = match &self.backend {
+            Backend::Remote(api, site) => (Arc::clone(api), site.clone()),
+            Backend::Local(routes) => {
                 let parts = request.extensions.get::<Parts>();
                 let parts = parts.ok_or_else(|| ErrorData::internal_error("the request has no headers", None))?;
-                (inside.api(parts), inside.site(parts))
+                (routes.api(parts), routes.site(parts))
             }
         };
         Ok(Context { queries: Queries::new(api), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
@@ -105,7 +105,7 @@ impl ServerHandler for Handler {
                 result
             }
             // Report it as a tool result, so that the model can correct its call. Clients hide protocol errors from the model.
-            Some(Err(error)) => refused(&error),
+            Some(Err(error)) => error_result(&error),
         };
         Ok(result.into())
     }
@@ -147,6 +147,6 @@ impl ServerHandler for Handler {
     }
 }
 
-fn refused(error: &ApiError) -> CallToolResult {
-    CallToolResult::error(vec![ContentBlock::text(failure(error))])
+fn error_result(error: &ApiError) -> CallToolResult {
+    CallToolResult::error(vec![ContentBlock::text(format_error(error))])
 }

@@ -8,8 +8,8 @@ use flamelake_runtime::clock::SharedClock;
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::{StreamableHttpServerConfig, StreamableHttpService};
 
-use crate::handler::{Door, Handler};
-use crate::inside::Inside;
+use crate::handler::{Backend, Handler};
+use crate::local::LocalRoutes;
 
 /// Maximum size of a message from an assistant.
 const BODY_BYTES_MAX: usize = 256 * 1024;
@@ -17,8 +17,8 @@ const BODY_BYTES_MAX: usize = 256 * 1024;
 /// Builds the route `POST /mcp`. `queries` holds the routes of the query API without authentication. `has_tls` and `path_prefix` are needed
 /// for links to the web UI.
 pub fn routes(queries: Router, has_tls: bool, path_prefix: &str, clock: SharedClock) -> Router {
-    let door = Door::Inside(Arc::new(Inside::new(queries, has_tls, path_prefix)));
-    let handler = Handler::new(door, clock);
+    let backend = Backend::Local(Arc::new(LocalRoutes::new(queries, has_tls, path_prefix)));
+    let handler = Handler::new(backend, clock);
     // There are no sessions, so any process can handle any request. The port has already checked the host and the origin.
     let config = StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)

@@ -7,7 +7,7 @@
 
 mod api;
 mod context;
-mod inside;
+mod local;
 mod remote;
 mod queries;
 mod times;
@@ -16,7 +16,7 @@ mod selection;
 mod quote;
 mod link;
 mod page;
-mod places;
+mod source_locations;
 mod tools;
 mod guide;
 mod handler;

@@ -7,14 +7,14 @@
 use serde_json::{Map, Value, json};
 
 use crate::api::ApiError;
-use crate::quote::visible;
+use crate::quote::escape;
 
 /// The default budget in bytes. The assistant can choose another one within the bounds below.
 const BYTES: usize = 8_000;
 const BYTES_MIN: usize = 2_000;
 const BYTES_MAX: usize = 100_000;
 /// Bytes reserved for the lines after the rows.
-const CLOSING: usize = 500;
+const FOOTER_BYTES: usize = 500;
 
 /// A line of a table or a tree.
 #[derive(Clone, Debug)]
@@ -64,7 +64,8 @@ impl Page {
     /// Appends, in their original order, the rows that fit into the fraction `part` of the remaining budget. Returns the number of omitted
     /// rows.
     pub(crate) fn rows(&mut self, name: &str, rows: Vec<Row>, part: f64) -> usize {
-        let room = |used: usize| (self.budget.saturating_sub(used + CLOSING + self.link.len()) as f64 * part) as usize;
+        let room =
+            |used: usize| (self.budget.saturating_sub(used + FOOTER_BYTES + self.link.len()) as f64 * part) as usize;
         let (mut text_room, mut json_room) = (room(self.text.len()), room(self.json_bytes));
         let mut order: Vec<usize> = (0..rows.len()).collect();
         // The sort is stable, so a parent in a tree is kept before a child of the same weight.
@@ -91,7 +92,7 @@ impl Page {
     /// Closes the code block and appends the link. The link is URL-encoded, so it cannot contain markup.
     pub(crate) fn finish(mut self, missing: Option<&str>) -> Answer {
         if let Some(missing) = missing {
-            let missing: String = visible(missing).chars().take(CLOSING / 4).collect();
+            let missing: String = escape(missing).chars().take(FOOTER_BYTES / 4).collect();
             self.line(&format!("Incomplete: the server could not read all data ({missing})."));
             self.json.insert("incomplete".to_owned(), json!(missing));
         }
@@ -102,8 +103,8 @@ impl Page {
 }
 
 /// Formats an error with the same precautions as an answer, because the server's messages can repeat untrusted text.
-pub(crate) fn failure(error: &ApiError) -> String {
-    format!("```text\n{}\n```", visible(&error.0))
+pub(crate) fn format_error(error: &ApiError) -> String {
+    format!("```text\n{}\n```", escape(&error.0))
 }
 
 #[cfg(test)]

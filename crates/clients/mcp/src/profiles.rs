@@ -1,9 +1,9 @@
 //! The profiles that a tool call selects, and the formatting of their values.
 
 use flamelake_analysis::amount;
-use flamelake_analysis::type_name::{is_cpu_time, is_state, short};
+use flamelake_analysis::type_name::{is_cpu_time, is_state, short_name};
 
-use crate::quote::visible;
+use crate::quote::escape;
 use crate::times::show_range;
 
 /// A selection of profiles by type, labels and time.
@@ -23,7 +23,7 @@ pub(crate) struct Profiles {
 impl Profiles {
     /// Describes the selection: `process_cpu:cpu of {service_name="shop"}, 2026-11-22T15:00:00Z to 16:00:00Z`.
     pub(crate) fn title(&self) -> String {
-        format!("{} of {}, {}", visible(&short(&self.type_id)), visible(&self.selector), show_range(self.range))
+        format!("{} of {}, {}", escape(&short_name(&self.type_id)), escape(&self.selector), show_range(self.range))
     }
 
     pub(crate) fn length_ms(&self) -> i64 {
@@ -57,14 +57,14 @@ impl Measure {
 
     /// Formats a value: `12.5 min`, `64.0MiB`.
     pub(crate) fn show(&self, value: f64) -> String {
-        amount::value(value, &self.unit)
+        amount::format_value(value, &self.unit)
     }
 
     /// Formats a value with its meaning: `12.5 min of CPU time (0.21 cores on average)`, `64.0MiB in an average profile`.
     pub(crate) fn explain(&self, value: f64) -> String {
         let text = self.show(value);
         match self.cpu_ms {
-            Some(ms) => format!("{text} of CPU time ({} on average)", amount::cores(value, ms)),
+            Some(ms) => format!("{text} of CPU time ({} on average)", amount::format_cores(value, ms)),
             None if self.is_state => format!("{text} in an average profile"),
             None => text,
         }
@@ -77,7 +77,7 @@ impl Measure {
 
     /// Formats a value that covers `ms` milliseconds. CPU time is shown in cores, and other values as they are.
     pub(crate) fn rate(&self, value: f64, ms: i64) -> String {
-        if self.is_cpu() { amount::cores(value, ms) } else { self.show(value) }
+        if self.is_cpu() { amount::format_cores(value, ms) } else { self.show(value) }
     }
 }
 

@@ -29,7 +29,7 @@ use crate::api::{Api, ApiError, Call, Reply};
 use crate::profiles::Profiles;
 
 /// Maximum number of nodes in the profile that is fetched for source locations. It is enough for all functions that an answer can name.
-const PLACES_NODES: i64 = 4_096;
+const SOURCE_NODES_MAX: i64 = 4_096;
 
 /// Runs the queries of one tool call.
 pub(crate) struct Queries {
@@ -142,11 +142,11 @@ impl Queries {
 
     async fn querier<A: Message + Default>(&self, method: &'static str, request: &impl Message) -> Result<A, ApiError> {
         let reply = self.call(Call::Querier(method, request.encode_to_vec())).await?;
-        A::decode(reply.body).map_err(|_| not_understood(method))
+        A::decode(reply.body).map_err(|_| decode_error(method))
     }
 
     async fn json<A: DeserializeOwned>(&self, what: &str, call: Call) -> Result<A, ApiError> {
-        serde_json::from_slice(&self.call(call).await?.body).map_err(|_| not_understood(what))
+        serde_json::from_slice(&self.call(call).await?.body).map_err(|_| decode_error(what))
     }
 
     /// Returns the distinct combinations of values of these labels, sorted. If `names` is empty, all labels are included.
@@ -245,7 +245,7 @@ impl Queries {
             Functions::Matching(regex) => pairs.push(("regex", (*regex).to_owned())),
         }
         pairs.extend(group_by.map(|label| ("groupBy", label.to_owned())));
-        self.json("functions over time", Call::Get(address("/api/v1/functions/series?", &pairs))).await
+        self.json("functions over time", Call::Get(with_query("/api/v1/functions/series?", &pairs))).await
     }
 
     /// Finds functions by name, with the services that run them.
@@ -262,19 +262,19 @@ impl Queries {
             ("until", profiles.range[1].to_string()),
             ("limit", limit.to_string()),
         ];
-        self.json("functions by name", Call::Get(address("/api/v1/functions?", &pairs))).await
+        self.json("functions by name", Call::Get(with_query("/api/v1/functions?", &pairs))).await
     }
 
     /// Returns the merged call tree, truncated to the tenant's node limit for flame graphs.
     pub(crate) async fn tree(&self, profiles: &Profiles) -> Result<CallTree, ApiError> {
         let answer = self.stacktraces(profiles, ProfileFormat::Tree, None).await?;
-        let tree = Tree::from_bytes(&answer.tree).map_err(|_| not_understood("the flame graph"))?;
+        let tree = Tree::from_bytes(&answer.tree).map_err(|_| decode_error("the flame graph"))?;
         Ok(CallTree::from(&tree))
     }
 
     /// Returns the most expensive stacks with their files and lines.
     pub(crate) async fn pprof(&self, profiles: &Profiles) -> Result<Profile, ApiError> {
-        let answer = self.stacktraces(profiles, ProfileFormat::Pprof, Some(PLACES_NODES)).await?;
+        let answer = self.stacktraces(profiles, ProfileFormat::Pprof, Some(SOURCE_NODES_MAX)).await?;
         Ok(answer.pprof.and_then(|pprof| pprof.profile).unwrap_or_default())
     }
 
@@ -312,11 +312,11 @@ impl Queries {
 }
 
 /// Appends an encoded query string to a path.
-fn address(path: &str, pairs: &[(&str, String)]) -> String {
+fn with_query(path: &str, pairs: &[(&str, String)]) -> String {
     Serializer::for_suffix(path.to_owned(), path.len()).extend_pairs(pairs).finish()
 }
 
-fn not_understood(what: &str) -> ApiError {
+fn decode_error(what: &str) -> ApiError {
     ApiError(format!("the server's answer is not understood ({what}): is it of another version?"))
 }
 

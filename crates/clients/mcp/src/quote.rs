@@ -14,11 +14,11 @@ const GAP: char = '…';
 /// Escapes and shortens a text, and puts it in double quotes.
 pub(crate) fn quote(text: &str) -> String {
     // Escape quotes by their code point, so that no preceding backslash can make one look like the closing quote.
-    format!("\"{}\"", shortened(&visible(text)).replace('"', "\\u{22}"))
+    format!("\"{}\"", shorten(&escape(text)).replace('"', "\\u{22}"))
 }
 
 /// Escapes a text without quoting or shortening it. This is for structured content, and for text that the assistant wrote itself.
-pub(crate) fn visible(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut before = ' ';
     for char in text.chars() {
@@ -36,7 +36,7 @@ pub(crate) fn visible(text: &str) -> String {
     out
 }
 
-fn shortened(text: &str) -> String {
+fn shorten(text: &str) -> String {
     let count = text.chars().count();
     if count <= CHARS_MAX {
         return text.to_owned();
@@ -46,11 +46,11 @@ fn shortened(text: &str) -> String {
 }
 
 /// Lists the names that a text copied from an answer may stand for, most likely first: with and without its quotes and escapes.
-pub(crate) fn meant(text: &str) -> Vec<String> {
+pub(crate) fn candidate_names(text: &str) -> Vec<String> {
     let bare = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|rest| !rest.is_empty());
     let mut found = vec![text.to_owned()];
     for text in [Some(text), bare].into_iter().flatten() {
-        found.extend([text.to_owned(), unescaped(text)]);
+        found.extend([text.to_owned(), unescape(text)]);
     }
     let mut unique: Vec<String> = Vec::new();
     found.into_iter().for_each(|text| {
@@ -62,7 +62,7 @@ pub(crate) fn meant(text: &str) -> Vec<String> {
 }
 
 /// Reverses the escapes of [`escape`] and [`quote`]. Other backslashes are kept.
-fn unescaped(text: &str) -> String {
+fn unescape(text: &str) -> String {
     let (mut out, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('\\') {
         out.push_str(before);
@@ -90,7 +90,7 @@ fn unescaped(text: &str) -> String {
 }
 
 /// Builds a regular expression for names that contain one of the texts, ignoring case. The ellipsis of a shortened name matches anything.
-pub(crate) fn containing(texts: &[String]) -> String {
+pub(crate) fn substring_pattern(texts: &[String]) -> String {
     let escaped = |text: &String| {
         text.trim().chars().fold(String::new(), |mut pattern, char| {
             match char {
@@ -119,7 +119,7 @@ mod tests {
             "java.lang.Object.<init>",
         ] {
             assert_eq!(quote(name), format!("\"{name}\""));
-            assert_eq!(visible(name), name);
+            assert_eq!(escape(name), name);
         }
     }
 
@@ -134,14 +134,14 @@ mod tests {
             ("\u{1b}[2J\u{202e}x\u{200b}\u{e0041}", r#""\u{1b}[2J\u{202e}x\u{200b}\u{e0041}""#),
         ] {
             assert_eq!(quote(name), quoted);
-            assert!(meant(quoted).iter().any(|text| text == name), "{quoted}");
+            assert!(candidate_names(quoted).iter().any(|text| text == name), "{quoted}");
         }
         assert_eq!(quote(&"x".repeat(9_999)).chars().count(), CHARS_MAX + 1);
     }
 
     #[test]
     fn a_part_of_a_name_is_a_pattern() {
-        let pattern = containing(&meant("json.(*Enc…shal"));
+        let pattern = substring_pattern(&candidate_names("json.(*Enc…shal"));
         let regex = flamelake_model::function_series::FunctionRegex::new(&pattern).unwrap();
         assert!(
             regex.is_match("encoding/json.(*encodeState).marshal") && !regex.is_match("jsonx(*Encshal"),
@@ -158,7 +158,7 @@ mod tests {
             let inside = &quoted[1..quoted.len() - 1];
             proptest::prop_assert!(!inside.contains('"'), "{}", quoted);
             if text.chars().count() < 30 {
-                proptest::prop_assert!(meant(&visible(&text)).contains(&text) || text.contains('\\'), "{}", quoted);
+                proptest::prop_assert!(candidate_names(&escape(&text)).contains(&text) || text.contains('\\'), "{}", quoted);
             }
         }
     }

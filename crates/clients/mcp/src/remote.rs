@@ -5,7 +5,7 @@ use flamelake_client::Client;
 use flamelake_config::without_passwords;
 use http::{Method, header};
 
-use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, refusal};
+use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, to_api_error};
 
 /// The query API of a remote server.
 pub(crate) struct Remote(pub(crate) Client);
@@ -34,6 +34,6 @@ impl Api for Remote {
             .bytes()
             .await
             .map_err(|_| ApiError("the server's answer was incomplete: repeat the request".to_owned()))?;
-        if status.is_success() { Ok(Reply { body, missing }) } else { Err(refusal(status.as_u16(), &body)) }
+        if status.is_success() { Ok(Reply { body, missing }) } else { Err(to_api_error(status.as_u16(), &body)) }
     }
 }

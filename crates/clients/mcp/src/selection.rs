@@ -1,6 +1,6 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
-use flamelake_analysis::type_name::{is_whole, named, short, usual};
+use flamelake_analysis::type_name::{default_type, is_full_id, resolve_type, short_name};
 use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -10,16 +10,16 @@ use serde::Deserialize;
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::profiles::Profiles;
-use crate::quote::{quote, visible};
+use crate::quote::{escape, quote};
 use crate::times::{range, show_range};
 
 /// Maximum number of services listed in a hint.
-const NAMES_TOLD: usize = 12;
+const SERVICES_LISTED_MAX: usize = 12;
 
 /// The arguments that select profiles, which all tools share.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
-pub(crate) struct Which {
+pub(crate) struct SelectionArgs {
     /// Exact name of one service, as list_services shows it. Leave out for all services.
     pub(crate) service: String,
     /// Only profiles with these labels, for example version="1.4.2", pod=~"api-.*"
@@ -32,7 +32,7 @@ pub(crate) struct Which {
     pub(crate) until: String,
 }
 
-impl Which {
+impl SelectionArgs {
     /// Combines the service and the labels into a selector in braces.
     pub(crate) fn selector(&self) -> Result<String, ApiError> {
         selector(&self.service, &self.labels).map(|(selector, _)| selector)
@@ -46,30 +46,30 @@ impl Which {
     }
 
     /// Returns the selection for one profile type that has data. The default is CPU time, or the only type that exists.
-    pub(crate) async fn typed(&self, context: &Context) -> Result<Profiles, ApiError> {
+    pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
         let profiles = self.profiles(context)?;
         let sets = context.queries.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
         let mut types: Vec<String> = sets.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
         types.sort();
         if types.is_empty() {
-            return Err(nothing(&profiles, context).await);
+            return Err(explain_empty(&profiles, context).await);
         }
-        Ok(Profiles { type_id: type_of(&self.profile_type, &types)?, ..profiles })
+        Ok(Profiles { type_id: choose_type(&self.profile_type, &types)?, ..profiles })
     }
 }
 
 /// Resolves an informal name to one of `types`. The error lists the candidates.
-pub(crate) fn type_of(name: &str, types: &[String]) -> Result<String, ApiError> {
+pub(crate) fn choose_type(name: &str, types: &[String]) -> Result<String, ApiError> {
     let name = name.trim();
-    let list = |types: &[String]| types.iter().map(|id| quote(&short(id))).collect::<Vec<_>>().join(", ");
+    let list = |types: &[String]| types.iter().map(|id| quote(&short_name(id))).collect::<Vec<_>>().join(", ");
     if name.is_empty() {
-        return usual(types)
+        return default_type(types)
             .ok_or_else(|| ApiError(format!("there is no CPU time here: set profile_type to one of {}", list(types))));
     }
-    if is_whole(name) && types.iter().any(|id| id == name) {
+    if is_full_id(name) && types.iter().any(|id| id == name) {
         return Ok(name.to_owned());
     }
-    named(name, types).map_err(|several| {
+    resolve_type(name, types).map_err(|several| {
         let (what, types) = match several.is_empty() {
             true => ("no profile type here is called", types),
             false => ("several profile types are called", &several[..]),
@@ -79,7 +79,7 @@ pub(crate) fn type_of(name: &str, types: &[String]) -> Result<String, ApiError> 
 }
 
 /// Builds the error for a selection without profiles, with a hint at the likely cause.
-pub(crate) async fn nothing(profiles: &Profiles, context: &Context) -> ApiError {
+pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> ApiError {
     let all = Profiles { selector: "{}".to_owned(), ..profiles.clone() };
     let found = context.queries.label_sets(&all, &[label_name::SERVICE_NAME]).await.unwrap_or_default();
     let services: Vec<String> = found.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
@@ -90,10 +90,10 @@ pub(crate) async fn nothing(profiles: &Profiles, context: &Context) -> ApiError 
     } else if let Some(near) = nearest(&profiles.service, services.iter().map(String::as_str)) {
         format!("did you mean the service {}?", quote(near))
     } else {
-        let names: Vec<String> = services.iter().take(NAMES_TOLD).map(|name| quote(name)).collect();
+        let names: Vec<String> = services.iter().take(SERVICES_LISTED_MAX).map(|name| quote(name)).collect();
         format!("services with profiles then: {}", names.join(", "))
     };
-    ApiError(format!("no profiles for {}, {}; {hint}", visible(&profiles.selector), show_range(profiles.range)))
+    ApiError(format!("no profiles for {}, {}; {hint}", escape(&profiles.selector), show_range(profiles.range)))
 }
 
 /// Returns the complete selector, and the label matchers without the service or braces.
@@ -101,7 +101,7 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ApiError> {
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
     let parsed = Selector::parse(&braced).map_err(|error| {
-        let wrong = visible(labels);
+        let wrong = escape(labels);
         ApiError(format!("labels {wrong} cannot be read ({}): write version=\"1.4.2\", pod=~\"api-.*\"", error.message))
     })?;
     let without_braces = |selector: &Selector| {
@@ -116,7 +116,7 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ApiError> {
 }
 
 /// Adds the matchers of `other` to `labels`, replacing those for the same label.
-pub(crate) fn replaced(labels: &str, other: &str) -> Result<String, ApiError> {
+pub(crate) fn replace_matchers(labels: &str, other: &str) -> Result<String, ApiError> {
     let [(own, _), (other, _)] = [selector("", labels)?, selector("", other)?];
     let parse = |text: &str| Selector::parse(text).map_err(|error| ApiError(error.message));
     let (own, other) = (parse(&own)?, parse(&other)?);
@@ -154,7 +154,7 @@ mod tests {
         assert!(of("shop", r#"version="2", pod=~"a.*""#).contains(r#"pod=~"a.*""#));
         assert_eq!(of("", r#"{version="2"}"#), r#"{version="2"}"#);
         assert!(selector("", "version 2").unwrap_err().0.contains("write version="));
-        assert_eq!(replaced(r#"version="2",pod="a""#, r#"version="1""#).unwrap(), r#"pod="a",version="1""#);
+        assert_eq!(replace_matchers(r#"version="2",pod="a""#, r#"version="1""#).unwrap(), r#"pod="a",version="1""#);
         assert_eq!(service_of(r#"service_name="cart""#).as_deref(), Some("cart"));
         assert!(is_labels("version=\"1\"") && !is_labels("now-1d"));
     }
@@ -165,9 +165,9 @@ mod tests {
         for (name, expected) in
             [("", CPU), ("cpu", CPU), ("memory", IN_USE), ("memory:alloc_space", ALLOCATED), (CPU, CPU)]
         {
-            assert_eq!(type_of(name, &types).as_deref(), Ok(expected), "{name}");
+            assert_eq!(choose_type(name, &types).as_deref(), Ok(expected), "{name}");
         }
-        assert!(type_of("space", &types).unwrap_err().0.contains("\"memory:alloc_space\""));
-        assert!(type_of("", &types[..2]).unwrap_err().0.contains("no CPU time"));
+        assert!(choose_type("space", &types).unwrap_err().0.contains("\"memory:alloc_space\""));
+        assert!(choose_type("", &types[..2]).unwrap_err().0.contains("no CPU time"));
     }
 }

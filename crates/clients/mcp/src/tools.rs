@@ -27,7 +27,7 @@ use crate::page::Answer;
 use crate::quote::quote;
 
 /// A tool. The implementing type holds the arguments of one call.
-trait Question: DeserializeOwned + JsonSchema + Send + 'static {
+trait ToolCall: DeserializeOwned + JsonSchema + Send + 'static {
     const NAME: &'static str;
     const TITLE: &'static str;
     /// The description by which a model decides when to use the tool.
@@ -39,10 +39,10 @@ trait Question: DeserializeOwned + JsonSchema + Send + 'static {
 }
 
 macro_rules! tools {
-    ($($question:ty,)*) => {
+    ($($tool_call:ty,)*) => {
         /// Describes every tool for `tools/list`.
         pub(crate) fn list() -> Vec<Tool> {
-            vec![$(describe::<$question>()),*]
+            vec![$(describe::<$tool_call>()),*]
         }
 
         /// Runs a tool. Returns `None` if no tool has this name.
@@ -52,7 +52,7 @@ macro_rules! tools {
             context: &Context,
         ) -> Option<Result<Answer, ApiError>> {
             match name {
-                $(<$question as Question>::NAME => Some(Box::pin(run::<$question>(arguments, context)).await),)*
+                $(<$tool_call as ToolCall>::NAME => Some(Box::pin(run::<$tool_call>(arguments, context)).await),)*
                 _ => None,
             }
         }
@@ -70,7 +70,7 @@ tools! {
     cost_over_time::CostOverTime,
 }
 
-fn describe<Q: Question>() -> Tool {
+fn describe<Q: ToolCall>() -> Tool {
     let mut schema = schema_for_input::<Q>().map(|schema| (*schema).clone()).unwrap_or_default();
     if let Some(Value::Object(properties)) = schema.get_mut("properties") {
         for property in properties.values_mut().filter_map(Value::as_object_mut) {
@@ -91,7 +91,7 @@ fn describe<Q: Question>() -> Tool {
     Tool::new(Q::NAME, Q::ABOUT, schema).with_title(Q::TITLE).with_annotations(hints)
 }
 
-async fn run<Q: Question>(mut arguments: JsonObject, context: &Context) -> Result<Answer, ApiError> {
+async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Result<Answer, ApiError> {
     arguments.retain(|_, value| !value.is_null());
     let schema = describe::<Q>().input_schema;
     let known: Vec<&str> = schema
@@ -112,9 +112,9 @@ async fn run<Q: Question>(mut arguments: JsonObject, context: &Context) -> Resul
             known.join(", ")
         )));
     }
-    let question: Q = serde_json::from_value(Value::Object(arguments))
+    let tool_call: Q = serde_json::from_value(Value::Object(arguments))
         .map_err(|error| ApiError(format!("the arguments of {} cannot be read: {error}", Q::NAME)))?;
-    question.answer(context).await
+    tool_call.answer(context).await
 }
 
 /// Which cost of a function is meant.

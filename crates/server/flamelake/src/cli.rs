@@ -15,7 +15,7 @@ use crate::sql::Sql;
 use crate::{check, help, memory, offline, server, server_for_files};
 
 /// Sorts the letters of a word, so that words with swapped letters compare equal.
-fn letters(word: &str) -> Vec<char> {
+fn sorted_letters(word: &str) -> Vec<char> {
     let mut letters: Vec<char> = word.chars().collect();
     letters.sort_unstable();
     letters
@@ -37,7 +37,8 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         let mut known = Commands::names();
         known.extend(["sql", "help"].map(str::to_owned));
         if !known.iter().any(|known| known == word) {
-            let swapped = || known.iter().find(|known| letters(known) == letters(word)).map(String::as_str);
+            let swapped =
+                || known.iter().find(|known| sorted_letters(known) == sorted_letters(word)).map(String::as_str);
             let near = nearest(word, known.iter().map(String::as_str)).or_else(swapped);
             let near = near.map(|near| format!("; did you mean {near}?"));
             bail!(Exit::Usage(format!(

@@ -151,8 +151,8 @@ impl Offline {
                 "{}  {:>5}  {:<20}  {:<20}  {:>8}  {:>8}  {:>10}  {:>10}",
                 block.ulid,
                 block.level,
-                second(block.min_time_ns),
-                second(block.max_time_ns),
+                format_time(block.min_time_ns),
+                format_time(block.max_time_ns),
                 block.partitions.len(),
                 sum(|part| part.profiles),
                 sum(|part| part.samples),
@@ -291,7 +291,7 @@ impl Offline {
         let logs = self.logs()?;
         let epochs = older_epochs(&logs, ingester, None).await?;
         ensure!(!epochs.is_empty(), "ingester {ingester:?} has no log: `log list` lists the ingesters that have one");
-        let mut covered = Covered::default();
+        let mut covered = Watermarks::default();
         print(&format!(
             "{:<26}  {:>10}  {:<30}  {:>8}  {:>12}  STATE\n",
             "EPOCH", "SEGMENT", "TENANT", "FRAMES", "BYTES"
@@ -309,7 +309,7 @@ impl Offline {
     }
 
     /// Formats one line for each tenant in a segment.
-    async fn lines(&self, epoch: &OldEpoch, segment: &Segment, covered: &mut Covered) -> anyhow::Result<String> {
+    async fn lines(&self, epoch: &OldEpoch, segment: &Segment, covered: &mut Watermarks) -> anyhow::Result<String> {
         let mut tenants: BTreeMap<&TenantId, (usize, usize)> = BTreeMap::new();
         for entry in &segment.entries {
             let (frames, bytes) = tenants.entry(&entry.tenant).or_default();
@@ -331,7 +331,7 @@ impl Offline {
     }
 
     /// Returns the last segment of a log that the tenant's blocks cover. `known` caches the results.
-    async fn covered(&self, tenant: &TenantId, log: &str, known: &mut Covered) -> anyhow::Result<u64> {
+    async fn covered(&self, tenant: &TenantId, log: &str, known: &mut Watermarks) -> anyhow::Result<u64> {
         let key = (tenant.clone(), log.to_owned());
         if let Some(&through) = known.get(&key) {
             return Ok(through);
@@ -343,13 +343,13 @@ impl Offline {
 }
 
 /// Watermarks by tenant and log.
-type Covered = BTreeMap<(TenantId, String), u64>;
+type Watermarks = BTreeMap<(TenantId, String), u64>;
 
 async fn bytes_of(epoch: &OldEpoch) -> String {
     epoch.bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
 }
 
-fn second(ns: i64) -> String {
+fn format_time(ns: i64) -> String {
     show_time(ns.div_euclid(1_000_000))
 }
 

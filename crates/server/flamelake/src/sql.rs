@@ -60,14 +60,14 @@ impl Sql {
         );
         let blocks = Blocks { tenant: &tenant, ids: live.iter().map(|block| block.ulid.to_string()).collect() };
         if print {
-            return print_out(&script(&settings.storage, &blocks, Secrets::LeftOut)?);
+            return print_out(&script(&settings.storage, &blocks, Secrets::Redacted)?);
         }
-        let script = script(&settings.storage, &blocks, Secrets::Written)?;
+        let script = script(&settings.storage, &blocks, Secrets::Included)?;
         let duckdb = DuckDb::find()?;
         match statement {
             Some(statement) => duckdb.run(&script, &statement, output).await,
             None => {
-                tell(&live, tenant.as_str());
+                print_overview(&live, tenant.as_str());
                 duckdb.shell(&script).await
             }
         }
@@ -80,7 +80,7 @@ fn overlaps(block: &BlockMeta, from_ms: Option<i64>, until_ms: Option<i64>) -> b
 }
 
 /// Prints an overview of the blocks, views and macros before the prompt opens.
-fn tell(live: &[&BlockMeta], tenant: &str) {
+fn print_overview(live: &[&BlockMeta], tenant: &str) {
     let from = live.iter().map(|block| block.min_time_ns).min().unwrap_or_default();
     let until = live.iter().map(|block| block.max_time_ns).max().unwrap_or_default();
     let _ = writeln!(

@@ -1,7 +1,7 @@
 //! Formats the values of profiles for people, in the unit of their profile type.
 
 /// Formats a value with a suitable multiple of its unit: `1.25s`, `35.1 min`, `64.0MiB`, `12.3k`.
-pub fn value(value: f64, unit: &str) -> String {
+pub fn format_value(value: f64, unit: &str) -> String {
     let scale: &[(f64, &str)] = match unit {
         // Minutes are written `min`, because `35.1m` could be read as thousandths or as metres.
         "nanoseconds" => &[(3.6e12, "h"), (6e10, " min"), (1e9, "s"), (1e6, "ms"), (1e3, "µs"), (1.0, "ns")],
@@ -24,7 +24,7 @@ pub fn value(value: f64, unit: &str) -> String {
 }
 
 /// Formats CPU time as the average number of cores that it kept busy during the range: `0.028 cores`.
-pub fn cores(cpu_ns: f64, range_ms: i64) -> String {
+pub fn format_cores(cpu_ns: f64, range_ms: i64) -> String {
     let cores = cpu_ns / 1e6 / range_ms.max(1) as f64;
     // Show two significant digits.
     let digits = if cores <= 0.0 { 0 } else { (1 - cores.log10().floor() as i64).clamp(0, 6) as usize };
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn values_are_short() {
-        let check = |number: f64, unit: &str, expected: &str| assert_eq!(value(number, unit), expected);
+        let check = |number: f64, unit: &str, expected: &str| assert_eq!(format_value(number, unit), expected);
         check(1.25e9, "nanoseconds", "1.25s");
         check(15e6, "nanoseconds", "15.0ms");
         check(7.0, "nanoseconds", "7ns");
@@ -57,7 +57,7 @@ mod tests {
             (0.0, "0 cores"),
             (0.1, "0.000028 cores"),
         ] {
-            assert_eq!(cores(seconds * 1e9, 3_600_000), expected);
+            assert_eq!(format_cores(seconds * 1e9, 3_600_000), expected);
         }
     }
 }

@@ -19,7 +19,7 @@ use flamelake_model::function_series::{FunctionSeries, FunctionValue};
 use serde::{Deserialize, Serialize};
 
 use self::shuffle::{Shuffles, is_doubtful};
-use self::welch::{Sample, Verdict, holm};
+use self::welch::{Sample, TestResult, holm};
 
 /// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
 pub const PROFILES_MIN: usize = 5;
@@ -121,12 +121,12 @@ pub fn compare(baseline: &FunctionSeries, candidate: &FunctionSeries, options: &
     }
     let (mut judged, mut unjudged) = (Vec::new(), Vec::new());
     for (function, values) in functions {
-        match judge(values, &sides, options.confidence) {
-            Ok((samples, verdict)) => judged.push(Judged { function, values, samples, verdict }),
-            Err(reason) => unjudged.push(not_judged(function, values, &sides, reason)),
+        match test_function(values, &sides, options.confidence) {
+            Ok((samples, result)) => judged.push(TestedFunction { function, values, samples, result }),
+            Err(reason) => unjudged.push(to_unjudged(function, values, &sides, reason)),
         }
     }
-    let adjusted = judge_together(&mut judged, 1.0 - options.confidence);
+    let adjusted = correct_p_values(&mut judged, 1.0 - options.confidence);
     let tested = judged.len();
     let mut changed: Vec<Change> = judged
         .into_iter()
@@ -157,7 +157,11 @@ pub fn compare(baseline: &FunctionSeries, candidate: &FunctionSeries, options: &
     }
 }
 
-fn judge(values: [&[f64]; 2], sides: &[Shares<'_>; 2], confidence: f64) -> Result<([Sample; 2], Verdict), String> {
+fn test_function(
+    values: [&[f64]; 2],
+    sides: &[Shares<'_>; 2],
+    confidence: f64,
+) -> Result<([Sample; 2], TestResult), String> {
     for (name, side) in ["baseline", "candidate"].into_iter().zip(sides) {
         if side.side.profiles < PROFILES_MIN {
             return Err(format!("the {name} has {} profiles, {PROFILES_MIN} are the fewest", side.side.profiles));
@@ -169,32 +173,33 @@ fn judge(values: [&[f64]; 2], sides: &[Shares<'_>; 2], confidence: f64) -> Resul
         return Err(format!("it is in {} and {} profiles only, {PROFILES_MIN} are the fewest", of[0], of[1]));
     }
     let samples = [0, 1].map(|side| Sample::of(values[side], sides[side].side.profiles));
-    let verdict = welch::test(&samples[0], &samples[1], confidence);
-    Ok((samples, verdict))
+    let result = welch::test(&samples[0], &samples[1], confidence);
+    Ok((samples, result))
 }
 
 /// A function with the result of its test.
-struct Judged<'a> {
+struct TestedFunction<'a> {
     function: &'a str,
     /// The non-zero shares of each side.
     values: [&'a [f64]; 2],
     samples: [Sample; 2],
-    verdict: Verdict,
+    result: TestResult,
 }
 
 /// Returns the p-values, corrected for multiple testing. If a function is significant at `level` but Welch's test is doubtful for it, it is
 /// first tested again by permutation.
-fn judge_together(judged: &mut [Judged<'_>], level: f64) -> Vec<f64> {
+fn correct_p_values(judged: &mut [TestedFunction<'_>], level: f64) -> Vec<f64> {
     let weights = weights(judged);
-    let corrected =
-        |judged: &[Judged<'_>]| holm(&judged.iter().map(|judged| judged.verdict.p).collect::<Vec<_>>(), &weights);
+    let corrected = |judged: &[TestedFunction<'_>]| {
+        holm(&judged.iter().map(|judged| judged.result.p).collect::<Vec<_>>(), &weights)
+    };
     let adjusted = corrected(judged);
     let mut shuffles = None;
-    for (Judged { values, samples, verdict, .. }, p_adjusted) in judged.iter_mut().zip(adjusted) {
-        if p_adjusted < level && is_doubtful(*values, samples, verdict.p) {
+    for (TestedFunction { values, samples, result, .. }, p_adjusted) in judged.iter_mut().zip(adjusted) {
+        if p_adjusted < level && is_doubtful(*values, samples, result.p) {
             let counts = samples.map(|sample| sample.count);
             let shuffles = shuffles.get_or_insert_with(|| Shuffles::new(counts));
-            verdict.p = verdict.p.max(shuffles.probability(*values, samples));
+            result.p = result.p.max(shuffles.probability(*values, samples));
         }
     }
     corrected(judged)
@@ -202,30 +207,30 @@ fn judge_together(judged: &mut [Judged<'_>], level: f64) -> Vec<f64> {
 
 /// Divides the significance level among the functions: one half evenly, and the other half by cost. This makes changes of expensive
 /// functions easier to detect.
-fn weights(judged: &[Judged<'_>]) -> Vec<f64> {
+fn weights(judged: &[TestedFunction<'_>]) -> Vec<f64> {
     // Pool both sides, so that the weight does not depend on the difference that is being tested.
-    let share = |judged: &Judged<'_>| judged.values.iter().copied().flatten().sum::<f64>();
+    let share = |judged: &TestedFunction<'_>| judged.values.iter().copied().flatten().sum::<f64>();
     let shares: Vec<f64> = judged.iter().map(share).collect();
     let sum: f64 = shares.iter().sum();
     shares.iter().map(|share| (1.0 - RESERVE) / 2.0 * (share / sum + 1.0 / judged.len() as f64)).collect()
 }
 
-fn change(judged: &Judged<'_>, p_adjusted: f64) -> Change {
-    let Judged { function, samples: [before, after], verdict, .. } = judged;
+fn change(judged: &TestedFunction<'_>, p_adjusted: f64) -> Change {
+    let TestedFunction { function, samples: [before, after], result, .. } = judged;
     Change {
         function: (*function).to_owned(),
         baseline: before.mean,
         candidate: after.mean,
-        change: verdict.difference,
-        change_low: verdict.interval[0],
-        change_high: verdict.interval[1],
-        relative: (before.mean > 0.0).then(|| verdict.difference / before.mean),
-        p: verdict.p,
+        change: result.difference,
+        change_low: result.interval[0],
+        change_high: result.interval[1],
+        relative: (before.mean > 0.0).then(|| result.difference / before.mean),
+        p: result.p,
         p_adjusted,
     }
 }
 
-fn not_judged(function: &str, values: [&[f64]; 2], sides: &[Shares<'_>; 2], reason: String) -> Unjudged {
+fn to_unjudged(function: &str, values: [&[f64]; 2], sides: &[Shares<'_>; 2], reason: String) -> Unjudged {
     let [baseline, candidate] =
         [0, 1].map(|side| values[side].iter().sum::<f64>() / sides[side].side.profiles.max(1) as f64);
     Unjudged { function: function.to_owned(), baseline, candidate, reason }

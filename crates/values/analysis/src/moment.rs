@@ -21,57 +21,57 @@ pub type AheadOfUtc = fn(i64) -> i64;
 /// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `ahead` is the time zone for texts that do not specify one.
 pub fn moment_ms(text: &str, now_ms: i64, ahead: AheadOfUtc) -> Option<i64> {
     let now = i128::from(now_ms) * 1_000_000;
-    parse(text.trim(), now, ahead).map(|ns| clamped(ns.div_euclid(1_000_000)))
+    parse(text.trim(), now, ahead).map(|ns| saturate(ns.div_euclid(1_000_000)))
 }
 
 /// Parses a time into Unix nanoseconds. Texts without a time zone are read as UTC.
 pub fn moment_ns(text: &str, now_ns: i64) -> Option<i64> {
-    parse(text.trim(), now_ns.into(), |_| 0).map(clamped)
+    parse(text.trim(), now_ns.into(), |_| 0).map(saturate)
 }
 
 /// Parses a duration such as `2h`, `1h30m` or `2 hours ago` into milliseconds.
 pub fn span_ms(text: &str) -> Option<i64> {
-    span(text).map(|ns| clamped(ns / 1_000_000))
+    parse_span(text).map(|ns| saturate(ns / 1_000_000))
 }
 
-fn clamped(number: i128) -> i64 {
+fn saturate(number: i128) -> i64 {
     number.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }
 
 fn parse(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
-    number(text, ahead)
-        .or_else(|| relative(text, now))
-        .or_else(|| day(text, now, ahead))
-        .or_else(|| clock(text, now, ahead))
-        .or_else(|| Some(now - span(text)?))
-        .or_else(|| date(text, ahead))
+    parse_number(text, ahead)
+        .or_else(|| parse_relative(text, now))
+        .or_else(|| parse_named_day(text, now, ahead))
+        .or_else(|| parse_recent_time(text, now, ahead))
+        .or_else(|| Some(now - parse_span(text)?))
+        .or_else(|| parse_date(text, ahead))
 }
 
 /// Converts Unix time to local wall-clock time, counted as if it were UTC.
-fn wall(at: i128, ahead: AheadOfUtc) -> i128 {
+fn to_wall_time(at: i128, ahead: AheadOfUtc) -> i128 {
     at + offset_at(at, ahead)
 }
 
 /// Converts local wall-clock time back to Unix time.
-fn moment(wall: i128, ahead: AheadOfUtc) -> i128 {
+fn from_wall_time(wall: i128, ahead: AheadOfUtc) -> i128 {
     // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
     wall - offset_at(wall - offset_at(wall, ahead), ahead)
 }
 
 fn offset_at(at: i128, ahead: AheadOfUtc) -> i128 {
-    i128::from(ahead(clamped(at.div_euclid(1_000_000)))) * 1_000_000
+    i128::from(ahead(saturate(at.div_euclid(1_000_000)))) * 1_000_000
 }
 
 /// Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds.
-fn number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
+fn parse_number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
     let text: String = text.chars().filter(|char| !matches!(char, ' ' | '_' | ',')).collect();
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     if !(1..=DIGITS_MAX).contains(&whole.len()) || !is_number(whole) || !is_number(fraction) {
         return None;
     }
-    if let Some(days) = (whole.len() == 8).then(|| days(whole)).flatten() {
-        return Some(moment(days, ahead));
+    if let Some(days) = (whole.len() == 8).then(|| parse_calendar_day(whole)).flatten() {
+        return Some(from_wall_time(days, ahead));
     }
     let unit = match whole.len() {
         13 => 1_000_000,
@@ -86,21 +86,21 @@ fn number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
 }
 
 /// Parses `now`, `now-1h30m`, `now+5m` or `-1d`. A space counts as `+`, because URL decoding often turns `+` into a space.
-fn relative(text: &str, now: i128) -> Option<i128> {
+fn parse_relative(text: &str, now: i128) -> Option<i128> {
     let is_now = text.get(..3).is_some_and(|word| word.eq_ignore_ascii_case("now"));
     let offset = if is_now { text[3..].trim_start() } else { text };
     if is_now && offset.is_empty() {
         return Some(now);
     }
     match offset.strip_prefix('-') {
-        Some(earlier) => Some(now - span(earlier)?),
-        None if is_now || offset.starts_with('+') => Some(now + span(offset.trim_start_matches('+'))?),
+        Some(earlier) => Some(now - parse_span(earlier)?),
+        None if is_now || offset.starts_with('+') => Some(now + parse_span(offset.trim_start_matches('+'))?),
         None => None,
     }
 }
 
 /// Parses a duration: `2h`, `2h ago`, `2 hours ago`, `1h 30m` or `1.5d`.
-fn span(text: &str) -> Option<i128> {
+fn parse_span(text: &str) -> Option<i128> {
     let mut rest = text.trim().strip_suffix("ago").unwrap_or(text).trim();
     let mut sum = None;
     while !rest.is_empty() {
@@ -136,51 +136,51 @@ fn unit_ns(unit: &str) -> Option<u64> {
 }
 
 /// Parses `yesterday` or `today`, with an optional time of day such as `9:30`.
-fn day(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
+fn parse_named_day(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
     let (day, clock) = text.split_once(' ').unwrap_or((text, "0:00"));
     let days_ago = match day.to_ascii_lowercase().as_str() {
         "today" => 0,
         "yesterday" => 1,
         _ => return None,
     };
-    let midnight = wall(now, ahead).div_euclid(DAY) * DAY;
-    Some(moment(midnight - days_ago * DAY + of_day(clock)?, ahead))
+    let midnight = to_wall_time(now, ahead).div_euclid(DAY) * DAY;
+    Some(from_wall_time(midnight - days_ago * DAY + parse_time_of_day(clock)?, ahead))
 }
 
 /// Parses a time of day as its most recent occurrence, today or yesterday.
-fn clock(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
-    let wall = wall(now, ahead).div_euclid(DAY) * DAY + of_day(text)?;
-    let today = moment(wall, ahead);
-    Some(if today > now { moment(wall - DAY, ahead) } else { today })
+fn parse_recent_time(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
+    let wall = to_wall_time(now, ahead).div_euclid(DAY) * DAY + parse_time_of_day(text)?;
+    let today = from_wall_time(wall, ahead);
+    Some(if today > now { from_wall_time(wall - DAY, ahead) } else { today })
 }
 
 /// Parses a date with an optional time of day and UTC offset, or a date in the format of HTTP headers.
-fn date(text: &str, ahead: AheadOfUtc) -> Option<i128> {
+fn parse_date(text: &str, ahead: AheadOfUtc) -> Option<i128> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, ""));
-    let Some(days) = days(date) else {
+    let Some(days) = parse_calendar_day(date) else {
         let sent = DateTime::parse_from_rfc2822(text).ok()?;
         return Some(i128::from(sent.timestamp()) * SECOND);
     };
-    let (clock, offset) = with_offset(time.trim())?;
-    let wall = days + if clock.is_empty() { 0 } else { of_day(clock)? };
-    Some(offset.map_or_else(|| moment(wall, ahead), |offset| wall - offset))
+    let (clock, offset) = split_offset(time.trim())?;
+    let wall = days + if clock.is_empty() { 0 } else { parse_time_of_day(clock)? };
+    Some(offset.map_or_else(|| from_wall_time(wall, ahead), |offset| wall - offset))
 }
 
 /// Parses a date into nanoseconds since 1970.
-fn days(text: &str) -> Option<i128> {
+fn parse_calendar_day(text: &str) -> Option<i128> {
     let date = DATES.iter().find_map(|format| NaiveDate::parse_from_str(text, format).ok())?;
     let days = date.signed_duration_since(NaiveDate::default()).num_days();
     (1970..=9999).contains(&date.year()).then(|| i128::from(days) * DAY)
 }
 
 /// Parses `9:30` or `10:30:15.5` into nanoseconds since midnight.
-fn of_day(text: &str) -> Option<i128> {
+fn parse_time_of_day(text: &str) -> Option<i128> {
     let time = CLOCKS.iter().find_map(|format| NaiveTime::parse_from_str(text.trim(), format).ok())?;
     Some(i128::from(time.num_seconds_from_midnight()) * SECOND + i128::from(time.nanosecond()))
 }
 
 /// Splits a time of day from its optional UTC offset: `Z`, `UTC`, `+01:00`, `-0800` or `+1`.
-fn with_offset(time: &str) -> Option<(&str, Option<i128>)> {
+fn split_offset(time: &str) -> Option<(&str, Option<i128>)> {
     if let Some(clock) = ["Z", "z", "UTC", "GMT"].iter().find_map(|utc| time.strip_suffix(utc)) {
         return Some((clock.trim_end(), Some(0)));
     }

@@ -3,7 +3,7 @@
 pub use flamelake_model::is_state;
 
 /// Informal names of common types, each with the substring that identifies the type.
-const WORDS: [(&str, &str); 12] = [
+const ALIASES: [(&str, &str); 12] = [
     ("cpu", ":cpu:nanoseconds:"),
     ("memory", ":inuse_space:bytes:"),
     ("mem", ":inuse_space:bytes:"),
@@ -19,17 +19,17 @@ const WORDS: [(&str, &str); 12] = [
 ];
 
 /// Whether the name is a complete five-part type ID, which can be used without fetching the list of types.
-pub fn is_whole(name: &str) -> bool {
+pub fn is_full_id(name: &str) -> bool {
     name.matches(':').count() == 4
 }
 
 /// Finds the one type that an informal name refers to. If there is not exactly one, the error lists the candidates.
-pub fn named(name: &str, types: &[String]) -> Result<String, Vec<String>> {
+pub fn resolve_type(name: &str, types: &[String]) -> Result<String, Vec<String>> {
     let name = name.to_ascii_lowercase();
     let having = |part: &str| -> Vec<String> {
         types.iter().filter(|one| one.to_ascii_lowercase().contains(part)).cloned().collect()
     };
-    let usual = WORDS.iter().find(|(word, _)| *word == name).map(|(_, part)| having(part)).unwrap_or_default();
+    let usual = ALIASES.iter().find(|(word, _)| *word == name).map(|(_, part)| having(part)).unwrap_or_default();
     let parts = having(&name);
     // A name can be a substring of several types. As a last resort, match it against whole parts of their IDs.
     let whole = |one: &&String| one.split(':').take(2).any(|part| part.eq_ignore_ascii_case(&name));
@@ -39,15 +39,15 @@ pub fn named(name: &str, types: &[String]) -> Result<String, Vec<String>> {
 }
 
 /// The type to use if none was specified: the only type, or otherwise CPU time.
-pub fn usual(types: &[String]) -> Option<String> {
+pub fn default_type(types: &[String]) -> Option<String> {
     match types {
         [one] => Some(one.clone()),
-        _ => named("cpu", types).ok(),
+        _ => resolve_type("cpu", types).ok(),
     }
 }
 
 /// Shortens a type ID for display: `memory:inuse_space`. [`resolve_type`] accepts the short form.
-pub fn short(profile_type: &str) -> String {
+pub fn short_name(profile_type: &str) -> String {
     profile_type.split(':').take(2).collect::<Vec<_>>().join(":")
 }
 
@@ -95,15 +95,15 @@ mod tests {
             ("memory:inuse_space", IN_USE),
             ("wall", WALL),
         ] {
-            assert_eq!(named(name, &types).as_deref(), Ok(expected), "{name}");
+            assert_eq!(resolve_type(name, &types).as_deref(), Ok(expected), "{name}");
         }
-        assert_eq!(named("space", &types).unwrap_err().len(), 2);
-        assert_eq!(named("bananas", &types), Err(Vec::new()));
+        assert_eq!(resolve_type("space", &types).unwrap_err().len(), 2);
+        assert_eq!(resolve_type("bananas", &types), Err(Vec::new()));
         assert_eq!(
-            (usual(&types).as_deref(), usual(&types[2..4]), usual(&types[2..3]).as_deref()),
+            (default_type(&types).as_deref(), default_type(&types[2..4]), default_type(&types[2..3]).as_deref()),
             (Some(CPU), None, Some(IN_USE))
         );
-        assert_eq!(short(IN_USE), "memory:inuse_space");
+        assert_eq!(short_name(IN_USE), "memory:inuse_space");
     }
 
     #[test]

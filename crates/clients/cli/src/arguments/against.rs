@@ -4,7 +4,7 @@ use clap::Args;
 use flamelake_analysis::moment::span_ms;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::arguments::selector::{replaced, selector};
+use crate::arguments::selector::{replace_matchers, selector};
 use crate::exit::Exit;
 use crate::time::Zone;
 use crate::time::range;
@@ -13,7 +13,7 @@ const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// The flags that choose the baseline. By default, it is the period of the same length just before the range.
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Against {
+pub(crate) struct BaselineArgs {
     /// Baseline of the comparison: an earlier range of the same length (yesterday, 2h, 1w, 10:30), or other series (version=1).
     /// Default: the time just before the range.
     #[arg(long, short = 'a', value_name = "TIME|LABEL=VALUE", conflicts_with_all = ["base_query", "base_from", "base_until"])]
@@ -29,9 +29,9 @@ pub(crate) struct Against {
     base_until: Option<String>,
 }
 
-impl Against {
+impl BaselineArgs {
     /// Derives the baseline's selector and range, in Unix milliseconds, from those of the candidate.
-    pub(crate) fn of(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
+    pub(crate) fn resolve(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
         if let Some(text) = &self.against {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
             let found = read(text, query, times, now_ms, Zone::local());
@@ -59,7 +59,7 @@ fn read(text: &str, query: &str, times: [i64; 2], now_ms: i64, zone: Zone) -> Re
     if let Ok(start) = zone.parse(text, now_ms) {
         return Ok((query.to_owned(), [start, start + (times[1] - times[0])]));
     }
-    Ok((replaced(query, &selector([text])?)?, times))
+    Ok((replace_matchers(query, &selector([text])?)?, times))
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ fn end_of_value(text: &str) -> usize {
 }
 
 /// Adds the matchers of `other` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
-pub(crate) fn replaced(selector: &str, other: &str) -> Result<String, String> {
+pub(crate) fn replace_matchers(selector: &str, other: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let (own, other) = (parse(selector)?, parse(other)?);
     let is_replaced = |matcher: &&Matcher| other.matchers().iter().any(|one| one.name() == matcher.name());
@@ -143,11 +143,11 @@ mod tests {
 
     #[test]
     fn what_is_compared_with_replaces_labels() {
-        let of = |other| replaced(r#"{service_name="shop", version="2"}"#, other).unwrap();
+        let of = |other| replace_matchers(r#"{service_name="shop", version="2"}"#, other).unwrap();
         assert_eq!(of(r#"{version="1"}"#), r#"{service_name="shop",version="1"}"#);
         assert_eq!(of(r#"{service_name="cart"}"#), r#"{version="2",service_name="cart"}"#);
         assert_eq!(of(r#"{pod="a"}"#), r#"{service_name="shop",version="2",pod="a"}"#);
-        assert!(replaced("{", "{}").is_err());
+        assert!(replace_matchers("{", "{}").is_err());
         assert_eq!(services(r#"{service_name="a", x="y", service_name=~"b"}"#), ["a"]);
         assert_eq!(misplaced_services(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
     }

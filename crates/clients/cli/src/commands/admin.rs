@@ -20,10 +20,10 @@ use flamelake_runtime::clock::SystemClock;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::arguments::Which;
+use crate::arguments::SeriesArgs;
 use crate::exit::Exit;
 use crate::hints::{explain_empty, open_queries};
-use crate::output::terminal::{print, remark, visible};
+use crate::output::terminal::{escape_controls, print, remark};
 use crate::target::Target;
 use crate::time;
 use crate::time::Zone;
@@ -58,7 +58,7 @@ pub(crate) enum Delete {
   flamelake admin delete create shop pod=shop-1 --until yesterday --wait")]
 pub(crate) struct Create {
     #[command(flatten)]
-    which: Which,
+    which: SeriesArgs,
     /// Series to delete, `{}` for all: shop, pod=a or {service_name="my-app"}.
     #[arg(long, short = 'q', alias = "selector", value_name = "SELECTOR", required_unless_present = "words")]
     query: Option<String>,
@@ -96,7 +96,7 @@ pub(crate) struct Show {
 }
 
 #[derive(Deserialize)]
-struct Listed {
+struct DeleteList {
     deletes: Vec<Row>,
 }
 
@@ -136,16 +136,16 @@ impl Create {
         let (start, end) = (ms(self.from.as_ref())?, ms(self.until.as_ref())?);
         let client = self.target.client()?;
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
-        let asked = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
+        let queries = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
         // The server accepts only complete type IDs, so resolve a short name before asking for confirmation.
-        let profile_type = if self.profile_type.is_some() { asked.profile_type().await? } else { None };
+        let profile_type = if self.profile_type.is_some() { queries.profile_type().await? } else { None };
         if self.profile_type.is_some() && profile_type.is_none() {
-            bail!(Exit::Empty(explain_empty(&asked).await));
+            bail!(Exit::Empty(explain_empty(&queries).await));
         }
         if !self.yes {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
             if is_person {
-                let preview = preview(&asked, start.is_some()).await;
+                let preview = preview(&queries, start.is_some()).await;
                 ensure!(is_confirmed(&preview, std::io::stdin().lock())?, "nothing was deleted");
             } else if is_everything(&selector) {
                 bail!(
@@ -156,21 +156,21 @@ impl Create {
         let body = json!({ "selector": selector, "profile_type": profile_type, "start": start, "end": end });
         let mut answer = client.post_json("api/v1/delete", body.to_string()).await?;
         if self.wait {
-            answer = done(&client, &answer).await?;
+            answer = wait_until_done(&client, &answer).await?;
         }
         print(&pretty(&answer)?)
     }
 }
 
 /// Polls a delete until it has a receipt, and returns the server's final description of it.
-async fn done(client: &Client, created: &str) -> anyhow::Result<String> {
+async fn wait_until_done(client: &Client, created: &str) -> anyhow::Result<String> {
     let read = |text: &str| serde_json::from_str::<Row>(text).context("cannot read the server's response");
     let (clock, mut row) = (SystemClock::shared(), read(created)?);
-    let (mut backoff, mut failures, mut told) = (Backoff::new(WAITS[0], WAITS[1]), 0, String::new());
+    let (mut backoff, mut failures, mut reported) = (Backoff::new(WAITS[0], WAITS[1]), 0, String::new());
     loop {
-        if row.state != told {
-            remark(&format!("{}: {}", row.state, meaning(&row.state)));
-            told.clone_from(&row.state);
+        if row.state != reported {
+            remark(&format!("{}: {}", row.state, describe_state(&row.state)));
+            reported.clone_from(&row.state);
         }
         clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
@@ -194,7 +194,7 @@ async fn done(client: &Client, created: &str) -> anyhow::Result<String> {
     }
 }
 
-fn meaning(state: &str) -> &'static str {
+fn describe_state(state: &str) -> &'static str {
     match state {
         "accepted" => "waiting for every ingester to write its recent profiles",
         "rewriting" => "rewriting the blocks without the deleted profiles",
@@ -206,8 +206,8 @@ fn meaning(state: &str) -> &'static str {
 }
 
 /// Describes what would be deleted, as far as queries can see it.
-async fn preview(asked: &QueryClient, has_start: bool) -> String {
-    let (zone, [start, end]) = (Zone::local(), asked.range);
+async fn preview(queries: &QueryClient, has_start: bool) -> String {
+    let (zone, [start, end]) = (Zone::local(), queries.range);
     let (until, name) = (zone.show(end), zone.name(end));
     let range = if has_start {
         format!("from {} to {until} {name}", zone.show(start))
@@ -215,17 +215,20 @@ async fn preview(asked: &QueryClient, has_start: bool) -> String {
         format!("up to {until} {name}")
     };
     let counted = async {
-        let series = asked.series().await?;
+        let series = queries.series().await?;
         let mut profiles = 0;
         for profile_type in types(&series) {
-            profiles += asked.groups(profile_type, None).await?.iter().map(|group| group.profiles).sum::<i64>();
+            profiles += queries.groups(profile_type, None).await?.iter().map(|group| group.profiles).sum::<i64>();
         }
-        anyhow::Ok(format!("{profiles} profiles in {}", found(&series)))
+        anyhow::Ok(format!("{profiles} profiles in {}", describe_series(&series)))
     };
     match counted.await {
         Ok(counted) => format!("This permanently deletes {counted} {range}."),
         Err(error) => {
-            format!("This permanently deletes {} {range}. The profiles could not be counted: {error}.", asked.selector)
+            format!(
+                "This permanently deletes {} {range}. The profiles could not be counted: {error}.",
+                queries.selector
+            )
         }
     }
 }
@@ -236,7 +239,7 @@ fn types(series: &[Labels]) -> BTreeSet<&str> {
 }
 
 /// Summarises series: `4 series of 2 services (cart, shop)`.
-fn found(series: &[Labels]) -> String {
+fn describe_series(series: &[Labels]) -> String {
     const SHOWN: usize = 10;
     let labels = series.iter().flat_map(|series| &series.labels);
     let services: BTreeSet<&str> =
@@ -247,9 +250,9 @@ fn found(series: &[Labels]) -> String {
 }
 
 fn is_confirmed(preview: &str, mut answers: impl BufRead) -> anyhow::Result<bool> {
-    let mut asked = std::io::stderr();
-    write!(asked, "{}\nType yes to delete: ", visible(preview))?;
-    asked.flush()?;
+    let mut prompt = std::io::stderr();
+    write!(prompt, "{}\nType yes to delete: ", escape_controls(preview))?;
+    prompt.flush()?;
     let mut answer = String::new();
     answers.read_line(&mut answer)?;
     Ok(answer.trim() == "yes")
@@ -267,7 +270,7 @@ fn pretty(text: &str) -> anyhow::Result<String> {
 }
 
 fn table(text: &str) -> anyhow::Result<String> {
-    let Listed { deletes } = serde_json::from_str(text).context("cannot read the server's response")?;
+    let DeleteList { deletes } = serde_json::from_str(text).context("cannot read the server's response")?;
     let mut table = format!("{:<26}  {:<9}  {:<19}  SELECTOR\n", "DELETE", "STATE", "REQUESTED");
     for Row { id, state, selector, requested_at_ms, .. } in deletes {
         writeln!(table, "{id}  {state:<9}  {:<19}  {selector}", show_time(requested_at_ms))?;
@@ -307,6 +310,6 @@ mod tests {
             let label = LabelPair { name: "service_name".to_owned(), value: service.to_owned() };
             Labels { labels: vec![label] }
         };
-        assert_eq!(found(&[of("shop"), of("cart"), of("shop")]), "3 series of 2 services (cart, shop)");
+        assert_eq!(describe_series(&[of("shop"), of("cart"), of("shop")]), "3 series of 2 services (cart, shop)");
     }
 }

@@ -6,10 +6,10 @@ use flamelake_analysis::call_tree::Recursion;
 use flamelake_analysis::type_name::unit_of;
 use flamelake_client::query::QueryClient;
 
-use crate::arguments::Which;
+use crate::arguments::SeriesArgs;
 use crate::exit::Exit;
 use crate::hints::explain_empty;
-use crate::output::flamegraph::{Cut, flamegraph, flamegraph_rows};
+use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
 use crate::time::show_range;
 use crate::view::View;
 
@@ -35,39 +35,39 @@ pub(crate) struct Callers {
 
 impl Callers {
     /// The words that select series, which are all but the last one.
-    pub(super) fn which(&self) -> Which {
-        Which { words: self.words.split_last().map(|(_, words)| words.to_vec()).unwrap_or_default() }
+    pub(super) fn which(&self) -> SeriesArgs {
+        SeriesArgs { words: self.words.split_last().map(|(_, words)| words.to_vec()).unwrap_or_default() }
     }
 
-    pub(super) async fn show(&self, view: &View, asked: &QueryClient) -> anyhow::Result<()> {
+    pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let text = self.words.last().context("a function")?;
-        let cut = Cut { min_percent: self.min_percent, depth_max: self.depth };
-        let (tree, profile_type) = view.tree(asked).await?;
+        let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
+        let (tree, profile_type) = view.tree(queries).await?;
         let unit = unit_of(&profile_type);
         let functions = tree.find_functions(text);
         let Some(function) = functions.first() else {
-            ensure!(tree.total() > 0, Exit::Empty(explain_empty(asked).await));
+            ensure!(tree.total() > 0, Exit::Empty(explain_empty(queries).await));
             bail!(Exit::Empty(format!(
                 "nothing found: no function of {} has a name with {text:?} from {}",
-                asked.selector,
-                show_range(asked.range)
+                queries.selector,
+                show_range(queries.range)
             )));
         };
         let callers = tree.callers(function, Recursion::Innermost);
-        let canvas = view.canvas(asked, &profile_type, &unit);
+        let canvas = view.canvas(queries, &profile_type, &unit);
         let table = || {
             let share = callers.total() as f64 * 100.0 / tree.total().max(1) as f64;
-            let mut head = format!("{} is in {share:.1}% of all; its callers:\n", view.screen.name(function, 34));
+            let mut head = format!("{} is in {share:.1}% of all; its callers:\n", view.screen.fit_name(function, 34));
             if let [_, others @ ..] = &functions[..]
                 && !others.is_empty()
             {
                 let others: Vec<&str> = others.iter().take(OTHERS).copied().collect();
                 let others = format!("{text:?} is also in: {}", others.join(", "));
-                head = format!("{}\n{head}", view.screen.name(&others, 0));
+                head = format!("{}\n{head}", view.screen.fit_name(&others, 0));
             }
             let lines = 1 + head.lines().count();
-            view.with_head(asked, &profile_type, &(head + &flamegraph(&callers, cut, &canvas, lines)))
+            view.with_heading(queries, &profile_type, &(head + &flamegraph(&callers, cut, &canvas, lines)))
         };
-        view.tell(asked, &flamegraph_rows(&callers, cut), table).await
+        view.show(queries, &flamegraph_rows(&callers, cut), table).await
     }
 }

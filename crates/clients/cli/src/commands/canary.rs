@@ -71,7 +71,7 @@ impl Canary {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let registry = Registry::new();
         let clock = SystemClock::shared();
-        let flight = Flight {
+        let prober = Prober {
             pushes: self.push_url.as_ref().map_or_else(
                 || self.target.client(),
                 |url| Target { url: url.clone(), ..self.target.clone() }.client(),
@@ -91,7 +91,7 @@ impl Canary {
             tokio::spawn(async move { axum::serve(listener, routes).await });
         }
         let outcome = tokio::select! {
-            outcome = self.rounds(&flight) => outcome,
+            outcome = self.rounds(&prober) => outcome,
             signal = stop_signal() => signal.map(|_| ()).context("signals cannot be received"),
         };
         if let Some(url) = &self.then_post {
@@ -103,40 +103,40 @@ impl Canary {
         outcome
     }
 
-    async fn rounds(&self, flight: &Flight) -> anyhow::Result<()> {
+    async fn rounds(&self, prober: &Prober) -> anyhow::Result<()> {
         if self.once {
-            let pushed = flight.push().await?;
-            flight.read(&pushed, Age::New).await?;
+            let pushed = prober.push().await?;
+            prober.read(&pushed, Age::New).await?;
             return print("pushed a profile and found it with a query\n");
         }
-        let mut waiting: VecDeque<Pushed> = VecDeque::new();
+        let mut waiting: VecDeque<PushedProfile> = VecDeque::new();
         loop {
-            let began = flight.clock.monotonic();
-            match flight.push().await {
+            let began = prober.clock.monotonic();
+            match prober.push().await {
                 Ok(pushed) => {
-                    told(flight.read(&pushed, Age::New).await);
+                    report_failure(prober.read(&pushed, Age::New).await);
                     waiting.push_back(pushed);
                 }
-                Err(error) => told(Err(error)),
+                Err(error) => report_failure(Err(error)),
             }
-            let now_ms = flight.clock.unix_nanos() / 1_000_000;
+            let now_ms = prober.clock.unix_nanos() / 1_000_000;
             let age_ms = i64::try_from(self.again_after.as_millis()).unwrap_or(i64::MAX);
             while let Some(old) = waiting.pop_front_if(|old| now_ms.saturating_sub(old.at_ms) >= age_ms) {
                 if age_ms > 0 {
-                    told(flight.read(&old, Age::Old).await);
+                    report_failure(prober.read(&old, Age::Old).await);
                 }
             }
             if waiting.len() > WAITING_MAX {
                 waiting.pop_front();
             }
-            let spent = flight.clock.monotonic().saturating_sub(began);
-            flight.clock.sleep(self.every.saturating_sub(spent)).await;
+            let spent = prober.clock.monotonic().saturating_sub(began);
+            prober.clock.sleep(self.every.saturating_sub(spent)).await;
         }
     }
 }
 
 /// Prints a failure, which has already been counted. The canary continues with the next round.
-fn told(outcome: Result<(), Fault>) {
+fn report_failure(outcome: Result<(), Fault>) {
     if let Err(fault) = outcome {
         say_error(&fault.into());
     }
@@ -144,7 +144,7 @@ fn told(outcome: Result<(), Fault>) {
 
 /// The timestamp and value of an acknowledged profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Pushed {
+struct PushedProfile {
     at_ms: i64,
     value: i64,
 }
@@ -191,7 +191,7 @@ impl Fault {
 }
 
 /// Pushes and reads single profiles, and records the outcomes in metrics.
-struct Flight {
+struct Prober {
     pushes: Client,
     queries: Client,
     service: String,
@@ -200,11 +200,11 @@ struct Flight {
     clock: SharedClock,
 }
 
-impl Flight {
-    async fn push(&self) -> Result<Pushed, Fault> {
+impl Prober {
+    async fn push(&self) -> Result<PushedProfile, Fault> {
         let began = self.clock.monotonic();
         let at_ms = self.clock.unix_nanos() / 1_000_000;
-        let pushed = Pushed { at_ms, value: 10_000_000 + at_ms.rem_euclid(1_000_000) };
+        let pushed = PushedProfile { at_ms, value: 10_000_000 + at_ms.rem_euclid(1_000_000) };
         let labels = [("__name__", "process_cpu"), ("service_name", self.service.as_str())];
         let id = uuid::Uuid::from_u128(self.clock.random());
         let request = PushRequest { series: vec![push::series(labels, profile(pushed).encode_to_vec(), id)] };
@@ -213,8 +213,8 @@ impl Flight {
                 Ok(()) => break,
                 Err(error) => error,
             };
-            if !may_pass(&error) || !self.has_time(began) {
-                return Err(self.counted(Age::New, Fault::Push(error)));
+            if !may_recover(&error) || !self.has_time(began) {
+                return Err(self.count_failure(Age::New, Fault::Push(error)));
             }
             self.clock.sleep(PAUSE).await;
         }
@@ -222,8 +222,8 @@ impl Flight {
         Ok(pushed)
     }
 
-    async fn read(&self, pushed: &Pushed, age: Age) -> Result<(), Fault> {
-        let Pushed { at_ms, value } = *pushed;
+    async fn read(&self, pushed: &PushedProfile, age: Age) -> Result<(), Fault> {
+        let PushedProfile { at_ms, value } = *pushed;
         let request = SelectMergeStacktracesRequest {
             profile_type_id: PROFILE_TYPE.to_owned(),
             label_selector: format!("{{service_name={:?}}}", self.service),
@@ -234,18 +234,18 @@ impl Flight {
         let began = self.clock.monotonic();
         loop {
             let answer = self.queries.call::<SelectMergeStacktracesResponse>(QUERY, &request).await;
-            let (fault, may_pass) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
+            let (fault, may_recover) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
                 Ok(found) if found == value => break,
                 Ok(0) => (Fault::Missing { age, at_ms }, true),
                 // A wrong value, such as that of a duplicate, will not correct itself, so do not retry.
                 Ok(found) => (Fault::Wrong { age, at_ms, value, found }, false),
                 Err(error) => {
-                    let may_pass = may_pass(&error);
-                    (Fault::Query(error), may_pass)
+                    let may_recover = may_recover(&error);
+                    (Fault::Query(error), may_recover)
                 }
             };
-            if !may_pass || !self.has_time(began) {
-                return Err(self.counted(age, fault));
+            if !may_recover || !self.has_time(began) {
+                return Err(self.count_failure(age, fault));
             }
             self.clock.sleep(PAUSE).await;
         }
@@ -255,7 +255,7 @@ impl Flight {
         Ok(())
     }
 
-    fn counted(&self, age: Age, fault: Fault) -> Fault {
+    fn count_failure(&self, age: Age, fault: Fault) -> Fault {
         self.metrics.profiles.with_label_values(&[age.word(), fault.outcome()]).inc();
         fault
     }
@@ -271,11 +271,11 @@ impl Flight {
 
 /// Whether to retry. A deliberate rejection is final, but an unreachable server may come back, and the proxy of a service mesh may still be
 /// starting.
-fn may_pass(error: &CallError) -> bool {
+fn may_recover(error: &CallError) -> bool {
     error.is_transient() || matches!(error, CallError::Other(_))
 }
 
-fn profile(pushed: Pushed) -> Profile {
+fn profile(pushed: PushedProfile) -> Profile {
     let kind = ValueType { r#type: 1, unit: 2 };
     Profile {
         string_table: ["", "cpu", "nanoseconds", "flamelake.canary"].map(str::to_owned).to_vec(),

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory as _};
-use flamelake_analysis::type_name::short;
+use flamelake_analysis::type_name::short_name;
 use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_runtime::clock::SystemClock;
 
@@ -14,7 +14,7 @@ use crate::output::terminal::print;
 use crate::target::ServerFlags;
 
 /// How long to wait for the server, while the user is waiting at the prompt.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SERVER_TIMEOUT: Duration = Duration::from_secs(1);
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// The arguments with which the completion scripts call this command.
@@ -27,7 +27,7 @@ pub(crate) struct Complete {
 
 /// The kind of word that is expected at the cursor.
 #[derive(Debug, PartialEq, Eq)]
-enum Wanted {
+enum Expected {
     /// One of these fixed words.
     Words(Vec<String>),
     /// A profile type.
@@ -46,11 +46,13 @@ impl Complete {
             Some((current, before)) => (current.as_str(), before),
             None => ("", &[][..]),
         };
-        let (wanted, flags) = wanted(before, current);
+        let (wanted, flags) = expected_at(before, current);
         let found = match wanted {
-            Wanted::Words(words) => words,
-            Wanted::Other => Vec::new(),
-            dynamic => tokio::time::timeout(PATIENCE, ask(&dynamic, current, flags)).await.unwrap_or(Ok(Vec::new()))?,
+            Expected::Words(words) => words,
+            Expected::Other => Vec::new(),
+            dynamic => tokio::time::timeout(SERVER_TIMEOUT, fetch_candidates(&dynamic, current, flags))
+                .await
+                .unwrap_or(Ok(Vec::new()))?,
         };
         let fits = |one: &&String| one.starts_with(current) && is_plain(one);
         print(&found.iter().filter(fits).map(|one| format!("{one}\n")).collect::<String>())
@@ -63,22 +65,22 @@ fn is_plain(word: &str) -> bool {
     word.chars().all(is_safe)
 }
 
-async fn ask(wanted: &Wanted, current: &str, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
+async fn fetch_candidates(wanted: &Expected, current: &str, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
     let client = ServerFlags::client(flags)?;
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
-    let asked = open_queries(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
+    let queries = open_queries(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
     // A service whose name starts with a dash would be parsed as a flag.
     let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
     Ok(match wanted {
-        Wanted::Type => asked.all_profile_types().await?.iter().map(|one| short(one)).collect(),
-        Wanted::Label => asked.label_names().await?,
+        Expected::Type => queries.all_profile_types().await?.iter().map(|one| short_name(one)).collect(),
+        Expected::Label => queries.label_names().await?,
         _ => match current.split_once('=') {
             Some((label, _)) => {
-                asked.label_values(label).await?.into_iter().map(|value| format!("{label}={value}")).collect()
+                queries.label_values(label).await?.into_iter().map(|value| format!("{label}={value}")).collect()
             }
             None => {
-                let labels = asked.label_names().await?.into_iter().filter(|name| !name.starts_with("__"));
-                let services = no_flag(asked.label_values(SERVICE_NAME).await?);
+                let labels = queries.label_names().await?.into_iter().filter(|name| !name.starts_with("__"));
+                let services = no_flag(queries.label_values(SERVICE_NAME).await?);
                 services.chain(labels.map(|name| name + "=")).collect()
             }
         },
@@ -86,7 +88,7 @@ async fn ask(wanted: &Wanted, current: &str, flags: Vec<String>) -> anyhow::Resu
 }
 
 /// Determines what can follow the words in `before`, and collects the flags among them that select the server.
-fn wanted(before: &[String], current: &str) -> (Wanted, Vec<String>) {
+fn expected_at(before: &[String], current: &str) -> (Expected, Vec<String>) {
     let mut root = Commands::command();
     root.build();
     let server: Vec<String> = ServerFlags::command().get_arguments().map(|arg| arg.get_id().to_string()).collect();
@@ -97,7 +99,7 @@ fn wanted(before: &[String], current: &str) -> (Wanted, Vec<String>) {
             let of_server = server.contains(&option.get_id().to_string());
             flags.extend(of_server.then(|| word.clone()));
             if option.get_action().takes_values() && !word.contains('=') {
-                let Some(value) = rest.next() else { return (of(option), flags) };
+                let Some(value) = rest.next() else { return (expected_for(option), flags) };
                 flags.extend(of_server.then(|| value.clone()));
             }
         } else if let Some(inner) = command.find_subcommand(word).filter(|_| positionals == 0) {
@@ -109,13 +111,13 @@ fn wanted(before: &[String], current: &str) -> (Wanted, Vec<String>) {
     let shown = |command: &&Command| !command.is_hide_set();
     let found = if current.starts_with('-') {
         let long = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long);
-        Wanted::Words(long.map(|name| format!("--{name}")).collect())
+        Expected::Words(long.map(|name| format!("--{name}")).collect())
     } else if command.has_subcommands() {
-        Wanted::Words(command.get_subcommands().filter(shown).map(|command| command.get_name().to_owned()).collect())
+        Expected::Words(command.get_subcommands().filter(shown).map(|command| command.get_name().to_owned()).collect())
     } else {
         // The last positional argument may be repeated.
         let all: Vec<&Arg> = command.get_positionals().collect();
-        all.get(positionals).or(all.last()).map_or(Wanted::Other, |arg| of(arg))
+        all.get(positionals).or(all.last()).map_or(Expected::Other, |arg| expected_for(arg))
     };
     (found, flags)
 }
@@ -130,16 +132,16 @@ fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
 }
 
 /// Determines the kind of value that an argument accepts.
-fn of(arg: &Arg) -> Wanted {
+fn expected_for(arg: &Arg) -> Expected {
     let values = arg.get_possible_values();
     if !values.is_empty() {
-        return Wanted::Words(values.iter().map(|value| value.get_name().to_owned()).collect());
+        return Expected::Words(values.iter().map(|value| value.get_name().to_owned()).collect());
     }
     match arg.get_id().as_str() {
-        "profile_type" => Wanted::Type,
-        "query" | "base_query" | "against" | "words" | "selector" => Wanted::Series,
-        "group_by" | "by" | "name" => Wanted::Label,
-        _ => Wanted::Other,
+        "profile_type" => Expected::Type,
+        "query" | "base_query" | "against" | "words" | "selector" => Expected::Series,
+        "group_by" | "by" | "name" => Expected::Label,
+        _ => Expected::Other,
     }
 }
 
@@ -147,32 +149,32 @@ fn of(arg: &Arg) -> Wanted {
 mod tests {
     use super::*;
 
-    impl Wanted {
+    impl Expected {
         fn words(&self) -> Vec<&str> {
             if let Self::Words(words) = self { words.iter().map(String::as_str).collect() } else { Vec::new() }
         }
     }
 
-    fn at(line: &str) -> (Wanted, Vec<String>) {
+    fn at(line: &str) -> (Expected, Vec<String>) {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let (current, before) = words.split_last().unwrap();
-        wanted(before, current)
+        expected_at(before, current)
     }
 
     #[test]
     fn the_place_says_what_can_stand_there() {
         for (line, expected) in [
-            ("flamegraph ", Wanted::Series),
-            ("flamegraph shop po", Wanted::Series),
-            ("query top ", Wanted::Series),
-            ("top -t ", Wanted::Type),
-            ("top shop --type ", Wanted::Type),
-            ("query -t cpu top ", Wanted::Series),
-            ("query labels ", Wanted::Label),
-            ("query series -g ", Wanted::Label),
-            ("diff shop --against ", Wanted::Series),
-            ("push ", Wanted::Other),
-            ("push --label ", Wanted::Other),
+            ("flamegraph ", Expected::Series),
+            ("flamegraph shop po", Expected::Series),
+            ("query top ", Expected::Series),
+            ("top -t ", Expected::Type),
+            ("top shop --type ", Expected::Type),
+            ("query -t cpu top ", Expected::Series),
+            ("query labels ", Expected::Label),
+            ("query series -g ", Expected::Label),
+            ("diff shop --against ", Expected::Series),
+            ("push ", Expected::Other),
+            ("push --label ", Expected::Other),
         ] {
             assert_eq!(at(line).0, expected, "{line}");
         }

@@ -79,13 +79,13 @@ impl Upload {
     async fn run(self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         for file in &self.files {
-            let told = self.one(&client, file).await.with_context(|| file.display().to_string())?;
-            print(&format!("{}: {told}\n", file.display()))?;
+            let outcome = self.upload_file(&client, file).await.with_context(|| file.display().to_string())?;
+            print(&format!("{}: {outcome}\n", file.display()))?;
         }
         Ok(())
     }
 
-    async fn one(&self, client: &Client, file: &PathBuf) -> anyhow::Result<String> {
+    async fn upload_file(&self, client: &Client, file: &PathBuf) -> anyhow::Result<String> {
         let bytes = Bytes::from(tokio::fs::read(file).await?);
         let Some(id) = object::File::parse(&*bytes)?.build_id()?.map(hex::encode) else {
             bail!("the file has no GNU build ID: link it with -Wl,--build-id (Go: -ldflags=-B=gobuildid)");

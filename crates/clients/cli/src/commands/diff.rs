@@ -4,12 +4,12 @@
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::type_name::short;
+use flamelake_analysis::type_name::short_name;
 use flamelake_client::query::QueryClient;
 use serde_json::{Value, json};
 
-use crate::arguments::Which;
-use crate::arguments::against::Against;
+use crate::arguments::SeriesArgs;
+use crate::arguments::against::BaselineArgs;
 use crate::arguments::percent;
 use crate::exit::Exit;
 use crate::hints::{explain_empty, open_baseline, open_queries};
@@ -35,9 +35,9 @@ const ROWS: usize = 30;
   flamelake diff shop version=2 --against version=1 --fail-over 2%")]
 pub(crate) struct Diff {
     #[command(flatten)]
-    which: Which,
+    which: SeriesArgs,
     #[command(flatten)]
-    against: Against,
+    against: BaselineArgs,
     /// Series to compare: shop, version=2 or {service_name="x", version="2"}.
     #[arg(long, short = 'q', default_value = "{}", value_name = "SELECTOR")]
     query: String,
@@ -68,7 +68,7 @@ pub(crate) struct Diff {
     rows: Option<usize>,
     /// Output format.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
-    output: Form,
+    output: DiffFormat,
     /// End with exit code 3 if there are too few profiles to test any function.
     #[arg(long)]
     fail_if_empty: bool,
@@ -87,7 +87,7 @@ enum By {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum DiffFormat {
     /// Text for the terminal.
     #[default]
     Table,
@@ -105,16 +105,16 @@ impl Diff {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let times = range("", &self.from, &self.until)?;
         let query = self.which.selector(&self.query)?;
-        let (base_query, base_times) = self.against.of(&query, times)?;
+        let (base_query, base_times) = self.against.resolve(&query, times)?;
         let client = self.target.client()?;
-        let asked = open_queries(client.clone(), query.clone(), self.profile_type.clone(), times).await;
-        let base = open_baseline(&asked, base_query.clone(), base_times).await;
-        let profile_type = match asked.profile_type().await? {
+        let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), times).await;
+        let base = open_baseline(&queries, base_query.clone(), base_times).await;
+        let profile_type = match queries.profile_type().await? {
             Some(found) => Some(found),
             None => base.profile_type().await?,
         };
         let Some(profile_type) = profile_type else {
-            let nothing = explain_empty(&asked).await;
+            let nothing = explain_empty(&queries).await;
             // A gate must not pass when there was nothing to check.
             ensure!(self.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
             bail!(Exit::Empty(nothing));
@@ -122,7 +122,7 @@ impl Diff {
         let body = json!({
             "profile_type": profile_type,
             "baseline": side(&base)?,
-            "candidate": side(&asked)?,
+            "candidate": side(&queries)?,
             "by": if self.by == By::Own { "self" } else { "total" },
             "confidence": self.confidence / 100.0,
             "min_change": self.min_change / 100.0,
@@ -130,15 +130,15 @@ impl Diff {
         });
         let answer = client.post_json("api/v1/compare", body.to_string()).await?;
         let found: Comparison = serde_json::from_str(&answer).context("cannot read the server's response")?;
-        let verdict = self.verdict(&found);
+        let verdict = self.check_result(&found);
         let screen = Screen::of_stdout();
-        if screen.is_terminal && self.output == Form::Table {
-            let head = |text: String| print_drawn(&format!("{}\n", screen.name(&text, 0)));
-            head(format!("{} of {query}, {}", short(&profile_type), show_range(times)))?;
+        if screen.is_terminal && self.output == DiffFormat::Table {
+            let head = |text: String| print_drawn(&format!("{}\n", screen.fit_name(&text, 0)));
+            head(format!("{} of {query}, {}", short_name(&profile_type), show_range(times)))?;
             head(format!("against {base_query}, {}", show_range(base_times)))?;
         }
         let text = self.text(found, &screen)?;
-        if self.output == Form::Table {
+        if self.output == DiffFormat::Table {
             print_drawn(&text)?
         } else {
             print(&text)?
@@ -148,14 +148,14 @@ impl Diff {
 
     fn text(&self, mut found: Comparison, screen: &Screen) -> anyhow::Result<String> {
         Ok(match self.output {
-            Form::Json => serde_json::to_string_pretty(&found)? + "\n",
-            Form::Csv => rows(&found.changed).text(Format::Csv).unwrap_or_default(),
-            Form::Table | Form::Markdown | Form::Svg => {
+            DiffFormat::Json => serde_json::to_string_pretty(&found)? + "\n",
+            DiffFormat::Csv => rows(&found.changed).text(Format::Csv).unwrap_or_default(),
+            DiffFormat::Table | DiffFormat::Markdown | DiffFormat::Svg => {
                 found.changed.truncate(self.rows.or_else(|| screen.rows(LINES)).unwrap_or(ROWS));
                 found.unjudged.truncate(UNJUDGED);
                 match self.output {
-                    Form::Markdown => found.markdown(),
-                    Form::Svg => found.svg(),
+                    DiffFormat::Markdown => found.markdown(),
+                    DiffFormat::Svg => found.svg(),
                     _ => table(&found, screen),
                 }
             }
@@ -163,7 +163,7 @@ impl Diff {
     }
 
     /// Applies `--fail-if-empty` and `--fail-over`. The error determines the exit code.
-    fn verdict(&self, found: &Comparison) -> anyhow::Result<()> {
+    fn check_result(&self, found: &Comparison) -> anyhow::Result<()> {
         if found.tested == 0 && self.fail_if_empty {
             bail!(Exit::Empty(
                 "there are too few profiles to test any function, and --fail-if-empty is set".to_owned()
@@ -187,11 +187,11 @@ impl Diff {
 }
 
 /// Builds one side of the request. The times are sent as Unix milliseconds, which the server recognises by their 13 digits.
-fn side(asked: &QueryClient) -> anyhow::Result<Value> {
+fn side(queries: &QueryClient) -> anyhow::Result<Value> {
     let range = |[start, end]: [i64; 2]| json!({ "from": start.to_string(), "until": end.to_string() });
-    let mut ranges = asked.pieces()?.into_iter().map(range);
+    let mut ranges = queries.pieces()?.into_iter().map(range);
     let mut side = ranges.next().context("a range has a part")?;
-    side["query"] = json!(asked.selector);
+    side["query"] = json!(queries.selector);
     let more: Vec<Value> = ranges.collect();
     // Omit the field if possible, because older servers do not know it.
     if !more.is_empty() {
@@ -242,17 +242,18 @@ mod tests {
 
     #[test]
     fn only_growth_over_the_bound_fails() {
-        let code = |arguments: &[&str], found: &Comparison| compare(arguments).verdict(found).unwrap_err().to_string();
+        let code =
+            |arguments: &[&str], found: &Comparison| compare(arguments).check_result(found).unwrap_err().to_string();
         assert_eq!(
             code(&["--fail-over", "1%"], &found()),
             "the share of b grew by 2.00 percentage points, more than 1"
         );
         for fine in [&["--fail-over", "2.1"][..], &[]] {
-            assert!(compare(fine).verdict(&found()).is_ok());
+            assert!(compare(fine).check_result(&found()).is_ok());
         }
         let unjudged = Unjudged { reason: "few".to_owned(), function: "a".to_owned(), baseline: 0.0, candidate: 0.0 };
         let nothing = Comparison { unjudged: vec![unjudged], ..Comparison::default() };
-        assert!(compare(&[]).verdict(&nothing).is_ok());
+        assert!(compare(&[]).check_result(&nothing).is_ok());
         assert!(code(&["--fail-over", "1%"], &nothing).ends_with("was not checked: few"));
         assert!(code(&["--fail-over", "1%", "--fail-if-empty"], &nothing).contains("--fail-if-empty"));
     }

@@ -32,10 +32,10 @@ use uuid::Uuid;
 use self::plan::{Unit, units, windows};
 use self::progress_file::ProgressFile;
 use crate::output::terminal::print;
-use crate::state_folder::own_folder;
+use crate::state_folder::user_state_folder;
 use crate::target::Target;
-use crate::target::given_or_read;
 use crate::target::secret;
+use crate::target::secret_or_file;
 use crate::time::range;
 
 /// Maximum number of points in one request to the source server.
@@ -43,7 +43,7 @@ const POINTS_MAX: usize = 1000;
 /// Maximum range of one request to the source server, which matches the default limit of servers.
 const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
 /// The state file of earlier releases, in the current folder. It is still used if it belongs to the same import.
-const STATE_HERE: &str = "flamelake-import.jsonl";
+const LEGACY_STATE_FILE: &str = "flamelake-import.jsonl";
 
 #[derive(Debug, Args)]
 pub(crate) struct Import {
@@ -117,7 +117,7 @@ impl Import {
         let source = Target { url: self.source.clone(), tenant: self.source_tenant.clone(), ..Target::default() };
         let mut source = source.client()?;
         let password =
-            given_or_read(self.source_password, self.source_password_file.as_deref(), "--source-password-file")?;
+            secret_or_file(self.source_password, self.source_password_file.as_deref(), "--source-password-file")?;
         if let Some(user) = self.source_user {
             let password = password.context("--source-user requires --source-password or --source-password-file")?;
             source = source.with_basic_auth(user, password);
@@ -144,13 +144,13 @@ impl Import {
         if let Some(file) = &self.state {
             return ProgressFile::open(file, &what);
         }
-        let here = Path::new(STATE_HERE);
+        let here = Path::new(LEGACY_STATE_FILE);
         if here.is_file()
             && let Ok(file) = ProgressFile::open(here, &what)
         {
             return Ok(file);
         }
-        let Some(folder) = own_folder() else { return ProgressFile::open(here, &what) };
+        let Some(folder) = user_state_folder() else { return ProgressFile::open(here, &what) };
         std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
         let file = folder.join(self.state_name());
         // Progress is recorded per series, so an import with another selector can share the file.

@@ -54,8 +54,9 @@ impl Login {
         if !self.no_browser {
             open_browser(&page);
         }
-        let code =
-            tokio::time::timeout(SIGN_IN_WITHIN, code(&listener)).await.context("no sign-in within 15 minutes")??;
+        let code = tokio::time::timeout(SIGN_IN_WITHIN, receive_code(&listener))
+            .await
+            .context("no sign-in within 15 minutes")??;
         let body = json!({ "code": code, "verifier": verifier }).to_string();
         let answer = self.target.client()?.post_json("auth/token", body).await?;
         let session: Session = serde_json::from_str(&answer).context("cannot read the server's response")?;
@@ -65,10 +66,10 @@ impl Login {
 }
 
 /// Waits for the browser to deliver the code. Other requests get a 404 and are ignored.
-async fn code(listener: &TcpListener) -> anyhow::Result<String> {
+async fn receive_code(listener: &TcpListener) -> anyhow::Result<String> {
     loop {
         let (mut stream, _) = listener.accept().await?;
-        let head = head(&mut stream).await;
+        let head = read_request_head(&mut stream).await;
         let path = head.split_whitespace().nth(1).unwrap_or_default();
         let query = path.strip_prefix("/?").unwrap_or_default();
         let code = url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "code");
@@ -89,7 +90,7 @@ async fn code(listener: &TcpListener) -> anyhow::Result<String> {
     }
 }
 
-async fn head(stream: &mut TcpStream) -> String {
+async fn read_request_head(stream: &mut TcpStream) -> String {
     let (mut head, mut piece) = (Vec::new(), [0; 1024]);
     while head.len() < HEAD_BYTES_MAX && !head.windows(4).any(|end| end == b"\r\n\r\n") {
         match tokio::time::timeout(Duration::from_secs(5), stream.read(&mut piece)).await {

@@ -8,7 +8,7 @@ use flamelake_mcp::{Site, serve_stdio};
 use flamelake_runtime::clock::SystemClock;
 use url::Url;
 
-use super::ui::{FileServer, ServerCommand, asked_to_end};
+use super::ui::{FileServer, ServerCommand, wait_for_stop_signal};
 use crate::target::Target;
 
 /// The default start of a range when profiles come from files. They are stored at startup, and an assistant may run for days.
@@ -32,7 +32,7 @@ impl Mcp {
             return serve(&self.target, Site::default()).await;
         }
         let ended = tokio::select! {
-            () = asked_to_end() => None,
+            () = wait_for_stop_signal() => None,
             ended = serve_files(server, &self.files) => Some(ended),
         };
         match ended {

@@ -23,11 +23,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
 use uuid::Uuid;
 
-use crate::output::terminal::{print, remark, visible};
+use crate::output::terminal::{escape_controls, print, remark};
 use crate::target::Target;
 
 /// Number of files that are sent concurrently.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 /// The file name that stands for standard input.
 const STDIN: &str = "-";
 /// Maximum size of a profile, also after decompression. This guards against decompression bombs.
@@ -83,7 +83,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
 }
 
 /// The format of a pushed file, and the server's messages about parts that it skipped.
-type Pushed = (Format, Vec<String>);
+type PushOutcome = (Format, Vec<String>);
 
 fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=VALUE"))?;
@@ -92,17 +92,17 @@ fn label(text: &str) -> Result<(String, String), String> {
 
 impl Source {
     /// Pushes the file. Returns `None` if it was skipped because it is not a profile.
-    async fn send(&self, client: &Client) -> anyhow::Result<Option<Pushed>> {
+    async fn send(&self, client: &Client) -> anyhow::Result<Option<PushOutcome>> {
         if self.is_found && self.push.format.is_none() && self.format()?.is_none() {
             return Ok(None);
         }
-        self.push.one(client, &self.path).await.map(Some)
+        self.push.send_file(client, &self.path).await.map(Some)
     }
 
     /// Returns the specified or detected format, or `None` if the file would be skipped.
     fn format(&self) -> anyhow::Result<Option<Format>> {
         let (_, plain) = read(&self.path)?;
-        match self.push.format.map_or_else(|| recognised(&plain), Ok) {
+        match self.push.format.map_or_else(|| detect_format(&plain), Ok) {
             Ok(format) => Ok(Some(format)),
             Err(_) if self.is_found => Ok(None),
             Err(error) => Err(error),
@@ -120,7 +120,7 @@ impl Source {
 }
 
 /// Prints what would be pushed, for `--dry-run`.
-fn told(sources: &[Source]) -> anyhow::Result<()> {
+fn print_dry_run(sources: &[Source]) -> anyhow::Result<()> {
     let mut profiles = 0;
     for source in sources {
         let (path, labels) = (name(&source.path), source.labels());
@@ -135,7 +135,7 @@ fn told(sources: &[Source]) -> anyhow::Result<()> {
     if sources.len() == 1 { Ok(()) } else { print(&format!("would push {profiles} profiles\n")) }
 }
 
-fn report(sources: &[Source], outcomes: Vec<anyhow::Result<Option<Pushed>>>) -> anyhow::Result<()> {
+fn report(sources: &[Source], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
     let (mut all, mut failed) = (0, Vec::new());
     for (source, outcome) in sources.iter().zip(outcomes) {
         let path = name(&source.path);
@@ -193,7 +193,7 @@ impl Push {
     pub(crate) async fn send(&self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         for file in &self.files {
-            self.one(&client, file).await.with_context(|| format!("push {}", name(file)))?;
+            self.send_file(&client, file).await.with_context(|| format!("push {}", name(file)))?;
         }
         Ok(())
     }
@@ -201,7 +201,7 @@ impl Push {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let sources = self.sources()?;
         if self.dry_run {
-            return told(&sources);
+            return print_dry_run(&sources);
         }
         let client = self.target.client()?;
         let bar = progress(sources.len());
@@ -210,12 +210,12 @@ impl Push {
             .map(|source| async move {
                 let outcome = source.send(client_ref).await.with_context(|| format!("push {}", name(&source.path)));
                 if let Err(error) = &outcome {
-                    bar_ref.println(visible(&format!("{error:#}")));
+                    bar_ref.println(escape_controls(&format!("{error:#}")));
                 }
                 bar_ref.inc(1);
                 outcome
             })
-            .buffered(AT_ONCE)
+            .buffered(CONCURRENCY)
             .collect()
             .await;
         bar.finish_and_clear();
@@ -227,9 +227,9 @@ impl Push {
     }
 
     /// Sends one file, and retries transient errors.
-    async fn one(&self, client: &Client, file: &Path) -> anyhow::Result<Pushed> {
+    async fn send_file(&self, client: &Client, file: &Path) -> anyhow::Result<PushOutcome> {
         let (bytes, plain) = read(file)?;
-        let format = self.format.map_or_else(|| recognised(&plain), Ok)?;
+        let format = self.format.map_or_else(|| detect_format(&plain), Ok)?;
         let request = match format {
             Format::Pprof => Request::Push(self.request(file, &bytes, &plain)?),
             format => Request::Post(wire::post(self, format, plain)?),
@@ -261,7 +261,7 @@ impl Push {
         let raw_profile = if self.now {
             profile.time_nanos = SystemClock::shared().unix_nanos();
             profile.encode_to_vec().into()
-        } else if is_usual(file) {
+        } else if is_plain_or_gzip(file) {
             file.clone()
         } else {
             plain.clone()
@@ -286,7 +286,7 @@ impl Request {
     }
 }
 
-fn recognised(file: &[u8]) -> anyhow::Result<Format> {
+fn detect_format(file: &[u8]) -> anyhow::Result<Format> {
     Format::of(file).map_err(|why| match why {
         Unrecognised::Unknown | Unrecognised::Mixed { .. } => anyhow!("{why}: specify it with --format"),
         why => why.into(),
@@ -300,13 +300,17 @@ fn name(file: &Path) -> String {
 
 /// Reads a file, and returns both its original and its decompressed bytes.
 fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
-    let bytes = if file == Path::new(STDIN) { all_of(stdin().lock())? } else { all_of(std::fs::File::open(file)?)? };
+    let bytes = if file == Path::new(STDIN) {
+        read_limited(stdin().lock())?
+    } else {
+        read_limited(std::fs::File::open(file)?)?
+    };
     let bytes = Bytes::from(bytes);
     let plain = unpacked(&bytes, PROFILE_BYTES_MAX as usize)?;
     Ok((bytes, plain))
 }
 
-fn all_of(input: impl Read) -> anyhow::Result<Vec<u8>> {
+fn read_limited(input: impl Read) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if input.take(PROFILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > PROFILE_BYTES_MAX {
         bail!("the profile is larger than {PROFILE_BYTES_MAX} bytes");
@@ -315,17 +319,17 @@ fn all_of(input: impl Read) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Whether a file is uncompressed or gzipped exactly once, which every reader of pprof supports.
-fn is_usual(file: &[u8]) -> bool {
+fn is_plain_or_gzip(file: &[u8]) -> bool {
     let mut inner = [0; 4];
     !is_packed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_packed(&inner))
 }
 
 /// Derives `__name__` in the same way as the server's other ingest paths. Go's mutex and block profiles look the same, so `hint`, which is
 /// `--kind` or the file name, decides between them.
-fn profile_name(plain: &[u8], said: &str) -> anyhow::Result<String> {
-    let (name, said) = (pprof_name(plain)?, said.to_ascii_lowercase());
+fn profile_name(plain: &[u8], hint: &str) -> anyhow::Result<String> {
+    let (name, hint) = (pprof_name(plain)?, hint.to_ascii_lowercase());
     Ok(match name.as_str() {
-        "mutex" if said.contains("block") && !said.contains("mutex") => "block".to_owned(),
+        "mutex" if hint.contains("block") && !hint.contains("mutex") => "block".to_owned(),
         "" => "profile".to_owned(),
         _ => name,
     })
@@ -370,7 +374,7 @@ mod tests {
     #[test]
     fn go_block_profiles_are_told_by_their_name() {
         let contentions = of_types(&["contentions", "delay"]).encode_to_vec();
-        for (said, name) in [
+        for (hint, name) in [
             ("block.pb", "block"),
             ("Block", "block"),
             ("block_duration", "block"),
@@ -378,7 +382,7 @@ mod tests {
             ("mutex-block.pb", "mutex"),
             ("-", "mutex"),
         ] {
-            assert_eq!(profile_name(&contentions, said).unwrap(), name, "{said}");
+            assert_eq!(profile_name(&contentions, hint).unwrap(), name, "{hint}");
         }
         assert_eq!(profile_name(&of_types(&["cpu"]).encode_to_vec(), "block.pb").unwrap(), "process_cpu");
     }

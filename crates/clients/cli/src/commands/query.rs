@@ -14,8 +14,8 @@ use self::files::{go_pgo, pprof};
 use super::callers::Callers;
 use super::flamegraph::Flamegraph;
 use super::top::Top;
-use crate::arguments::against::Against;
-use crate::arguments::{Which, percent, rows};
+use crate::arguments::against::BaselineArgs;
+use crate::arguments::{SeriesArgs, percent, rows};
 use crate::hints::{open_baseline, open_queries};
 use crate::output::functions;
 use crate::output::rows::Format;
@@ -27,7 +27,7 @@ use crate::view::View;
 #[derive(Debug, Args)]
 pub(crate) struct Query {
     #[command(subcommand)]
-    question: Question,
+    command: QueryCommand,
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
@@ -36,9 +36,9 @@ pub(crate) struct Query {
 
 /// A subcommand of `query` as a top-level command, such as `flamelake top`. In this form, it exits with code 3 if nothing was found.
 #[derive(Debug, Args)]
-pub(crate) struct Direct<Q: Args> {
+pub(crate) struct TopLevel<Q: Args> {
     #[command(flatten)]
-    question: Q,
+    command: Q,
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
@@ -46,23 +46,23 @@ pub(crate) struct Direct<Q: Args> {
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Question {
+pub(crate) enum QueryCommand {
     /// List the profile types that have data.
     Types {
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
     },
     /// List the names of labels, or the values of one label.
     Labels {
         /// Label whose values are listed.
         name: Option<String>,
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
     },
     /// Show totals over time.
     Series {
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
         /// Label to group by. Can be repeated, or hold several: pod,version
         #[arg(long, short = 'g', value_name = "LABEL", value_delimiter = ',')]
         group_by: Vec<String>,
@@ -84,7 +84,7 @@ pub(crate) enum Question {
         /// Part of the function's name. Case does not matter.
         text: String,
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
         /// Treat TEXT as a regular expression that must match the whole name.
         #[arg(long)]
         regex: bool,
@@ -95,9 +95,9 @@ pub(crate) enum Question {
     /// Show the functions whose share of the total changed. By default, the range is compared with the one just before it.
     Diff {
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
         #[command(flatten)]
-        against: Against,
+        against: BaselineArgs,
         /// Maximum number of rows. Default: what fits on the terminal, 30 in a pipe, all in JSON and CSV.
         #[arg(long, short = 'n', value_parser = rows)]
         rows: Option<usize>,
@@ -108,7 +108,7 @@ pub(crate) enum Question {
     /// Write a merged CPU profile for go build -pgo, which uses default.pgo in the folder of the main package.
     GoPgo {
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
         /// File to write; - is standard output.
         #[arg(long, short = 'o', default_value = "default.pgo")]
         file: PathBuf,
@@ -119,26 +119,26 @@ pub(crate) enum Question {
     /// Write a merged profile as a pprof file. It is compressed if its name ends with .gz.
     Pprof {
         #[command(flatten)]
-        which: Which,
+        which: SeriesArgs,
         /// File to write; - is standard output: go tool pprof <(flamelake query pprof shop -o -)
         #[arg(long, short = 'o', default_value = "profile.pb.gz")]
         file: PathBuf,
     },
 }
 
-impl From<Top> for Question {
+impl From<Top> for QueryCommand {
     fn from(top: Top) -> Self {
         Self::Top(top)
     }
 }
 
-impl From<Flamegraph> for Question {
+impl From<Flamegraph> for QueryCommand {
     fn from(flamegraph: Flamegraph) -> Self {
         Self::Flamegraph(flamegraph)
     }
 }
 
-impl From<Callers> for Question {
+impl From<Callers> for QueryCommand {
     fn from(callers: Callers) -> Self {
         Self::Callers(callers)
     }
@@ -167,56 +167,64 @@ pub(crate) struct Selection {
     fail_if_empty: bool,
 }
 
-impl<Q: Args + Into<Question>> Direct<Q> {
+impl<Q: Args + Into<QueryCommand>> TopLevel<Q> {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let Self { question, mut selection, target } = self;
+        let Self { command, mut selection, target } = self;
         selection.fail_if_empty = true;
-        answer(question.into(), selection, &target, true).await
+        execute(command.into(), selection, &target, true).await
     }
 }
 
 impl Query {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        answer(self.question, self.selection, &self.target, false).await
+        execute(self.command, self.selection, &self.target, false).await
     }
 }
 
-async fn answer(question: Question, selection: Selection, target: &Target, has_head: bool) -> anyhow::Result<()> {
+async fn execute(
+    command: QueryCommand,
+    selection: Selection,
+    target: &Target,
+    has_heading: bool,
+) -> anyhow::Result<()> {
     let screen = Screen::of_stdout();
     let Selection { query, profile_type, from, until, output: format, fail_if_empty } = selection;
-    let view = View { screen, format, fail_if_empty, has_head: has_head || screen.is_terminal };
+    let view = View { screen, format, fail_if_empty, has_heading: has_heading || screen.is_terminal };
     let times = time::range("", &from, &until)?;
-    let ask = async |which: &Which| {
+    let ask = async |which: &SeriesArgs| {
         let query = which.selector(&query)?;
         anyhow::Ok(open_queries(target.client()?, query, profile_type.clone(), times).await)
     };
-    match question {
-        Question::Types { which } => {
-            let asked = ask(&which).await?;
-            names::list(&view, &asked, "profile_type", asked.profile_types().await?).await
+    match command {
+        QueryCommand::Types { which } => {
+            let queries = ask(&which).await?;
+            names::list(&view, &queries, "profile_type", queries.profile_types().await?).await
         }
-        Question::Labels { name: None, which } => {
-            let asked = ask(&which).await?;
-            names::list(&view, &asked, "label", asked.label_names().await?).await
+        QueryCommand::Labels { name: None, which } => {
+            let queries = ask(&which).await?;
+            names::list(&view, &queries, "label", queries.label_names().await?).await
         }
-        Question::Labels { name: Some(name), which } => names::label_values(&view, &ask(&which).await?, &name).await,
-        Question::Series { which, group_by, step, rows } => {
+        QueryCommand::Labels { name: Some(name), which } => {
+            names::label_values(&view, &ask(&which).await?, &name).await
+        }
+        QueryCommand::Series { which, group_by, step, rows } => {
             series::show(&view, &ask(&which).await?, &group_by, step.as_deref(), rows).await
         }
-        Question::Flamegraph(flamegraph) => flamegraph.show(&view, &ask(&flamegraph.which).await?).await,
-        Question::Top(top) => top.show(&view, &ask(&top.which).await?).await,
-        Question::Callers(callers) => callers.show(&view, &ask(&callers.which()).await?).await,
-        Question::Functions { text, which, regex, rows } => {
-            let asked = ask(&which).await?;
-            let found = asked.functions(&text, regex, rows).await?;
-            view.tell(&asked, &functions::rows(&found), || functions::table(&found, &screen, time::Zone::local())).await
+        QueryCommand::Flamegraph(flamegraph) => flamegraph.show(&view, &ask(&flamegraph.which).await?).await,
+        QueryCommand::Top(top) => top.show(&view, &ask(&top.which).await?).await,
+        QueryCommand::Callers(callers) => callers.show(&view, &ask(&callers.which()).await?).await,
+        QueryCommand::Functions { text, which, regex, rows } => {
+            let queries = ask(&which).await?;
+            let found = queries.functions(&text, regex, rows).await?;
+            view.show(&queries, &functions::rows(&found), || functions::table(&found, &screen, time::Zone::local()))
+                .await
         }
-        Question::Diff { which, against, rows, fail_over } => {
-            let asked = ask(&which).await?;
-            let (query, times) = against.of(&asked.selector, asked.range)?;
-            diff::show(&view, &asked, &open_baseline(&asked, query, times).await, rows, fail_over).await
+        QueryCommand::Diff { which, against, rows, fail_over } => {
+            let queries = ask(&which).await?;
+            let (query, times) = against.resolve(&queries.selector, queries.range)?;
+            diff::show(&view, &queries, &open_baseline(&queries, query, times).await, rows, fail_over).await
         }
-        Question::GoPgo { which, file, keep_locations } => go_pgo(&ask(&which).await?, &file, keep_locations).await,
-        Question::Pprof { which, file } => pprof(&ask(&which).await?, &file).await,
+        QueryCommand::GoPgo { which, file, keep_locations } => go_pgo(&ask(&which).await?, &file, keep_locations).await,
+        QueryCommand::Pprof { which, file } => pprof(&ask(&which).await?, &file).await,
     }
 }

@@ -40,7 +40,7 @@ impl Ui {
     pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
         // Handle signals from the start, so that interrupting the pushes leaves neither a server nor a folder behind.
         tokio::select! {
-            () = asked_to_end() => Ok(()),
+            () = wait_for_stop_signal() => Ok(()),
             ended = self.serve(server) => ended,
         }
     }
@@ -135,7 +135,7 @@ fn service_name(file: &Path, parts: usize) -> String {
     if name.is_empty() || name == "-" { "profile".to_owned() } else { name }
 }
 
-pub(crate) async fn asked_to_end() {
+pub(crate) async fn wait_for_stop_signal() {
     use tokio::signal::unix::{SignalKind, signal};
     let signals = (signal(SignalKind::terminate()), signal(SignalKind::hangup()));
     let (Ok(mut terminate), Ok(mut hangup)) = signals else { return std::future::pending().await };

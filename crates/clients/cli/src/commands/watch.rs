@@ -7,10 +7,10 @@ use flamelake_client::UsageError;
 use flamelake_config::parse_duration;
 use flamelake_runtime::clock::SystemClock;
 
-use super::top::top_text;
-use crate::arguments::Which;
+use super::top::draw_top;
+use crate::arguments::SeriesArgs;
 use crate::hints::open_queries;
-use crate::output::terminal::{Screen, print_drawn, visible};
+use crate::output::terminal::{Screen, escape_controls, print_drawn};
 use crate::target::Target;
 
 /// Moves the cursor to the top left corner and clears the screen.
@@ -22,7 +22,7 @@ const CLEAR: &str = "\x1b[H\x1b[J";
   flamelake watch shop -t memory --window 5m")]
 pub(crate) struct Watch {
     #[command(flatten)]
-    which: Which,
+    which: SeriesArgs,
     /// Series to select: shop, pod=a or {service_name="x"}.
     #[arg(long, short = 'q', default_value = "{}", value_name = "SELECTOR")]
     query: String,
@@ -56,13 +56,13 @@ impl Watch {
         loop {
             let now = clock.unix_nanos() / 1_000_000;
             let start = now.saturating_sub(i64::try_from(self.window.as_millis()).unwrap_or(i64::MAX));
-            let asked = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
+            let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
             // Show other errors and keep going, because the server may be unavailable only briefly.
-            let text = top_text(&asked, self.rows, self.cumulative).await;
+            let text = draw_top(&queries, self.rows, self.cumulative).await;
             let screen = Screen::of_stdout();
             let text = match text {
                 Err(error) if error.is::<UsageError>() => return Err(error),
-                Err(error) => visible(&format!("{error:#}\n")).into_owned(),
+                Err(error) => escape_controls(&format!("{error:#}\n")).into_owned(),
                 Ok(text) => text,
             };
             print_drawn(&if screen.has_cursor { format!("{CLEAR}{text}") } else { text })?;

@@ -1,6 +1,6 @@
 //! What all drawings share: the screen, the unit of the values, and the colours of shares.
 
-use flamelake_analysis::amount::{cores, value};
+use flamelake_analysis::amount::{format_cores, format_value};
 
 use super::terminal::Screen;
 
@@ -15,12 +15,12 @@ pub(crate) struct Canvas<'a> {
 
 impl Canvas<'_> {
     pub(super) fn value(&self, number: f64) -> String {
-        value(number, self.unit).replace('µ', self.screen.sign("µ", "u"))
+        format_value(number, self.unit).replace('µ', self.screen.sign("µ", "u"))
     }
 
     /// Returns a suffix such as `, 0.028 cores` for CPU time, and otherwise an empty string.
     pub(super) fn cores(&self, number: f64) -> String {
-        self.cpu_ms.map_or_else(String::new, |ms| format!(", {}", cores(number, ms)))
+        self.cpu_ms.map_or_else(String::new, |ms| format!(", {}", format_cores(number, ms)))
     }
 }
 

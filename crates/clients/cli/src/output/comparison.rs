@@ -49,14 +49,14 @@ pub(crate) fn table(found: &Comparison, screen: &Screen) -> String {
         let points = change.change * 100.0;
         out += &format!(
             "{} {:>7.2}% {:>7.2}%  {relative:>9}  {interval:>17}  {}\n",
-            screen.painted(colour(points), &format!("{points:>+7.2}%")),
+            screen.paint(colour(points), &format!("{points:>+7.2}%")),
             change.baseline * 100.0,
             change.candidate * 100.0,
-            screen.name(&change.function, COLUMNS)
+            screen.fit_name(&change.function, COLUMNS)
         );
     }
     if found.changed_count > found.changed.len() {
-        out += &screen.more(found.changed_count - found.changed.len());
+        out += &screen.more_rows(found.changed_count - found.changed.len());
     }
-    out + "\n" + &found.footing()
+    out + "\n" + &found.footer()
 }

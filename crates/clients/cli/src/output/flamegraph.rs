@@ -22,7 +22,7 @@ const FLAMEGRAPH_COLUMNS: usize = 17;
 
 /// The limits on which frames of a flame graph are drawn.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Cut {
+pub(crate) struct FrameLimits {
     /// Frames below this percentage of the total are omitted. If it is not set, a terminal shows as many frames as fit.
     pub(crate) min_percent: Option<f64>,
     pub(crate) depth_max: usize,
@@ -30,12 +30,12 @@ pub(crate) struct Cut {
 
 /// Draws one line per frame, indented by depth, starting with the heaviest sibling. `lines_before` is the number of lines already on the
 /// screen.
-pub(crate) fn flamegraph(tree: &CallTree, cut: Cut, canvas: &Canvas<'_>, lines_before: usize) -> String {
+pub(crate) fn flamegraph(tree: &CallTree, cut: FrameLimits, canvas: &Canvas<'_>, lines_before: usize) -> String {
     let (total, screen) = (tree.total(), &canvas.screen);
     if total == 0 {
         return "no samples\n".to_owned();
     }
-    let mut frames = shown(tree, cut);
+    let mut frames = visible_frames(tree, cut);
     let rows = screen.rows(lines_before + 1).filter(|rows| cut.min_percent.is_none() && *rows < frames.len());
     let left_out = rows.map_or(0, |rows| keep_heaviest(&mut frames, rows));
     let columns = screen.size.map(|(columns, _)| columns);
@@ -46,10 +46,10 @@ pub(crate) fn flamegraph(tree: &CallTree, cut: Cut, canvas: &Canvas<'_>, lines_b
     let mut out = String::new();
     for Frame { depth, node } in frames {
         let share = percent(node.total, total);
-        let bar = screen.painted(colour(share), &format!("{:bar_columns$}", bar(share, bar_columns, screen)));
+        let bar = screen.paint(colour(share), &format!("{:bar_columns$}", bar(share, bar_columns, screen)));
         let indent = depth.min(indent_max);
         let deep = if depth > indent { format!("{depth}: ") } else { String::new() };
-        let name = screen.name(&node.name, before + indent + deep.len());
+        let name = screen.fit_name(&node.name, before + indent + deep.len());
         let _ = writeln!(out, "{share:5.1}% {:>8} {bar} {:indent$}{deep}{name}", canvas.value(node.total as f64), "");
     }
     if left_out > 0 {
@@ -74,16 +74,16 @@ fn keep_heaviest(frames: &mut Vec<Frame<'_>>, rows: usize) -> usize {
 }
 
 /// Lists the frames that are within the limits of `cut`.
-fn shown(tree: &CallTree, cut: Cut) -> Vec<Frame<'_>> {
+fn visible_frames(tree: &CallTree, cut: FrameLimits) -> Vec<Frame<'_>> {
     let min_percent = cut.min_percent.unwrap_or(MIN_PERCENT);
     tree.frames(cut.depth_max, TieOrder::LastAddedFirst, |total| percent(total, tree.total()) >= min_percent)
 }
 
 /// Returns the frames as rows for JSON and CSV.
-pub(crate) fn flamegraph_rows(tree: &CallTree, cut: Cut) -> Rows {
+pub(crate) fn flamegraph_rows(tree: &CallTree, cut: FrameLimits) -> Rows {
     let mut rows = Rows::new(&["depth", "function", "self", "total"]);
     if tree.total() > 0 {
-        for Frame { depth, node } in shown(tree, cut) {
+        for Frame { depth, node } in visible_frames(tree, cut) {
             rows.push(vec![json!(depth), json!(node.name), json!(node.own), json!(node.total)]);
         }
     }

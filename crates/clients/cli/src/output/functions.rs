@@ -38,9 +38,9 @@ pub(crate) fn table(index: &FunctionIndex, screen: &Screen, zone: Zone) -> Strin
     for (name, service) in occurrences(index) {
         let (first, last) = (zone.show(service.first_ms), zone.show(service.last_ms));
         let file = service.files.first().map(|file| format!("  {file}")).unwrap_or_default();
-        let service = screen.whole(&service.service_name);
+        let service = screen.escape_name(&service.service_name);
         let place = format!("{name}{file}");
-        let place = screen.name(&place, 44 + service.chars().count().max(24));
+        let place = screen.fit_name(&place, 44 + service.chars().count().max(24));
         let _ = writeln!(out, "{first}  {last}  {service:<24}  {place}");
     }
     if index.more {

@@ -93,7 +93,7 @@ fn cells(row: &Row, now_ms: i64) -> [String; 9] {
         row.address.clone(),
         row.tokens.to_string(),
         if row.shares.is_empty() { String::new() } else { format!("{:.1}%", share * 100.0) },
-        amount::value(age, "nanoseconds"),
+        amount::format_value(age, "nanoseconds"),
         row.roles.join(","),
     ]
 }

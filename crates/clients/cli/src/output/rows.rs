@@ -66,13 +66,13 @@ impl Rows {
 }
 
 /// Whether a spreadsheet shows this text as it is. It would run other texts as formulas, so they need a leading `'`, which it hides.
-pub(crate) fn plain_cell(text: &str) -> bool {
+pub(crate) fn is_plain_cell(text: &str) -> bool {
     !text.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']) || text.parse::<f64>().is_ok()
 }
 
 fn cell(value: &Value) -> String {
     let text = match value {
-        Value::String(text) if !plain_cell(text) => format!("'{text}"),
+        Value::String(text) if !is_plain_cell(text) => format!("'{text}"),
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
         // Objects are label sets, so write them like a selector.

@@ -29,17 +29,17 @@ impl Grid {
     }
 
     /// Number of steps that share one bar. The bar shows the highest of their values.
-    fn steps_a_bar(&self) -> usize {
+    fn steps_per_bar(&self) -> usize {
         self.steps().div_ceil(self.columns.max(1))
     }
 
     fn bars(&self) -> usize {
-        self.steps().div_ceil(self.steps_a_bar())
+        self.steps().div_ceil(self.steps_per_bar())
     }
 
     fn bar_of(&self, timestamp: i64) -> usize {
         let step = (timestamp - self.start - 1).max(0) / self.step_ms;
-        usize::try_from(step).unwrap_or(0) / self.steps_a_bar()
+        usize::try_from(step).unwrap_or(0) / self.steps_per_bar()
     }
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn series(series: &[Series], grid: &Grid, head: &str, is_state: bool,
         let whole = if is_state { mean(one) } else { sum(one) };
         let labels: Vec<String> = one.labels.iter().map(|label| format!("{}={:?}", label.name, label.value)).collect();
         let labels = format!("{{{}}}", labels.join(", "));
-        let labels = canvas.screen.name(&labels, grid.bars() + 12);
+        let labels = canvas.screen.fit_name(&labels, grid.bars() + 12);
         let _ = writeln!(out, "{} {:>9}  {labels}", spark(one, grid, peak, &canvas.screen), canvas.value(whole));
     }
     out

@@ -51,16 +51,16 @@ pub(crate) fn table(changes: &[ShareChange], rows: usize, screen: &Screen) -> St
         let _ = writeln!(
             out,
             "{} {:>7.2}% {:>7.2}%  {:>7.2}% {:>7.2}%  {}",
-            screen.painted(colour(change.growth()), &format!("{:>+7.2}%", change.growth())),
+            screen.paint(colour(change.growth()), &format!("{:>+7.2}%", change.growth())),
             own[0],
             own[1],
             total[0],
             total[1],
-            screen.name(function, COLUMNS)
+            screen.fit_name(function, COLUMNS)
         );
     }
     if changes.len() > rows {
-        out += &screen.more(changes.len() - rows);
+        out += &screen.more_rows(changes.len() - rows);
     }
     out
 }

@@ -61,17 +61,17 @@ impl Screen {
     }
 
     /// Colours a text if the screen supports colours.
-    pub(crate) fn painted(&self, colour: &str, text: &str) -> String {
+    pub(crate) fn paint(&self, colour: &str, text: &str) -> String {
         if self.has_colours && !colour.is_empty() { format!("{colour}{text}\x1b[0m") } else { text.to_owned() }
     }
 
     /// Escapes a name so that it stays on one line. For a terminal, all control characters are escaped.
-    pub(crate) fn whole<'a>(&self, name: &'a str) -> Cow<'a, str> {
-        let name = in_line(name);
+    pub(crate) fn escape_name<'a>(&self, name: &'a str) -> Cow<'a, str> {
+        let name = escape_line_breaks(name);
         if !self.is_terminal {
             return name;
         }
-        let changed = match seen(&name, self.has_unicode) {
+        let changed = match escape_for_terminal(&name, self.has_unicode) {
             Cow::Borrowed(_) => None,
             Cow::Owned(seen) => Some(seen),
         };
@@ -79,14 +79,14 @@ impl Screen {
     }
 
     /// Like [`Self::escape_name`], and also shortens the name in the middle if it does not fit into the rest of the line.
-    pub(crate) fn name<'a>(&self, name: &'a str, columns_before: usize) -> Cow<'a, str> {
-        let name = self.whole(name);
+    pub(crate) fn fit_name<'a>(&self, name: &'a str, columns_before: usize) -> Cow<'a, str> {
+        let name = self.escape_name(name);
         let Some((columns, _)) = self.size else { return name };
         let room = columns.saturating_sub(columns_before).max(NAME_COLUMNS_MIN);
         if console::measure_text_width(&name) <= room {
             return name;
         }
-        Cow::Owned(shortened(&name, room, self.sign("…", "~")))
+        Cow::Owned(shorten(&name, room, self.sign("…", "~")))
     }
 
     /// Returns how many rows fit on the terminal besides `other_lines` and the next prompt.
@@ -96,13 +96,13 @@ impl Screen {
     }
 
     /// Returns the line that reports how many rows are not shown.
-    pub(crate) fn more(&self, rows: usize) -> String {
+    pub(crate) fn more_rows(&self, rows: usize) -> String {
         format!("{} and {rows} more\n", self.sign("…", "..."))
     }
 }
 
 /// Shortens a name in the middle. The end is more specific than the beginning, so it gets two thirds of the space.
-fn shortened(name: &str, columns: usize, mark: &str) -> String {
+fn shorten(name: &str, columns: usize, mark: &str) -> String {
     let room = columns.saturating_sub(1);
     let head = first_columns(name.chars(), room / 3);
     let tail = first_columns(name.chars().rev(), room - room / 3);
@@ -122,7 +122,7 @@ fn first_columns(chars: impl Iterator<Item = char>, columns: usize) -> Vec<char>
 /// Writes to standard output. It is not an error if the reader closes the pipe early, as `| head` does.
 pub fn print(text: &str) -> anyhow::Result<()> {
     let screen = Screen::of_stdout();
-    let text = if screen.is_terminal { seen(text, screen.has_unicode) } else { Cow::Borrowed(text) };
+    let text = if screen.is_terminal { escape_for_terminal(text, screen.has_unicode) } else { Cow::Borrowed(text) };
     print_drawn(&text)
 }
 
@@ -143,7 +143,7 @@ pub(crate) fn print_bytes(bytes: &[u8]) -> anyhow::Result<()> {
 /// Writes a line to standard error, where it does not mix with the result.
 pub fn remark(text: &str) {
     let mut out = std::io::stderr();
-    let text = if out.is_terminal() { visible(text) } else { Cow::Borrowed(text) };
+    let text = if out.is_terminal() { escape_controls(text) } else { Cow::Borrowed(text) };
     let _ = writeln!(out, "{text}");
 }
 
@@ -152,23 +152,23 @@ pub fn say_error(error: &anyhow::Error) {
     remark(&format!("flamelake: {error:#}"));
 }
 
-fn seen(text: &str, has_unicode: bool) -> Cow<'_, str> {
-    match visible(text) {
+fn escape_for_terminal(text: &str, has_unicode: bool) -> Cow<'_, str> {
+    match escape_controls(text) {
         seen if has_unicode => seen,
-        seen => Cow::Owned(escaped(&seen, |char, _| !char.is_ascii()).into_owned()),
+        seen => Cow::Owned(escape_where(&seen, |char, _| !char.is_ascii()).into_owned()),
     }
 }
 
 /// Escapes control characters in JSON's notation, so that JSON stays valid. Line endings and tabs are kept. Bidirectional overrides are
 /// escaped too, because they can make one name look like another.
-pub(crate) fn visible(text: &str) -> Cow<'_, str> {
+pub(crate) fn escape_controls(text: &str) -> Cow<'_, str> {
     let ends_line = |rest: &str| rest.starts_with("\r\n");
-    escaped(text, |char, rest| !matches!(char, '\n' | '\t') && is_control(char) && !ends_line(rest))
+    escape_where(text, |char, rest| !matches!(char, '\n' | '\t') && is_control(char) && !ends_line(rest))
 }
 
 /// Escapes line breaks, so that a name cannot end its row in a table.
-pub(crate) fn in_line(name: &str) -> Cow<'_, str> {
-    escaped(name, |char, _| matches!(char, '\n' | '\r' | '\u{b}' | '\u{c}' | '\u{85}' | '\u{2028}' | '\u{2029}'))
+pub(crate) fn escape_line_breaks(name: &str) -> Cow<'_, str> {
+    escape_where(name, |char, _| matches!(char, '\n' | '\r' | '\u{b}' | '\u{c}' | '\u{85}' | '\u{2028}' | '\u{2029}'))
 }
 
 fn is_control(char: char) -> bool {
@@ -176,13 +176,13 @@ fn is_control(char: char) -> bool {
 }
 
 /// Escapes the characters for which `needs_escape` is true. It is called with each character and the text that starts at it.
-fn escaped(text: &str, is_odd: impl Fn(char, &str) -> bool) -> Cow<'_, str> {
-    let Some(first) = text.char_indices().position(|(at, char)| is_odd(char, &text[at..])) else {
+fn escape_where(text: &str, needs_escape: impl Fn(char, &str) -> bool) -> Cow<'_, str> {
+    let Some(first) = text.char_indices().position(|(at, char)| needs_escape(char, &text[at..])) else {
         return Cow::Borrowed(text);
     };
     let mut out: String = text.chars().take(first).collect();
     for (at, char) in text.char_indices().skip(first) {
-        if is_odd(char, &text[at..]) {
+        if needs_escape(char, &text[at..]) {
             for unit in char.encode_utf16(&mut [0; 2]) {
                 let _ = write!(out, "\\u{unit:04x}");
             }
@@ -206,14 +206,17 @@ mod tests {
             ("over\rwritten\x08", "over\\u000dwritten\\u0008"),
             ("\u{202e}gnp.exe", "\\u202egnp.exe"),
         ] {
-            assert_eq!(visible(text), expected);
+            assert_eq!(escape_controls(text), expected);
         }
-        assert_eq!(in_line("a\nb\rc\x1bd"), "a\\u000ab\\u000dc\x1bd");
+        assert_eq!(escape_line_breaks("a\nb\rc\x1bd"), "a\\u000ab\\u000dc\x1bd");
         let json = serde_json::json!(["a\u{9b}b 🔥"]).to_string();
         for has_unicode in [true, false] {
-            assert_eq!(serde_json::from_str::<Vec<String>>(&seen(&json, has_unicode)).unwrap(), ["a\u{9b}b 🔥"]);
+            assert_eq!(
+                serde_json::from_str::<Vec<String>>(&escape_for_terminal(&json, has_unicode)).unwrap(),
+                ["a\u{9b}b 🔥"]
+            );
         }
-        assert!(seen("ü 🔥", false).is_ascii());
+        assert!(escape_for_terminal("ü 🔥", false).is_ascii());
     }
 
     fn screen(is_terminal: bool, variables: &[(&str, &str)]) -> Screen {
@@ -240,13 +243,17 @@ mod tests {
     fn long_names_keep_both_ends() {
         let screen = screen(true, &[]);
         let name = "github.com/acme/shop/internal/cart.(*Service).AddItemToCart";
-        assert_eq!(screen.name(name, 50), "github.co…rvice).AddItemToCart");
-        assert_eq!(screen.name(name, 20), name);
-        assert_eq!(screen.name("\x1b[2J", 20), "\\u001b[2J");
-        assert_eq!(Screen::PIPE.name(name, 500), name);
-        assert_eq!(screen.name("日本語日本語日本語日本語", 64), "日本…本語日本語", "wide characters have two columns");
+        assert_eq!(screen.fit_name(name, 50), "github.co…rvice).AddItemToCart");
+        assert_eq!(screen.fit_name(name, 20), name);
+        assert_eq!(screen.fit_name("\x1b[2J", 20), "\\u001b[2J");
+        assert_eq!(Screen::PIPE.fit_name(name, 500), name);
+        assert_eq!(
+            screen.fit_name("日本語日本語日本語日本語", 64),
+            "日本…本語日本語",
+            "wide characters have two columns"
+        );
         let plain = Screen { has_unicode: false, ..screen };
-        assert!(plain.name(name, 50).is_ascii());
+        assert!(plain.fit_name(name, 50).is_ascii());
         assert_eq!((screen.rows(2), Screen::PIPE.rows(2)), (Some(21), None));
     }
 }

@@ -5,7 +5,7 @@ use flamelake_api::types::v1::{LabelPair, Point, Series};
 use flamelake_client::query::Group;
 
 use super::canvas::Canvas;
-use super::flamegraph::{Cut, flamegraph};
+use super::flamegraph::{FrameLimits, flamegraph};
 use super::series::{Grid, series};
 use super::terminal::Screen;
 use super::top::{groups, top};
@@ -25,8 +25,8 @@ fn terminal(columns: usize, lines: usize) -> Canvas<'static> {
     Canvas { screen, ..COUNTS }
 }
 
-fn cut(min_percent: f64, depth_max: usize) -> Cut {
-    Cut { min_percent: Some(min_percent), depth_max }
+fn cut(min_percent: f64, depth_max: usize) -> FrameLimits {
+    FrameLimits { min_percent: Some(min_percent), depth_max }
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn a_flame_graph_is_indented_text() {
 
 #[test]
 fn a_terminal_gets_the_frames_that_fit() {
-    let fitting = |min_percent| flamegraph(&example(), Cut { min_percent, depth_max: 9 }, &terminal(40, 5), 0);
+    let fitting = |min_percent| flamegraph(&example(), FrameLimits { min_percent, depth_max: 9 }, &terminal(40, 5), 0);
     let expected = "\
 100.0%      307 ██████████ total
  98.7%      303 █████████▉  a

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount::cores;
+use flamelake_analysis::amount::format_cores;
 use flamelake_analysis::call_tree::{CallTree, FunctionCost};
 use flamelake_client::query::Group;
 use flamelake_model::function_series::FunctionValue;
@@ -44,14 +44,14 @@ pub(crate) fn top(tree: &CallTree, rows: usize, cumulative: bool, canvas: &Canva
         let (own_text, all_text) = (canvas.value(*own as f64), canvas.value(*all as f64));
         let (own_share, all_share) = (percent(*own, total), percent(*all, total));
         let by = if cumulative { all_share } else { own_share };
-        let shares = canvas.screen.painted(
+        let shares = canvas.screen.paint(
             if by >= 10.0 { colour(by) } else { "" },
             &format!("{own_text:>9} {own_share:5.1}% {all_text:>9} {all_share:5.1}%"),
         );
-        let _ = writeln!(out, "{shares}  {}", canvas.screen.name(name, TOP_COLUMNS));
+        let _ = writeln!(out, "{shares}  {}", canvas.screen.fit_name(name, TOP_COLUMNS));
     }
     if functions.len() > rows {
-        out += &canvas.screen.more(functions.len() - rows);
+        out += &canvas.screen.more_rows(functions.len() - rows);
     }
     out
 }
@@ -60,12 +60,12 @@ pub(crate) fn top(tree: &CallTree, rows: usize, cumulative: bool, canvas: &Canva
 pub(crate) fn groups(groups: &[Group], rows: usize, label: &str, canvas: &Canvas<'_>) -> String {
     let mut out = format!("{:>9}  {}\n", "VALUE", label.to_uppercase());
     for group in groups.iter().take(rows) {
-        let name = canvas.screen.name(if group.name.is_empty() { "-" } else { &group.name }, 11);
-        let cores = canvas.cpu_ms.map_or_else(String::new, |ms| format!("  ({})", cores(group.value, ms)));
+        let name = canvas.screen.fit_name(if group.name.is_empty() { "-" } else { &group.name }, 11);
+        let cores = canvas.cpu_ms.map_or_else(String::new, |ms| format!("  ({})", format_cores(group.value, ms)));
         let _ = writeln!(out, "{:>9}  {name}{cores}", canvas.value(group.value));
     }
     if groups.len() > rows {
-        out += &canvas.screen.more(groups.len() - rows);
+        out += &canvas.screen.more_rows(groups.len() - rows);
     }
     out
 }

@@ -24,7 +24,7 @@ fn ms(text: &str) -> Option<i64> {
 /// One time series request, with a point at the start of the range and after each step up to its end. Each point covers the step before it.
 /// The first point also includes the instant at which its step starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Points {
+pub(super) struct PointsRequest {
     pub(super) range: [i64; 2],
     pub(super) step_ms: i64,
     /// Whether to drop the first point, because the previous request already covers it.
@@ -44,7 +44,7 @@ impl Limits {
     }
 
     /// Removes the part of a range that is older than the look-back, because queries find nothing there.
-    pub(super) fn seen(&self, [start, end]: [i64; 2], now_ms: i64) -> [i64; 2] {
+    pub(super) fn within_lookback(&self, [start, end]: [i64; 2], now_ms: i64) -> [i64; 2] {
         let oldest = self.lookback().and_then(ms).map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
         [start.max(oldest).min(end), end]
     }
@@ -61,7 +61,7 @@ impl Limits {
     }
 
     /// Plans time series requests whose steps cover each millisecond exactly once. The last step may be shorter.
-    pub(super) fn steps(&self, [start, end]: [i64; 2], step_ms: i64) -> Result<Vec<Points>, String> {
+    pub(super) fn steps(&self, [start, end]: [i64; 2], step_ms: i64) -> Result<Vec<PointsRequest>, String> {
         self.check(end.saturating_sub(start))?;
         let most = (self.length_ms() / step_ms).max(1);
         let (mut all, mut done) = (Vec::new(), start);
@@ -70,13 +70,13 @@ impl Limits {
             let count = whole.min(if is_first { most } else { most - 1 });
             let points = if count > 1 || (count == 1 && is_first) {
                 let first = if is_first { done + step_ms } else { done };
-                Points { range: [first, done + count * step_ms], step_ms, skips_first: !is_first }
+                PointsRequest { range: [first, done + count * step_ms], step_ms, skips_first: !is_first }
             } else {
                 let at = end.min(done + step_ms);
                 // The first millisecond belongs to the previous step, so leave it out. A step cannot be shorter than one millisecond,
                 // however.
                 let step_ms = at - done - i64::from(!is_first);
-                Points { range: [at, at], step_ms: step_ms.max(1), skips_first: false }
+                PointsRequest { range: [at, at], step_ms: step_ms.max(1), skips_first: false }
             };
             done = points.range[1];
             all.push(points);
@@ -118,22 +118,22 @@ mod tests {
 
     #[test]
     fn nothing_is_asked_before_the_look_back() {
-        let of = |lookback, end| limits("1d", lookback).seen([0, end], 5 * HOUR);
+        let of = |lookback, end| limits("1d", lookback).within_lookback([0, end], 5 * HOUR);
         assert_eq!(of("0", 5 * HOUR), [0, 5 * HOUR]);
         assert_eq!(of("1h", 5 * HOUR), [4 * HOUR + SKEW_MS, 5 * HOUR]);
         assert_eq!(of("1h", HOUR), [HOUR, HOUR]);
     }
 
     /// The timestamps that a request covers, by the rule of docs/compatibility/query.md.
-    fn counted(points: &Points) -> Vec<i64> {
-        let Points { range: [start, end], step_ms, skips_first } = *points;
+    fn counted(points: &PointsRequest) -> Vec<i64> {
+        let PointsRequest { range: [start, end], step_ms, skips_first } = *points;
         let counts = |moment: &i64| (start - step_ms..=end).contains(moment) && (!skips_first || *moment > start);
         (0..=100).filter(counts).collect()
     }
 
     #[test]
     fn steps_hold_each_moment_once() {
-        for (length, step, questions) in [
+        for (length, step, requests) in [
             (0, 1, 1),
             (0, 10, 1),
             (0, 30, 2),
@@ -149,8 +149,8 @@ mod tests {
             let found = limits.steps([0, 100], step).unwrap();
             let all: Vec<i64> = found.iter().flat_map(counted).collect();
             assert_eq!(all, (0..=100).collect::<Vec<_>>(), "{length} {step} {found:?}");
-            assert_eq!(found.len(), questions, "{length} {step}");
-            let too_long = |points: &Points| length > 0 && points.range[1] - points.range[0] > length;
+            assert_eq!(found.len(), requests, "{length} {step}");
+            let too_long = |points: &PointsRequest| length > 0 && points.range[1] - points.range[0] > length;
             assert!(!found.iter().any(too_long), "{length} {step}");
         }
     }

@@ -6,8 +6,8 @@ use flamelake_api::google::v1::{Label, Profile, Sample, ValueType};
 use prost::Message as _;
 
 /// Adds up the profiles. The first one determines the sample types and the period.
-pub(super) fn merged(profiles: Vec<Profile>) -> Profile {
-    let mut all = Merged::default();
+pub(super) fn merge_profiles(profiles: Vec<Profile>) -> Profile {
+    let mut all = ProfileMerger::default();
     all.text("");
     for profile in profiles {
         all.add(profile);
@@ -17,7 +17,7 @@ pub(super) fn merged(profiles: Vec<Profile>) -> Profile {
 
 /// The result so far, with indexes that deduplicate its entries. The key of an entry is its encoding with the ID set to 0.
 #[derive(Default)]
-struct Merged {
+struct ProfileMerger {
     profile: Profile,
     texts: HashMap<String, i64>,
     mappings: HashMap<Vec<u8>, u64>,
@@ -26,7 +26,7 @@ struct Merged {
     samples: HashMap<Vec<u8>, usize>,
 }
 
-impl Merged {
+impl ProfileMerger {
     fn text(&mut self, text: &str) -> i64 {
         if let Some(known) = self.texts.get(text) {
             return *known;
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn equal_stacks_add_up() {
-        let all = merged(vec![profile(&[("a", 1), ("b", 2)], 10), profile(&[("b", 4), ("c", 8)], 5)]);
+        let all = merge_profiles(vec![profile(&[("a", 1), ("b", 2)], 10), profile(&[("b", 4), ("c", 8)], 5)]);
         let name = |sample: &Sample| {
             let location = &all.location[sample.location_id[0] as usize - 1];
             let function = &all.function[location.line[0].function_id as usize - 1];
@@ -147,7 +147,11 @@ mod tests {
         let found: Vec<(String, i64)> = all.sample.iter().map(|sample| (name(sample), sample.value[0])).collect();
         assert_eq!(found, [("a".to_owned(), 1), ("b".to_owned(), 6), ("c".to_owned(), 8)]);
         assert_eq!((all.duration_nanos, all.sample_type.len()), (15, 1));
-        assert_eq!(merged(vec![profile(&[("a", 1)], 10)]), profile(&[("a", 1)], 10), "one profile stays what it is");
-        assert_eq!(merged(Vec::new()).string_table, [""]);
+        assert_eq!(
+            merge_profiles(vec![profile(&[("a", 1)], 10)]),
+            profile(&[("a", 1)], 10),
+            "one profile stays what it is"
+        );
+        assert_eq!(merge_profiles(Vec::new()).string_table, [""]);
     }
 }

@@ -6,15 +6,15 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::flame_graph::{frames_below_root, rows};
-use super::{Question, function_name, limit};
+use super::{ToolCall, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page};
-use crate::places::Places;
 use crate::profiles::percent;
-use crate::quote::{quote, visible};
-use crate::selection::Which;
+use crate::quote::{escape, quote};
+use crate::selection::SelectionArgs;
+use crate::source_locations::SourceLocations;
 
 const DEPTH: usize = 4;
 const DEPTH_MAX: usize = 100;
@@ -27,14 +27,14 @@ pub(super) struct CallersAndCallees {
     /// The function: its name, or a part of it.
     function: String,
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// Levels of callers and of callees (default 4).
     depth: usize,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
 }
 
-impl Question for CallersAndCallees {
+impl ToolCall for CallersAndCallees {
     const NAME: &'static str = "callers_and_callees";
     const TITLE: &'static str = "Callers and callees";
     const ABOUT: &'static str = "\
@@ -43,18 +43,18 @@ impl Question for CallersAndCallees {
     const REQUIRED: &'static [&'static str] = &["function"];
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
-        let profiles = self.which.typed(context).await?;
+        let profiles = self.which.resolve_profiles(context).await?;
         let found = function_name::find(&self.function, &profiles, context).await?;
         let queries = &context.queries;
         let (tree, count, pprof) =
             futures::join!(queries.tree(&profiles), queries.count(&profiles), queries.pprof(&profiles));
         let (tree, measure) = (tree?, profiles.measure(count?, context.site.has_rates));
-        let places = pprof.map(|profile| Places::of(&profile)).unwrap_or_default();
+        let locations = pprof.map(|profile| SourceLocations::of(&profile)).unwrap_or_default();
         let name = found.name().to_owned();
         let link = Link::of("explore", &profiles).with("pane", "sandwich").with("func", &name);
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
         let (own, total) = (measure.of(found.cost.own()), measure.of(found.cost.total()));
-        page.line(&format!("{}{}, in {}:", quote(&name), places.at(&name), profiles.title()));
+        page.line(&format!("{}{}, in {}:", quote(&name), locations.at(&name), profiles.title()));
         page.line(&format!(
             "{} by itself; {} with all that it calls, {} of everything.",
             measure.show(own),
@@ -64,7 +64,7 @@ impl Question for CallersAndCallees {
         if let Some(note) = found.note(&self.function) {
             page.line(&note);
         }
-        page.fact("function", json!(visible(&name)));
+        page.fact("function", json!(escape(&name)));
         page.fact("unit", json!(measure.unit));
         page.fact("own", json!(own.round()));
         page.fact("total", json!(total.round()));

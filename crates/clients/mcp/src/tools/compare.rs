@@ -10,16 +10,16 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{By, Question, limit};
+use super::{By, ToolCall, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
-use crate::places::Places;
 use crate::profiles::{Measure, Profiles, percent};
 use crate::queries::{Functions, Grid};
-use crate::quote::{quote, visible};
-use crate::selection::{Which, is_labels, replaced, service_of};
+use crate::quote::{escape, quote};
+use crate::selection::{SelectionArgs, is_labels, replace_matchers, service_of};
+use crate::source_locations::SourceLocations;
 use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
@@ -34,7 +34,7 @@ const UNJUDGED_MIN: f64 = 0.005;
 #[serde(default)]
 pub(super) struct Compare {
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// What to compare with. Labels: version="1.4.1". An earlier time: 1d (the same time of day yesterday), or 2026-11-21T15:00:00Z (from then on,
     /// equally long). Default: the time just before from.
     against: String,
@@ -58,7 +58,7 @@ struct Side {
     whole: i64,
 }
 
-impl Question for Compare {
+impl ToolCall for Compare {
     const NAME: &'static str = "compare";
     const TITLE: &'static str = "Compare";
     const ABOUT: &'static str = "\
@@ -67,8 +67,8 @@ impl Question for Compare {
         rise in cost.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
-        let after = self.which.typed(context).await?;
-        let before = against(&self.against, &after, context.now_ms)?;
+        let after = self.which.resolve_profiles(context).await?;
+        let before = choose_baseline(&self.against, &after, context.now_ms)?;
         let by = FunctionValue::from(self.by);
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
         let found = context.queries.compare([&before, &after], by, limit).await?;
@@ -79,12 +79,16 @@ impl Question for Compare {
         let names: Vec<&str> = found.changed.iter().map(|change| change.function.as_str()).collect();
         let names: Vec<&str> = names.into_iter().chain(unjudged.iter().map(|one| one.function.as_str())).collect();
         let pprof = context.queries.pprof(&after);
-        let (before, after, pprof) =
-            futures::join!(side(before, &names, by, context), side(after.clone(), &names, by, context), pprof);
-        let (before, after, places) = (before?, after?, pprof.map(|profile| Places::of(&profile)).unwrap_or_default());
+        let (before, after, pprof) = futures::join!(
+            load_side(before, &names, by, context),
+            load_side(after.clone(), &names, by, context),
+            pprof
+        );
+        let (before, after, locations) =
+            (before?, after?, pprof.map(|profile| SourceLocations::of(&profile)).unwrap_or_default());
         let mut page = Page::new(self.max_bytes, link(&before.profiles, &after.profiles, by).at(&context.site));
-        head(&mut page, &found, &before, &after);
-        let changes = found.changed.iter().map(|change| changed(change, &before, &after, &places));
+        write_summary(&mut page, &found, &before, &after);
+        let changes = found.changed.iter().map(|change| change_row(change, &before, &after, &locations));
         let left_out = found.changed_count - found.changed.len() + page.rows("changed", changes.collect(), 1.0);
         if left_out > 0 {
             page.line(&format!("{left_out} smaller changes are left out: raise limit or max_bytes."));
@@ -92,20 +96,24 @@ impl Question for Compare {
         if !unjudged.is_empty() {
             page.line("Not tested, for lack of profiles, so these differences may be chance:");
             page.line(&format!("({})", unjudged[0].reason));
-            page.rows("untested", unjudged.iter().map(|one| untested(one, &before, &after, &places)).collect(), 1.0);
+            page.rows(
+                "untested",
+                unjudged.iter().map(|one| untested_row(one, &before, &after, &locations)).collect(),
+                1.0,
+            );
         }
         Ok(page.finish(context.queries.missing()))
     }
 }
 
 /// Derives the baseline from the argument `against`.
-fn against(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ApiError> {
+fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ApiError> {
     let ([start, end], text) = (after.range, text.trim());
     let length = end - start;
     if is_labels(text) {
-        let labels = replaced(&after.labels, text)?;
+        let labels = replace_matchers(&after.labels, text)?;
         let service = service_of(&labels).unwrap_or_else(|| after.service.clone());
-        let which = Which { service: service.clone(), labels: labels.clone(), ..Which::default() };
+        let which = SelectionArgs { service: service.clone(), labels: labels.clone(), ..SelectionArgs::default() };
         return Ok(Profiles { selector: which.selector()?, service, labels, ..after.clone() });
     }
     let span =
@@ -123,7 +131,7 @@ fn against(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ApiErr
     Ok(Profiles { range: [start, start + length], ..after.clone() })
 }
 
-async fn side(profiles: Profiles, names: &[&str], by: FunctionValue, context: &Context) -> Result<Side, ApiError> {
+async fn load_side(profiles: Profiles, names: &[&str], by: FunctionValue, context: &Context) -> Result<Side, ApiError> {
     let (queries, grid) = (&context.queries, Grid::whole(profiles.range));
     let steps = Grid::of(profiles.range, STEPS, STEP_MIN_MS);
     let which = Functions::Named(names.to_vec());
@@ -170,8 +178,8 @@ impl Side {
     }
 }
 
-fn head(page: &mut Page, found: &Comparison, before: &Side, after: &Side) {
-    let title = |side: &Side| format!("{}, {}", visible(&side.profiles.selector), show_range(side.profiles.range));
+fn write_summary(page: &mut Page, found: &Comparison, before: &Side, after: &Side) {
+    let title = |side: &Side| format!("{}, {}", escape(&side.profiles.selector), show_range(side.profiles.range));
     page.line(&format!("Before: {}", title(before)));
     page.line(&format!("After: {}", title(after)));
     let change = if before.whole > 0 {
@@ -198,7 +206,7 @@ fn head(page: &mut Page, found: &Comparison, before: &Side, after: &Side) {
     page.fact("after", json!(after.rate(after.whole)));
 }
 
-fn changed(change: &Change, before: &Side, after: &Side, places: &Places) -> Row {
+fn change_row(change: &Change, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
     let name = &change.function;
     let costs = [before, after].map(|side| side.rate(side.of(name)));
     let text = format!(
@@ -211,22 +219,22 @@ fn changed(change: &Change, before: &Side, after: &Side, places: &Places) -> Row
         costs[0],
         costs[1],
         quote(name),
-        places.at(name)
+        locations.at(name)
     );
     let json = json!({
-        "function": visible(name), "share_before": rounded(change.baseline), "share_after": rounded(change.candidate),
-        "p": change.p_adjusted, "before": costs[0], "after": costs[1], "at": places.json(name),
+        "function": escape(name), "share_before": rounded(change.baseline), "share_after": rounded(change.candidate),
+        "p": change.p_adjusted, "before": costs[0], "after": costs[1], "at": locations.json(name),
     });
     Row { weight: change.change.abs(), text, json }
 }
 
-fn untested(one: &Unjudged, before: &Side, after: &Side, places: &Places) -> Row {
+fn untested_row(one: &Unjudged, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
     let name = &one.function;
     let costs = [before, after].map(|side| side.rate(side.of(name)));
     let (from, to) = (percent(one.baseline, 1.0), percent(one.candidate, 1.0));
-    let text = format!("{from} to {to}; {} to {}; {}{}", costs[0], costs[1], quote(name), places.at(name));
+    let text = format!("{from} to {to}; {} to {}; {}{}", costs[0], costs[1], quote(name), locations.at(name));
     let json = json!({
-        "function": visible(name), "share_before": rounded(one.baseline), "share_after": rounded(one.candidate),
+        "function": escape(name), "share_before": rounded(one.baseline), "share_after": rounded(one.candidate),
         "before": costs[0], "after": costs[1],
     });
     Row { weight: (one.candidate - one.baseline).abs(), text, json }
@@ -266,7 +274,7 @@ mod tests {
             labels: r#"version="2""#.to_owned(),
             range: [now - HOUR, now],
         };
-        let of = |text| against(text, &after, now).unwrap();
+        let of = |text| choose_baseline(text, &after, now).unwrap();
         for (text, hours) in [("", 1), ("1d", 24), ("2h ago", 2), ("2026-11-22T12:00:00Z", 2), ("now-3h", 2)] {
             assert_eq!(of(text).range, after.range.map(|ms| ms - hours * HOUR), "{text}");
             assert_eq!(of(text).selector, after.selector);
@@ -274,6 +282,6 @@ mod tests {
         let version = of(r#"version="1""#);
         assert_eq!((version.selector.as_str(), version.range), (r#"{version="1",service_name="shop"}"#, after.range));
         assert_eq!(of(r#"service_name="cart""#).service, "cart");
-        assert!(against("soon", &after, now).unwrap_err().0.contains("use 1d"));
+        assert!(choose_baseline("soon", &after, now).unwrap_err().0.contains("use 1d"));
     }
 }

@@ -8,15 +8,15 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Question, function_name, limit};
+use super::{ToolCall, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::{Measure, Profiles};
 use crate::queries::{Functions, Grid};
-use crate::quote::{quote, visible};
-use crate::selection::Which;
+use crate::quote::{escape, quote};
+use crate::selection::SelectionArgs;
 use crate::times::show;
 
 const POINTS: usize = 12;
@@ -29,7 +29,7 @@ const GROUPS: usize = 5;
 #[serde(default)]
 pub(super) struct CostOverTime {
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// Only the cost of this function with all that it calls: its name or a part of it.
     function: String,
     /// One column for each value of this label, for example version.
@@ -43,7 +43,7 @@ pub(super) struct CostOverTime {
 /// The name of each group, with its values by timestamp.
 type Columns = Vec<(String, BTreeMap<i64, f64>)>;
 
-impl Question for CostOverTime {
+impl ToolCall for CostOverTime {
     const NAME: &'static str = "cost_over_time";
     const TITLE: &'static str = "Cost over time";
     const ABOUT: &'static str = "\
@@ -51,7 +51,7 @@ impl Question for CostOverTime {
         it to find out when a change began.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
-        let profiles = self.which.typed(context).await?;
+        let profiles = self.which.resolve_profiles(context).await?;
         let found = match self.function.trim() {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
@@ -60,8 +60,8 @@ impl Question for CostOverTime {
         let label = Some(self.group_by.trim()).filter(|label| !label.is_empty());
         let measure = profiles.measure(1, context.site.has_rates);
         let mut columns = match &found {
-            Some(found) => of_function(found.name(), &profiles, label, grid, measure.is_state, context).await?,
-            None => of_series(&context.queries.series(&profiles, label, grid, measure.is_state).await?),
+            Some(found) => function_columns(found.name(), &profiles, label, grid, measure.is_state, context).await?,
+            None => series_columns(&context.queries.series(&profiles, label, grid, measure.is_state).await?),
         };
         let sum = |column: &BTreeMap<i64, f64>| column.values().sum::<f64>();
         columns.sort_by(|(_, one), (_, other)| sum(other).total_cmp(&sum(one)));
@@ -89,7 +89,7 @@ impl Question for CostOverTime {
         if let Some(label) = label {
             let names: Vec<String> = columns.iter().map(|(name, _)| quote(name)).collect();
             page.line(&format!("Columns, by {}: {}", quote(label), names.join("; ")));
-            page.fact("groups", json!(columns.iter().map(|(name, _)| visible(name)).collect::<Vec<_>>()));
+            page.fact("groups", json!(columns.iter().map(|(name, _)| escape(name)).collect::<Vec<_>>()));
         }
         let left_out = page.rows("points", rows(&columns, grid, &measure), 1.0);
         if left_out > 0 {
@@ -117,13 +117,13 @@ fn rows(columns: &[(String, BTreeMap<i64, f64>)], grid: Grid, measure: &Measure)
     times.map(row).collect()
 }
 
-fn of_series(series: &[Series]) -> Columns {
+fn series_columns(series: &[Series]) -> Columns {
     let name = |one: &Series| one.labels.first().map(|label| label.value.clone()).unwrap_or_default();
     let points = |one: &Series| one.points.iter().map(|point| (point.timestamp, point.value)).collect();
     series.iter().map(|one| (name(one), points(one))).collect()
 }
 
-async fn of_function(
+async fn function_columns(
     function: &str,
     profiles: &Profiles,
     label: Option<&str>,
@@ -139,11 +139,11 @@ async fn of_function(
             queries.series(profiles, label, grid, false),
             queries.series(profiles, label, grid, true)
         )?;
-        let averages: BTreeMap<String, BTreeMap<i64, f64>> = of_series(&averages).into_iter().collect();
+        let averages: BTreeMap<String, BTreeMap<i64, f64>> = series_columns(&averages).into_iter().collect();
         let count =
             |name: &str, time: i64, sum: f64| Some(sum / averages.get(name)?.get(&time)?.max(f64::MIN_POSITIVE));
         let mut counts = HashMap::new();
-        for (name, points) in of_series(&sums) {
+        for (name, points) in series_columns(&sums) {
             for (time, sum) in points {
                 if let Some(count) = count(&name, time, sum) {
                     counts.insert((name.clone(), time), count);

@@ -9,15 +9,15 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Question, limit};
+use super::{ToolCall, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::queries::{Functions, Grid};
-use crate::quote::{containing, meant, quote, visible};
-use crate::selection::Which;
+use crate::quote::{candidate_names, escape, quote, substring_pattern};
+use crate::selection::SelectionArgs;
 
 const FUNCTIONS: usize = 20;
 const FUNCTIONS_MAX: usize = 200;
@@ -28,14 +28,14 @@ pub(super) struct FindFunction {
     /// The function's name, or a part of it, in any case.
     name: String,
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// How many functions of services (default 20).
     limit: usize,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
 }
 
-impl Question for FindFunction {
+impl ToolCall for FindFunction {
     const NAME: &'static str = "find_function";
     const TITLE: &'static str = "Find a function";
     const ABOUT: &'static str = "\
@@ -48,8 +48,8 @@ impl Question for FindFunction {
         if text.is_empty() {
             return Err(ApiError("name is the function's name, or a part of it".to_owned()));
         }
-        let profiles = self.which.typed(context).await?;
-        let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), containing(&meant(text)));
+        let profiles = self.which.resolve_profiles(context).await?;
+        let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), substring_pattern(&candidate_names(text)));
         let (queries, grid, which) = (&context.queries, Grid::whole(profiles.range), Functions::Matching(&pattern));
         let by_service = Some(label_name::SERVICE_NAME);
         let (index, costs, groups) = futures::try_join!(
@@ -60,7 +60,7 @@ impl Question for FindFunction {
         let link = Link::of("functions", &profiles).with("find", text);
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
         page.line(&format!("Functions with {} in their names, {}:", quote(text), profiles.title()));
-        let places: BTreeMap<(&str, &str), &IndexedService> = index
+        let locations: BTreeMap<(&str, &str), &IndexedService> = index
             .functions
             .iter()
             .flat_map(|one| {
@@ -68,7 +68,7 @@ impl Question for FindFunction {
             })
             .collect();
         let file =
-            |function: &str, service: &str| places.get(&(function, service)).and_then(|place| place.files.first());
+            |function: &str, service: &str| locations.get(&(function, service)).and_then(|place| place.files.first());
         let service =
             |group: &BTreeMap<String, String>| group.get(label_name::SERVICE_NAME).cloned().unwrap_or_default();
         let mut with_cost: Vec<(String, String)> = Vec::new();
@@ -91,16 +91,16 @@ impl Question for FindFunction {
                 at.map_or_else(String::new, |file| format!(" in {}", quote(file)))
             );
             let json = json!({
-                "service": visible(&service), "function": visible(&cost.function), "own": own.round(), "total": total.round(),
-                "file": at.map(|file| visible(file)),
+                "service": escape(&service), "function": escape(&cost.function), "own": own.round(), "total": total.round(),
+                "file": at.map(|file| escape(file)),
             });
             rows.push(Row { weight: -(rows.len() as f64), text, json });
             with_cost.push((cost.function.clone(), service));
         }
-        for (function, service) in places.keys() {
+        for (function, service) in locations.keys() {
             if !with_cost.iter().any(|(one, of)| one == function && of == service) && rows.len() < limit {
                 let text = format!("{}: too little to be measured; {}", quote(service), quote(function));
-                let json = json!({ "service": visible(service), "function": visible(function), "own": 0, "total": 0 });
+                let json = json!({ "service": escape(service), "function": escape(function), "own": 0, "total": 0 });
                 rows.push(Row { weight: -(rows.len() as f64), text, json });
             }
         }

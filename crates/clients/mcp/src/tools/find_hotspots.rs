@@ -4,16 +4,16 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{By, Question, limit};
+use super::{By, ToolCall, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
-use crate::places::Places;
 use crate::profiles::percent;
 use crate::queries::{Functions, Grid};
-use crate::quote::{quote, visible};
-use crate::selection::Which;
+use crate::quote::{escape, quote};
+use crate::selection::SelectionArgs;
+use crate::source_locations::SourceLocations;
 
 const FUNCTIONS: usize = 15;
 const FUNCTIONS_MAX: usize = 200;
@@ -22,7 +22,7 @@ const FUNCTIONS_MAX: usize = 200;
 #[serde(default)]
 pub(super) struct FindHotspots {
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// own (default): cost in the function itself. total: with everything that it calls.
     sort_by: By,
     /// How many functions (default 15).
@@ -31,7 +31,7 @@ pub(super) struct FindHotspots {
     max_bytes: usize,
 }
 
-impl Question for FindHotspots {
+impl ToolCall for FindHotspots {
     const NAME: &'static str = "find_hotspots";
     const TITLE: &'static str = "Find hotspots";
     const ABOUT: &'static str = "\
@@ -39,13 +39,14 @@ impl Question for FindHotspots {
         cost, share, source file and line. Use it to answer why a service is slow or large.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
-        let profiles = self.which.typed(context).await?;
+        let profiles = self.which.resolve_profiles(context).await?;
         let (queries, limit) = (&context.queries, limit(self.limit, FUNCTIONS, FUNCTIONS_MAX));
         let grid = Grid::whole(profiles.range);
         let functions = queries.functions(&profiles, &Functions::All, self.sort_by.into(), limit, grid, None);
         let (costs, count, pprof) = futures::join!(functions, queries.count(&profiles), queries.pprof(&profiles));
         // The answer is still useful without source locations, so ignore a failure to fetch them.
-        let (costs, count, places) = (costs?, count?, pprof.map(|profile| Places::of(&profile)).unwrap_or_default());
+        let (costs, count, locations) =
+            (costs?, count?, pprof.map(|profile| SourceLocations::of(&profile)).unwrap_or_default());
         let (measure, whole) = (profiles.measure(count, context.site.has_rates), costs.total());
         let sort = if self.sort_by == By::Own { "self" } else { "total" };
         let link = Link::of("explore", &profiles).with("pane", "table").with("sort", sort);
@@ -65,9 +66,9 @@ impl Question for FindHotspots {
                 measure.show(total),
                 share(cost.total()),
                 quote(name),
-                places.at(name)
+                locations.at(name)
             );
-            let json = json!({ "function": visible(name), "own": own.round(), "total": total.round(), "at": places.json(name) });
+            let json = json!({ "function": escape(name), "own": own.round(), "total": total.round(), "at": locations.json(name) });
             Row { weight: -(place as f64), text, json }
         });
         let shown = costs.functions.len() - page.rows("functions", rows.collect(), 1.0);

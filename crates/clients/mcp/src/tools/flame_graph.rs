@@ -6,14 +6,14 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Question, function_name, limit};
+use super::{ToolCall, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::{Measure, percent};
-use crate::quote::{quote, visible};
-use crate::selection::Which;
+use crate::quote::{escape, quote};
+use crate::selection::SelectionArgs;
 
 const DEPTH: usize = 30;
 const DEPTH_MAX: usize = 1_000;
@@ -23,7 +23,7 @@ const MIN_PERCENT: f64 = 2.0;
 #[serde(default)]
 pub(super) struct ExploreFlameGraph {
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// Show only what this function calls. Its name or a part of it; leave out for the whole graph.
     function: String,
     /// Levels below the root (default 30).
@@ -34,7 +34,7 @@ pub(super) struct ExploreFlameGraph {
     max_bytes: usize,
 }
 
-impl Question for ExploreFlameGraph {
+impl ToolCall for ExploreFlameGraph {
     const NAME: &'static str = "explore_flame_graph";
     const TITLE: &'static str = "Explore the flame graph";
     const ABOUT: &'static str = "\
@@ -42,7 +42,7 @@ impl Question for ExploreFlameGraph {
         that function calls, then go deeper with a smaller min_percent.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
-        let profiles = self.which.typed(context).await?;
+        let profiles = self.which.resolve_profiles(context).await?;
         let found = match self.function.trim() {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
@@ -102,7 +102,7 @@ pub(super) fn rows(frames: &[Frame<'_>], whole: i64, measure: &Measure) -> Vec<R
             measure.show(total),
             indent = frame.depth
         );
-        let json = json!({ "depth": frame.depth, "function": visible(&frame.node.name), "total": total.round() });
+        let json = json!({ "depth": frame.depth, "function": escape(&frame.node.name), "total": total.round() });
         Row { weight: frame.node.total as f64, text, json }
     };
     frames.iter().map(row).collect()

@@ -7,7 +7,7 @@ use crate::api::ApiError;
 use crate::context::Context;
 use crate::profiles::Profiles;
 use crate::queries::{FunctionCost, FunctionCosts, Functions, Grid};
-use crate::quote::{containing, meant, quote};
+use crate::quote::{candidate_names, quote, substring_pattern};
 
 /// Maximum number of matching functions to fetch.
 const CANDIDATES: usize = 50;
@@ -16,7 +16,7 @@ const OTHERS: usize = 4;
 
 /// The chosen function with its exact cost.
 #[derive(Clone, Debug)]
-pub(super) struct Found {
+pub(super) struct FunctionMatch {
     pub(super) cost: FunctionCost,
     /// The total cost of the selected profiles.
     pub(super) whole: i64,
@@ -24,7 +24,7 @@ pub(super) struct Found {
     others: Vec<String>,
 }
 
-impl Found {
+impl FunctionMatch {
     pub(super) fn name(&self) -> &str {
         &self.cost.function
     }
@@ -37,17 +37,17 @@ impl Found {
 }
 
 /// Prefers an exact match, then the most expensive function whose name ends with the text, then the most expensive one that contains it.
-pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> Result<Found, ApiError> {
+pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> Result<FunctionMatch, ApiError> {
     if text.trim().is_empty() {
         return Err(ApiError("say which function: its name, or a part of it that find_hotspots shows".to_owned()));
     }
-    let names = meant(text);
-    let exact = ask(Functions::Named(names.iter().map(String::as_str).collect()), profiles, context).await?;
+    let names = candidate_names(text);
+    let exact = fetch_costs(Functions::Named(names.iter().map(String::as_str).collect()), profiles, context).await?;
     let whole = exact.total();
     if let Some(cost) = exact.functions.into_iter().next() {
-        return Ok(Found { cost, whole, others: Vec::new() });
+        return Ok(FunctionMatch { cost, whole, others: Vec::new() });
     }
-    let mut fitting = ask(Functions::Matching(&containing(&names)), profiles, context).await?.functions;
+    let mut fitting = fetch_costs(Functions::Matching(&substring_pattern(&names)), profiles, context).await?.functions;
     let ends = |name: &str| names.iter().any(|part| ends_with_part(name, part.trim()));
     let at = fitting.iter().position(|cost| ends(&cost.function)).unwrap_or(0);
     if fitting.is_empty() {
@@ -58,10 +58,10 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
         )));
     }
     let cost = fitting.remove(at);
-    Ok(Found { cost, whole, others: fitting.into_iter().map(|cost| cost.function).collect() })
+    Ok(FunctionMatch { cost, whole, others: fitting.into_iter().map(|cost| cost.function).collect() })
 }
 
-async fn ask(which: Functions<'_>, profiles: &Profiles, context: &Context) -> Result<FunctionCosts, ApiError> {
+async fn fetch_costs(which: Functions<'_>, profiles: &Profiles, context: &Context) -> Result<FunctionCosts, ApiError> {
     let grid = Grid::whole(profiles.range);
     context.queries.functions(profiles, &which, FunctionValue::Total, CANDIDATES, grid, None).await
 }

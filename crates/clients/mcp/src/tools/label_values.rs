@@ -6,14 +6,14 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Question;
+use super::ToolCall;
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
-use crate::quote::{quote, visible};
-use crate::selection::{Which, nothing};
+use crate::quote::{escape, quote};
+use crate::selection::{SelectionArgs, explain_empty};
 use crate::times::show_range;
 
 /// Number of example values listed for each label.
@@ -25,12 +25,12 @@ pub(super) struct LabelValues {
     /// The label whose values to list with their cost, for example version. Leave out to list all labels.
     label: String,
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
 }
 
-impl Question for LabelValues {
+impl ToolCall for LabelValues {
     const NAME: &'static str = "label_values";
     const TITLE: &'static str = "Labels and their values";
     const ABOUT: &'static str = "\
@@ -56,20 +56,16 @@ impl LabelValues {
             }
         }
         if labels.is_empty() {
-            return Err(nothing(&profiles, context).await);
+            return Err(explain_empty(&profiles, context).await);
         }
         let mut page = Page::new(self.max_bytes, Link::of("explore", &profiles).at(&context.site));
-        page.line(&format!("Labels of {}, {}:", visible(&profiles.selector), show_range(profiles.range)));
+        page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
         let rows = labels.iter().map(|(name, values)| {
             let examples: Vec<String> = values.iter().take(EXAMPLES).map(|value| quote(value)).collect();
             let dots = if values.len() > EXAMPLES { ", …" } else { "" };
             let text = format!("{}: {} values: {}{dots}", quote(name), values.len(), examples.join(", "));
-            let examples: Vec<String> = values.iter().take(EXAMPLES).map(|value| visible(value)).collect();
-            Row {
-                weight: 0.0,
-                text,
-                json: json!({ "label": visible(name), "count": values.len(), "values": examples }),
-            }
+            let examples: Vec<String> = values.iter().take(EXAMPLES).map(|value| escape(value)).collect();
+            Row { weight: 0.0, text, json: json!({ "label": escape(name), "count": values.len(), "values": examples }) }
         });
         if page.rows("labels", rows.collect(), 1.0) > 0 {
             page.line("Further labels are left out: raise max_bytes.");
@@ -79,7 +75,7 @@ impl LabelValues {
     }
 
     async fn values(&self, label: &str, context: &Context) -> Result<Answer, ApiError> {
-        let profiles = self.which.typed(context).await?;
+        let profiles = self.which.resolve_profiles(context).await?;
         let groups = context.queries.groups(&profiles, Some(label)).await?;
         let measure = profiles.measure(1, context.site.has_rates);
         let whole: f64 = groups.iter().map(|group| group.value).sum();
@@ -95,7 +91,7 @@ impl LabelValues {
             Row {
                 weight: group.value,
                 text,
-                json: json!({ "value": visible(&group.name), "cost": group.value.round() }),
+                json: json!({ "value": escape(&group.name), "cost": group.value.round() }),
             }
         });
         let left_out = page.rows("values", rows.collect(), 1.0);

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::type_name::{is_state, short};
+use flamelake_analysis::type_name::{is_state, short_name};
 use flamelake_model::label_name;
 use futures::future::try_join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Question;
+use super::ToolCall;
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
 use crate::queries::Grid;
-use crate::quote::{quote, visible};
-use crate::selection::{Which, nothing, type_of};
+use crate::quote::{escape, quote};
+use crate::selection::{SelectionArgs, choose_type, explain_empty};
 use crate::times::show_range;
 
 /// Maximum number of profile types whose costs are queried.
@@ -27,7 +27,7 @@ const TYPES_MAX: usize = 8;
 #[serde(default)]
 pub(super) struct ListServices {
     #[serde(flatten)]
-    which: Which,
+    which: SelectionArgs,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
 }
@@ -41,7 +41,7 @@ struct Service {
     before: f64,
 }
 
-impl Question for ListServices {
+impl ToolCall for ListServices {
     const NAME: &'static str = "list_services";
     const TITLE: &'static str = "List services";
     const ABOUT: &'static str = "\
@@ -65,7 +65,7 @@ impl Question for ListServices {
         page.line(&format!("{} services with profiles, {}.", services.len(), show_range(all.range)));
         page.line(&format!("Profile types, unless a line names others: {}", short_names(&common)));
         page.line("Cost; change against the time just before, equally long; service:");
-        page.fact("profile_types", json!(common.iter().map(|id| visible(&short(id))).collect::<Vec<_>>()));
+        page.fact("profile_types", json!(common.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>()));
         let rows = services.iter().enumerate().map(|(place, service)| row(place, service, &common, &all, context));
         let left_out = page.rows("services", rows.collect(), 1.0);
         if left_out > 0 {
@@ -75,7 +75,7 @@ impl Question for ListServices {
     }
 }
 
-async fn services(which: &Which, all: &Profiles, context: &Context) -> Result<Vec<Service>, ApiError> {
+async fn services(which: &SelectionArgs, all: &Profiles, context: &Context) -> Result<Vec<Service>, ApiError> {
     let sets = context.queries.label_sets(all, &[label_name::SERVICE_NAME, label_name::PROFILE_TYPE]).await?;
     let mut types: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for mut set in sets {
@@ -83,13 +83,13 @@ async fn services(which: &Which, all: &Profiles, context: &Context) -> Result<Ve
         types.entry(set.remove(label_name::SERVICE_NAME).unwrap_or_default()).or_default().push(id);
     }
     if types.is_empty() {
-        return Err(nothing(all, context).await);
+        return Err(explain_empty(all, context).await);
     }
     let is_open = which.profile_type.trim().is_empty();
     let mut services = Vec::new();
     let mut last_error = None;
     for (name, types) in types {
-        match type_of(&which.profile_type, &types) {
+        match choose_type(&which.profile_type, &types) {
             Ok(type_id) => services.push(Service { name, types, type_id, cost: 0.0, before: 0.0 }),
             // A service without CPU time is ranked by its first profile type.
             Err(_) if is_open => {
@@ -140,7 +140,7 @@ fn common_types(services: &[Service]) -> Vec<String> {
 }
 
 fn short_names(types: &[String]) -> String {
-    types.iter().map(|id| quote(&short(id))).collect::<Vec<_>>().join(", ")
+    types.iter().map(|id| quote(&short_name(id))).collect::<Vec<_>>().join(", ")
 }
 
 fn row(place: usize, service: &Service, common: &[String], all: &Profiles, context: &Context) -> Row {
@@ -151,10 +151,10 @@ fn row(place: usize, service: &Service, common: &[String], all: &Profiles, conte
         _ => "none before".to_owned(),
     };
     let mut text = format!("{}; {change}; {}", measure.explain(service.cost), quote(&service.name));
-    let mut json = json!({ "service": visible(&service.name), "cost": service.cost, "before": service.before, "unit": measure.unit });
+    let mut json = json!({ "service": escape(&service.name), "cost": service.cost, "before": service.before, "unit": measure.unit });
     if service.types != common {
         text += &format!("; types: {}", short_names(&service.types));
-        json["profile_types"] = json!(service.types.iter().map(|id| visible(&short(id))).collect::<Vec<_>>());
+        json["profile_types"] = json!(service.types.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>());
     }
     Row { weight: -(place as f64), text, json }
 }

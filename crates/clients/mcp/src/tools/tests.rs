@@ -41,7 +41,7 @@ fn stacks() -> [(Vec<&'static str>, i64); 4] {
     ]
 }
 
-struct Stand;
+struct FakeApi;
 
 fn pair(name: &str, value: &str) -> LabelPair {
     LabelPair { name: name.to_owned(), value: value.to_owned() }
@@ -166,7 +166,7 @@ fn comparison() -> Comparison {
 }
 
 #[async_trait]
-impl Api for Stand {
+impl Api for FakeApi {
     async fn call(&self, call: Call) -> Result<Reply, ApiError> {
         let body = match call {
             Call::Querier("Series", message) => series(&SeriesRequest::decode(&message[..]).unwrap()).encode_to_vec(),
@@ -186,11 +186,11 @@ impl Api for Stand {
 
 async fn ask(name: &str, arguments: Value) -> Result<Answer, ApiError> {
     let site = Site { page: "http://flame.example/".to_owned(), ..Site::default() };
-    let context = Context { queries: Queries::new(Arc::new(Stand)), site, now_ms: NOW };
+    let context = Context { queries: Queries::new(Arc::new(FakeApi)), site, now_ms: NOW };
     call(name, arguments.as_object().unwrap().clone(), &context).await.expect("the tool exists")
 }
 
-fn every_question() -> Vec<(&'static str, Value)> {
+fn example_calls() -> Vec<(&'static str, Value)> {
     vec![
         ("list_services", json!({})),
         ("find_hotspots", json!({ "service": "shop" })),
@@ -211,7 +211,7 @@ fn every_question() -> Vec<(&'static str, Value)> {
 /// A hostile name must neither close the code block nor start a line of its own.
 #[tokio::test]
 async fn names_stay_data_in_every_answer() {
-    for (name, arguments) in every_question() {
+    for (name, arguments) in example_calls() {
         let answer = ask(name, arguments.clone()).await.unwrap_or_else(|error| panic!("{name} {arguments}: {error}"));
         let text = &answer.text;
         assert_eq!(text.matches("```").count(), 2, "{name}: {text}");
@@ -233,7 +233,7 @@ async fn names_stay_data_in_every_answer() {
 
 #[tokio::test]
 async fn answers_keep_their_budget() {
-    for (name, mut arguments) in every_question() {
+    for (name, mut arguments) in example_calls() {
         arguments["max_bytes"] = json!(2_000);
         let answer = ask(name, arguments).await.unwrap();
         // The link grows with the names in it and is never shortened.

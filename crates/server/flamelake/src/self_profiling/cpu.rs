@@ -12,13 +12,13 @@ use flamelake_runtime::spawn_blocking;
 use tokio::sync::{Mutex, Notify, Semaphore};
 
 use super::own_symbols::OwnSymbols;
-use super::stacks::{Line, Stacks, Taken};
+use super::stacks::{Line, ProfileTiming, Stacks};
 
 /// The rate is not 100, so that samples do not synchronise with work that runs every 10 ms.
-const SAMPLES_A_SECOND: i32 = 99;
-const PERIOD_NANOS: i64 = 1_000_000_000 / SAMPLES_A_SECOND as i64;
+const SAMPLES_PER_SECOND: i32 = 99;
+const PERIOD_NANOS: i64 = 1_000_000_000 / SAMPLES_PER_SECOND as i64;
 /// Maximum number of concurrent requests: one that is being served, and one that waits.
-const PERSONS_MAX: usize = 2;
+const REQUESTS_MAX: usize = 2;
 /// Samples that interrupt these libraries are dropped, because their code may hold locks that unwinding needs.
 const NOT_UNWOUND: [&str; 4] = ["libc.so", "libgcc", "pthread", "vdso"];
 
@@ -27,25 +27,25 @@ const NOT_UNWOUND: [&str; 4] = ["libc.so", "libgcc", "pthread", "vdso"];
 pub(crate) struct CpuProfiler {
     clock: SharedClock,
     turn: Mutex<()>,
-    persons: Semaphore,
+    requests: Semaphore,
     /// Tells continuous profiling that a request is waiting.
-    asked: Notify,
+    request_waiting: Notify,
     symbols: Arc<OwnSymbols>,
 }
 
 impl CpuProfiler {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        let (turn, persons, asked) = (Mutex::new(()), Semaphore::new(PERSONS_MAX), Notify::new());
-        Self { clock, turn, persons, asked, symbols: Arc::default() }
+        let (turn, requests, request_waiting) = (Mutex::new(()), Semaphore::new(REQUESTS_MAX), Notify::new());
+        Self { clock, turn, requests, request_waiting, symbols: Arc::default() }
     }
 
     /// Takes a profile for a request, ending a running slice early. Returns gzipped pprof.
     pub(crate) async fn profile(&self, time: Duration) -> Result<Vec<u8>, StatusError> {
-        let Ok(_person) = self.persons.try_acquire() else {
+        let Ok(_request) = self.requests.try_acquire() else {
             let message = "others take CPU profiles of this process already: ask again when they are done";
             return Err(StatusError::resource_exhausted(message));
         };
-        self.asked.notify_one();
+        self.request_waiting.notify_one();
         let _turn = self.turn.lock().await;
         Ok(self.sample(self.clock.sleep(time)).await?.bytes)
     }
@@ -56,11 +56,11 @@ impl CpuProfiler {
         let until = async {
             tokio::select! {
                 () = self.clock.sleep(time) => {}
-                () = self.asked.notified() => {}
+                () = self.request_waiting.notified() => {}
             }
         };
-        let taken = self.sample(until).await?;
-        Ok((!taken.is_empty).then_some(taken.bytes))
+        let profile = self.sample(until).await?;
+        Ok((!profile.is_empty).then_some(profile.bytes))
     }
 
     /// Samples until the future `until` completes. Dropping the returned future stops the timer.
@@ -69,17 +69,17 @@ impl CpuProfiler {
             |what: &str, error: String| StatusError::internal(format!("{what} a CPU profile of this process: {error}"));
         let (time_nanos, began) = (self.clock.unix_nanos(), self.clock.monotonic());
         let start =
-            || pprof::ProfilerGuardBuilder::default().frequency(SAMPLES_A_SECOND).blocklist(&NOT_UNWOUND).build();
+            || pprof::ProfilerGuardBuilder::default().frequency(SAMPLES_PER_SECOND).blocklist(&NOT_UNWOUND).build();
         let guard = spawn_blocking(start).await.map_err(|error| failed("begin", error.to_string()))?;
         let guard = guard.map_err(|error| failed("begin", error.to_string()))?;
         until.await;
         let duration_nanos = self.clock.monotonic().saturating_sub(began).as_nanos() as i64;
-        let taken = Taken { time_nanos, duration_nanos, period: PERIOD_NANOS };
+        let timing = ProfileTiming { time_nanos, duration_nanos, period: PERIOD_NANOS };
         let symbols = Arc::clone(&self.symbols);
         let finish = move || {
             let report = guard.report().build().map_err(|error| error.to_string())?;
             drop(guard);
-            written(&report, &symbols, taken).map_err(|error| error.to_string())
+            encode_report(&report, &symbols, timing).map_err(|error| error.to_string())
         };
         let finished = spawn_blocking(finish).await.map_err(|error| failed("write", error.to_string()))?;
         finished.map_err(|error| failed("write", error))
@@ -92,7 +92,7 @@ struct CpuProfile {
     is_empty: bool,
 }
 
-fn written(report: &pprof::Report, symbols: &OwnSymbols, taken: Taken) -> std::io::Result<CpuProfile> {
+fn encode_report(report: &pprof::Report, symbols: &OwnSymbols, timing: ProfileTiming) -> std::io::Result<CpuProfile> {
     let locations = || report.data.keys().flat_map(|frames| &frames.frames);
     let names = symbols.names(locations().filter_map(|location| address(location)));
     let mut stacks = Stacks::new(&[("samples", "count"), ("cpu", "nanoseconds")], ("cpu", "nanoseconds"));
@@ -109,7 +109,7 @@ fn written(report: &pprof::Report, symbols: &OwnSymbols, taken: Taken) -> std::i
         stacks.add(stack, vec![count, count.saturating_mul(PERIOD_NANOS)]);
     }
     let is_empty = stacks.is_empty();
-    Ok(CpuProfile { bytes: stacks.finish(taken)?, is_empty })
+    Ok(CpuProfile { bytes: stacks.finish(timing)?, is_empty })
 }
 
 /// The code address of a location, which is the same for all of its symbols.

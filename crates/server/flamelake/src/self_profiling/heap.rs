@@ -10,7 +10,7 @@ use flamelake_runtime::spawn_blocking;
 use jemalloc_pprof::PROF_CTL;
 
 use super::own_symbols::OwnSymbols;
-use super::stacks::{Line, Stacks, Taken};
+use super::stacks::{Line, ProfileTiming, Stacks};
 
 /// The error message, which explains how to enable heap profiles.
 const OFF: &str = "heap profiles are off: start this process with _RJEM_MALLOC_CONF=prof:true,lg_prof_sample:19 in its environment \
@@ -39,7 +39,7 @@ pub(super) async fn profile(clock: &SharedClock) -> Result<Vec<u8>, StatusError>
             let located = calls(&stack.addrs).into_iter().map(|address| lines(address, names.get(&address)));
             stacks.add(located, vec![stack.weight as i64]);
         }
-        stacks.finish(Taken { time_nanos, duration_nanos: 0, period }).map_err(|error| error.to_string())
+        stacks.finish(ProfileTiming { time_nanos, duration_nanos: 0, period }).map_err(|error| error.to_string())
     };
     spawn_blocking(write).await.map_err(|error| failed(error.to_string()))?.map_err(failed)
 }

@@ -30,14 +30,14 @@ pub(crate) struct Origin {
 
 /// The task that takes and pushes the profiles.
 pub(crate) struct Pusher {
-    to: PushClient,
+    client: PushClient,
     interval: Duration,
     origin: Origin,
     cpu: Arc<CpuProfiler>,
     clock: SharedClock,
     pushed: IntCounterVec,
     /// The last error, or empty after a success. Only changes are logged.
-    complaint: String,
+    last_error: String,
 }
 
 impl Pusher {
@@ -57,32 +57,32 @@ impl Pusher {
             &["outcome"],
         )?;
         registry.register(Box::new(pushed.clone()))?;
-        let to = PushClient::new(&config.push_url, &config.push_tenant, &config.push_token)?;
-        let (interval, complaint) = (config.interval(), String::new());
-        Ok(Some(Self { to, interval, origin, cpu, clock, pushed, complaint }))
+        let client = PushClient::new(&config.push_url, &config.push_tenant, &config.push_token)?;
+        let (interval, last_error) = (config.interval(), String::new());
+        Ok(Some(Self { client, interval, origin, cpu, clock, pushed, last_error }))
     }
 
     /// Pushes profiles until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
-        while let Some(done) = stop.run_until_cancelled(self.once()).await {
+        while let Some(done) = stop.run_until_cancelled(self.push_interval()).await {
             let outcome = if done.is_ok() { "pushed" } else { "failed" };
             self.pushed.with_label_values(&[outcome]).inc();
-            let complaint = done.err().map(|error| format!("{error:#}")).unwrap_or_default();
-            if complaint == self.complaint {
+            let last_error = done.err().map(|error| format!("{error:#}")).unwrap_or_default();
+            if last_error == self.last_error {
                 continue;
             }
-            if complaint.is_empty() {
+            if last_error.is_empty() {
                 info!("profiles of this process are pushed again");
             } else {
-                warn!(error = complaint, "a profile of this process is not pushed");
+                warn!(error = last_error, "a profile of this process is not pushed");
             }
-            self.complaint = complaint;
+            self.last_error = last_error;
         }
     }
 
     /// Profiles one interval and pushes the result. If profiling fails, it still waits for the interval, so that the caller's loop does not
     /// spin.
-    async fn once(&self) -> anyhow::Result<()> {
+    async fn push_interval(&self) -> anyhow::Result<()> {
         let mut series = Vec::new();
         match self.cpu.slice(self.interval).await {
             Ok(Some(profile)) => series.push(self.series("process_cpu", profile)),
@@ -98,7 +98,7 @@ impl Pusher {
         if series.is_empty() {
             return Ok(());
         }
-        match tokio::time::timeout(self.interval, self.to.push(series)).await {
+        match tokio::time::timeout(self.interval, self.client.push(series)).await {
             Ok(answer) => answer,
             Err(_) => anyhow::bail!("no answer within {:?}", self.interval),
         }

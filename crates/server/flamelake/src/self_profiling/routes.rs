@@ -27,7 +27,7 @@ pub(crate) fn routes(cpu: Arc<CpuProfiler>, clock: SharedClock) -> Router {
         .route("/debug/pprof/", get(async || INDEX))
         .route("/debug/pprof/profile", get(profile))
         .with_state(cpu)
-        .route("/debug/pprof/heap", get(allocated).with_state(clock))
+        .route("/debug/pprof/heap", get(heap_profile).with_state(clock))
 }
 
 #[derive(Deserialize)]
@@ -35,15 +35,15 @@ struct Seconds {
     seconds: Option<u64>,
 }
 
-async fn profile(State(cpu): State<Arc<CpuProfiler>>, Query(asked): Query<Seconds>) -> Result<Response, HttpError> {
-    let seconds = asked.seconds.unwrap_or(SECONDS_DEFAULT);
+async fn profile(State(cpu): State<Arc<CpuProfiler>>, Query(params): Query<Seconds>) -> Result<Response, HttpError> {
+    let seconds = params.seconds.unwrap_or(SECONDS_DEFAULT);
     if !(1..=SECONDS_MAX).contains(&seconds) {
         return Err(StatusError::invalid_argument(format!("seconds is {seconds}: use 1 to {SECONDS_MAX}")).into());
     }
     Ok(file("profile.pb.gz", cpu.profile(Duration::from_secs(seconds)).await?))
 }
 
-async fn allocated(State(clock): State<SharedClock>) -> Result<Response, HttpError> {
+async fn heap_profile(State(clock): State<SharedClock>) -> Result<Response, HttpError> {
     Ok(file("heap.pb.gz", heap::profile(&clock).await?))
 }
 

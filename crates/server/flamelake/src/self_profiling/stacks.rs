@@ -21,7 +21,7 @@ pub(super) type Measure = (&'static str, &'static str);
 
 /// The time, duration and sampling period of a profile.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Taken {
+pub(super) struct ProfileTiming {
     pub(super) time_nanos: i64,
     pub(super) duration_nanos: i64,
     /// The amount of the period type that one sample stands for.
@@ -62,8 +62,8 @@ impl Stacks {
     }
 
     /// Encodes the profile and compresses it with gzip, as readers of pprof expect.
-    pub(super) fn finish(mut self, taken: Taken) -> std::io::Result<Vec<u8>> {
-        let Taken { time_nanos, duration_nanos, period } = taken;
+    pub(super) fn finish(mut self, timing: ProfileTiming) -> std::io::Result<Vec<u8>> {
+        let ProfileTiming { time_nanos, duration_nanos, period } = timing;
         (self.profile.time_nanos, self.profile.duration_nanos, self.profile.period) =
             (time_nanos, duration_nanos, period);
         let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
@@ -126,7 +126,7 @@ mod tests {
         stacks.add([vec![line("leaf", 3), line("inlined_into", 9)], vec![line("main", 1)]], vec![1, 10]);
         stacks.add([vec![line("main", 1)]], vec![2, 20]);
         stacks.add([vec![line("main", 2)]], vec![4, 40]);
-        let packed = stacks.finish(Taken { time_nanos: 5, duration_nanos: 6, period: 10 }).unwrap();
+        let packed = stacks.finish(ProfileTiming { time_nanos: 5, duration_nanos: 6, period: 10 }).unwrap();
         let mut bytes = Vec::new();
         flate2::read::GzDecoder::new(&packed[..]).read_to_end(&mut bytes).unwrap();
         let profile = pprof::Profile::decode(&bytes[..]).unwrap();

@@ -20,9 +20,9 @@ pub(super) struct Blocks<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Secrets {
     /// The real credentials, for a script that only DuckDB reads.
-    Written,
+    Included,
     /// Placeholders, for a script that is printed.
-    LeftOut,
+    Redacted,
 }
 
 /// Builds the script. Fails for storage backends that DuckDB cannot read directly.
@@ -69,8 +69,8 @@ fn s3(config: &S3Config, secrets: Secrets) -> String {
         options.push("PROVIDER credential_chain".to_owned());
     } else {
         let (id, secret) = match secrets {
-            Secrets::Written => (config.access_key_id.as_str(), config.secret_access_key.expose()),
-            Secrets::LeftOut => ("storage.s3.access-key-id", "storage.s3.secret-access-key"),
+            Secrets::Included => (config.access_key_id.as_str(), config.secret_access_key.expose()),
+            Secrets::Redacted => ("storage.s3.access-key-id", "storage.s3.secret-access-key"),
         };
         options.push(format!("KEY_ID {}", quoted(id)));
         options.push(format!("SECRET {}", quoted(secret)));
@@ -129,16 +129,16 @@ mod tests {
     #[test]
     fn blocks_in_s3_are_named_with_a_secret() {
         assert_eq!(
-            head(&storage("s3"), "team'*", Secrets::Written),
+            head(&storage("s3"), "team'*", Secrets::Included),
             "INSTALL httpfs;\nLOAD httpfs;\nCREATE OR REPLACE SECRET flamelake (TYPE s3, KEY_ID 'id', SECRET 'it''s secret', REGION 'us-east-1', \
              ENDPOINT 'minio:9000', URL_STYLE 'path', USE_SSL false);\n\nSET VARIABLE flamelake_blocks = [\n    \
              's3://profiles/a/b/tenants/team''[*]/blocks/01A',\n    's3://profiles/a/b/tenants/team''[*]/blocks/01B',\n];\n\n"
         );
-        let shown = head(&storage("s3"), "t", Secrets::LeftOut);
+        let shown = head(&storage("s3"), "t", Secrets::Redacted);
         assert!(!shown.contains("it''s") && shown.contains("storage.s3.secret-access-key"), "{shown}");
         let mut chain = storage("s3");
         chain.s3.access_key_id.clear();
-        assert!(head(&chain, "t", Secrets::Written).contains("PROVIDER credential_chain"));
+        assert!(head(&chain, "t", Secrets::Included).contains("PROVIDER credential_chain"));
     }
 
     #[test]
@@ -148,11 +148,11 @@ mod tests {
         own.prefix.clear();
         own.filesystem.dir = folder.path().join(".").display().to_string();
         let whole = std::fs::canonicalize(folder.path()).unwrap();
-        assert!(head(&own, "t", Secrets::Written).contains(&format!("'{}/tenants/t/blocks/01A',", whole.display())));
+        assert!(head(&own, "t", Secrets::Included).contains(&format!("'{}/tenants/t/blocks/01A',", whole.display())));
         let tenant = TenantId::parse("t").unwrap();
         for backend in ["in-memory", "gcs", "azure"] {
             let error =
-                script(&storage(backend), &Blocks { tenant: &tenant, ids: Vec::new() }, Secrets::Written).unwrap_err();
+                script(&storage(backend), &Blocks { tenant: &tenant, ids: Vec::new() }, Secrets::Included).unwrap_err();
             assert!(error.to_string().contains(backend), "{error}");
         }
     }

@@ -9,7 +9,7 @@ impl Comparison {
     pub fn markdown(&self) -> String {
         let mut out = format!("### {}\n\n", self.headline());
         if !self.changed.is_empty() {
-            let percent = number(self.confidence * 100.0);
+            let percent = format_number(self.confidence * 100.0);
             let _ = writeln!(out, "| Function | Before | After | Change | Relative | {percent} % interval | p |");
             out.push_str("|---|---:|---:|---:|---:|---:|---:|\n");
             self.changed.iter().for_each(|change| out.push_str(&row(change)));
@@ -18,12 +18,13 @@ impl Comparison {
             }
             out.push('\n');
         }
-        out.push_str(&self.footing());
+        out.push_str(&self.footer());
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
             for one in &self.unjudged {
                 let (before, after) = (one.baseline * 100.0, one.candidate * 100.0);
-                let _ = writeln!(out, "| {} | {before:.2} % | {after:.2} % | {} |", code(&one.function), one.reason);
+                let _ =
+                    writeln!(out, "| {} | {before:.2} % | {after:.2} % | {} |", format_code(&one.function), one.reason);
             }
         }
         out
@@ -43,13 +44,13 @@ impl Comparison {
     }
 
     /// Returns a line with the numbers of profiles and the test that the result is based on.
-    pub fn footing(&self) -> String {
+    pub fn footer(&self) -> String {
         format!(
             "{} profiles before, {} after. Chance of any false alarm: at most {} % (Welch's t-test, Holm's correction). {} \
              functions could not be judged.\n",
             self.baseline.profiles,
             self.candidate.profiles,
-            number((1.0 - self.confidence) * 100.0),
+            format_number((1.0 - self.confidence) * 100.0),
             self.unjudged_count
         )
     }
@@ -59,29 +60,29 @@ fn row(change: &Change) -> String {
     let relative = change.relative.map_or_else(|| "new".to_owned(), |relative| format!("{:+.1} %", relative * 100.0));
     format!(
         "| {} | {:.2} % | {:.2} % | {:+.2} | {relative} | {:+.2} … {:+.2} | {} |\n",
-        code(&change.function),
+        format_code(&change.function),
         change.baseline * 100.0,
         change.candidate * 100.0,
         change.change * 100.0,
         change.change_low * 100.0,
         change.change_high * 100.0,
-        probability(change.p_adjusted)
+        format_p_value(change.p_adjusted)
     )
 }
 
 /// Formats a p-value: `0.0310` or `< 0.0001`.
-pub(super) fn probability(p: f64) -> String {
+pub(super) fn format_p_value(p: f64) -> String {
     if p < 0.0001 { "< 0.0001".to_owned() } else { format!("{p:.4}") }
 }
 
 /// Rounds to three decimals without trailing zeros, which hides floating-point errors.
-fn number(value: f64) -> String {
+fn format_number(value: f64) -> String {
     let text = format!("{value:.3}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 /// Formats a function name as code that cannot break out of its table cell.
-fn code(name: &str) -> String {
+fn format_code(name: &str) -> String {
     let plain: String = name
         .chars()
         .map(|char| match char {
@@ -159,8 +160,8 @@ mod tests {
 
     #[test]
     fn names_stay_in_their_cells() {
-        assert_eq!(code("a|b\nc`"), "`a\\|b c'`");
-        assert_eq!(code("<a>\\|b"), "<code>&#60;a&#62;&#92;&#124;b</code>");
+        assert_eq!(format_code("a|b\nc`"), "`a\\|b c'`");
+        assert_eq!(format_code("<a>\\|b"), "<code>&#60;a&#62;&#92;&#124;b</code>");
     }
 
     #[test]

@@ -35,23 +35,23 @@ impl Comparison {
         let end = HEAD + ROW * bars.len() as f64;
         let _ =
             writeln!(out, "<line x1=\"{zero:.1}\" y1=\"{HEAD}\" x2=\"{zero:.1}\" y2=\"{end}\" stroke=\"#999999\"/>");
-        (0..).zip(bars).for_each(|(at, change)| bar(&mut out, HEAD + ROW * f64::from(at), change, &scale));
+        (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, &scale));
         let foot = height - 16.0;
-        let _ = writeln!(out, "<text x=\"16\" y=\"{foot}\" fill=\"#555555\">{}</text>", self.footing().trim_end());
+        let _ = writeln!(out, "<text x=\"16\" y=\"{foot}\" fill=\"#555555\">{}</text>", self.footer().trim_end());
         out.push_str("</svg>\n");
         out
     }
 }
 
-fn bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
+fn draw_bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
     let (zero, tip) = (scale.x(0.0), scale.x(change.change));
     let (low, high) = (scale.x(change.change_low), scale.x(change.change_high));
     let colour = if change.change > 0.0 { GREW } else { SHRANK };
     let (base, middle) = (top + 17.0, top + ROW / 2.0);
     let names_end = NAMES_WIDTH - 8.0;
-    let _ = writeln!(out, "<g><title>{}</title>", escaped(&change.function));
-    let name = shortened(&change.function);
-    let _ = writeln!(out, "<text x=\"{names_end}\" y=\"{base}\" text-anchor=\"end\">{}</text>", escaped(&name));
+    let _ = writeln!(out, "<g><title>{}</title>", escape_xml(&change.function));
+    let name = shorten(&change.function);
+    let _ = writeln!(out, "<text x=\"{names_end}\" y=\"{base}\" text-anchor=\"end\">{}</text>", escape_xml(&name));
     let (left, width) = (zero.min(tip), (zero - tip).abs().max(1.0));
     let _ = writeln!(
         out,
@@ -87,7 +87,7 @@ impl Scale {
 }
 
 /// Keeps the end of a long name, which is more specific than its beginning.
-fn shortened(name: &str) -> String {
+fn shorten(name: &str) -> String {
     let length = name.chars().count();
     if length <= NAME_MAX {
         return name.to_owned();
@@ -96,7 +96,7 @@ fn shortened(name: &str) -> String {
     format!("…{end}")
 }
 
-fn escaped(text: &str) -> String {
+fn escape_xml(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for char in text.chars() {
         match char {

@@ -19,9 +19,9 @@ const STEPS: usize = 2_000_000;
 const SHUFFLES_MIN: usize = 999;
 const SHUFFLES_MAX: usize = 4_999;
 /// The rarest one in this many shuffles form the tail from which smaller p-values are extrapolated.
-const RAREST: usize = 20;
+const TAIL_ONE_IN: usize = 20;
 /// Welch's p-value is double-checked if its estimated relative error exceeds this.
-const DOUBT: f64 = 0.25;
+const RELATIVE_ERROR_MAX: f64 = 0.25;
 
 /// The profiles that end up on the smaller side in each shuffle, as a bit set with one bit per profile. The baseline's profiles come first.
 pub(super) struct Shuffles {
@@ -52,17 +52,17 @@ impl Shuffles {
 
     /// Returns the probability that shuffled profiles differ as much as the samples do. `values` holds the non-zero values of each side.
     pub(super) fn probability(&self, values: [&[f64]; 2], samples: &[Sample; 2]) -> f64 {
-        let centred = Centred::of(values, self.counts);
+        let centred = CentredValues::of(values, self.counts);
         let mut found: Vec<Statistic> =
             self.bits.chunks(self.words.max(1)).map(|smaller| self.statistic(&centred, smaller)).collect();
-        found.sort_by_cached_key(|statistic| Reverse(statistic.surprise().to_bits()));
+        found.sort_by_cached_key(|statistic| Reverse(statistic.rarity().to_bits()));
         let probability =
             |statistic: &Statistic| student::two_sided(statistic.t, statistic.freedom).max(f64::MIN_POSITIVE);
         let p = probability(&statistic(&samples[0], &samples[1]));
         // The tolerance makes a shuffle that equals the observed split count as equally rare, despite rounding errors.
         let as_rare = found.partition_point(|statistic| probability(statistic) <= p * (1.0 + 1e-6));
         let counted = (as_rare + 1) as f64 / (found.len() + 1) as f64;
-        let rarest = found.len() / RAREST;
+        let rarest = found.len() / TAIL_ONE_IN;
         if as_rare >= rarest {
             return counted;
         }
@@ -73,7 +73,7 @@ impl Shuffles {
         if as_rare > 0 { beyond.max(counted) } else { beyond }
     }
 
-    fn statistic(&self, centred: &Centred<'_>, smaller: &[u64]) -> Statistic {
+    fn statistic(&self, centred: &CentredValues<'_>, smaller: &[u64]) -> Statistic {
         let mut sums = Sums::default();
         let mut start = 0;
         for (side, values) in centred.values.iter().enumerate() {
@@ -87,24 +87,24 @@ impl Shuffles {
         }
         let (few, many) = (self.counts[0].min(self.counts[1]), self.counts[0].max(self.counts[1]));
         sums.add_zeros(few - sums.count, centred.mean);
-        statistic(&sums.sample(few), &centred.sums.less(&sums).sample(many))
+        statistic(&sums.sample(few), &centred.sums.minus(&sums).sample(many))
     }
 }
 
 /// Welch's statistic, with the variance of each side shrunk towards the pooled variance. Otherwise, the shuffles that leave one side with
 /// only zeros would always be the rarest.
 fn statistic(left: &Sample, right: &Sample) -> Statistic {
-    Statistic::of(&left.drawn_to(right), &right.drawn_to(left))
+    Statistic::of(&left.shrunk_towards(right), &right.shrunk_towards(left))
 }
 
 /// The values of both sides with their overall mean, and the sums of their deviations from that mean.
-struct Centred<'a> {
+struct CentredValues<'a> {
     values: [&'a [f64]; 2],
     mean: f64,
     sums: Sums,
 }
 
-impl<'a> Centred<'a> {
+impl<'a> CentredValues<'a> {
     fn of(values: [&'a [f64]; 2], counts: [usize; 2]) -> Self {
         let all = counts[0] + counts[1];
         let mean = values.iter().copied().flatten().sum::<f64>() / all as f64;
@@ -135,7 +135,7 @@ impl Sums {
         self.squares += count as f64 * mean * mean;
     }
 
-    fn less(&self, other: &Self) -> Self {
+    fn minus(&self, other: &Self) -> Self {
         let (values, squares) = (self.values - other.values, self.squares - other.squares);
         Self { count: self.count - other.count, values, squares }
     }
@@ -168,5 +168,5 @@ pub(super) fn is_doubtful(values: [&[f64]; 2], samples: &[Sample; 2], p: f64) ->
     // Roughly the number of standard errors that `p` corresponds to. It is capped at four, because the series is inaccurate in the far
     // tail.
     let errors = (-2.0 * p.max(f64::MIN_POSITIVE).ln() - 2.0).clamp(4.0, 16.0).sqrt();
-    of_difference * errors.powi(3) / 6.0 > DOUBT
+    of_difference * errors.powi(3) / 6.0 > RELATIVE_ERROR_MAX
 }

@@ -20,12 +20,12 @@ struct Service {
     presence: f64,
     /// Multiplies the cost of function 3.
     factor: f64,
-    measured: Measured,
+    measured: Measurement,
 }
 
 /// How a profile measures the cost of a function.
 #[derive(Clone, Copy, Debug)]
-enum Measured {
+enum Measurement {
     /// The cost itself, with the service's noise.
     Exactly,
     /// A log-normal cost that is mostly small and sometimes large. Its logarithm has a standard deviation of one.
@@ -35,7 +35,7 @@ enum Measured {
 }
 
 const STEADY: Service =
-    Service { profiles: PROFILES, noise: 0.03, presence: 1.0, factor: 1.0, measured: Measured::Exactly };
+    Service { profiles: PROFILES, noise: 0.03, presence: 1.0, factor: 1.0, measured: Measurement::Exactly };
 
 fn normal(random: &mut StdRng) -> f64 {
     let (radius, angle): (f64, f64) = (random.random(), random.random());
@@ -57,9 +57,9 @@ impl Service {
 
     fn value(self, random: &mut StdRng, load: f64, cost: f64) -> i64 {
         match self.measured {
-            Measured::Exactly => ((load * cost * (1.0 + self.noise * normal(random))) as i64).max(1),
-            Measured::Bursting => ((load * cost * normal(random).exp()) as i64).max(1),
-            Measured::Samples(samples) => poisson(random, samples * cost / Self::COST),
+            Measurement::Exactly => ((load * cost * (1.0 + self.noise * normal(random))) as i64).max(1),
+            Measurement::Bursting => ((load * cost * normal(random).exp()) as i64).max(1),
+            Measurement::Samples(samples) => poisson(random, samples * cost / Self::COST),
         }
     }
 
@@ -98,12 +98,12 @@ const OPTIONS: CompareOptions =
     CompareOptions { by: FunctionValue::Own, confidence: 0.95, change_min: 0.0, limit: 1000 };
 
 /// Returns the fraction of `rounds` comparisons for which `is_reported` is true.
-fn rate(rounds: u64, before: Service, after: Service, is_told: impl Fn(&Comparison) -> bool) -> f64 {
-    let told = (0..rounds).filter(|seed| {
+fn rate(rounds: u64, before: Service, after: Service, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
+    let reported = (0..rounds).filter(|seed| {
         let mut random = StdRng::seed_from_u64(*seed);
-        is_told(&compare(&before.run(&mut random), &after.run(&mut random), &OPTIONS))
+        is_reported(&compare(&before.run(&mut random), &after.run(&mut random), &OPTIONS))
     });
-    told.count() as f64 / rounds as f64
+    reported.count() as f64 / rounds as f64
 }
 
 #[test]
@@ -135,9 +135,9 @@ fn a_thousand_comparisons_of_the_same_raise_five_percent_of_false_alarms() {
         ("five profiles", Service { profiles: PROFILES_MIN, ..STEADY }),
         ("functions in every third profile", Service { presence: 0.33, ..STEADY }),
         ("functions in one of fifty profiles", Service { presence: 0.02, ..STEADY }),
-        ("bursts", Service { measured: Measured::Bursting, ..STEADY }),
-        ("a hundred samples a profile", Service { measured: Measured::Samples(100.0), ..STEADY }),
-        ("few profiles of three hundred samples", Service { measured: Measured::Samples(300.0), ..twelve }),
+        ("bursts", Service { measured: Measurement::Bursting, ..STEADY }),
+        ("a hundred samples a profile", Service { measured: Measurement::Samples(100.0), ..STEADY }),
+        ("few profiles of three hundred samples", Service { measured: Measurement::Samples(300.0), ..twelve }),
     ] {
         false_alarms(kind, service, service);
     }
@@ -152,8 +152,8 @@ fn sides_of_different_length_and_noise_are_compared_fairly() {
     false_alarms("20 steady against 400 noisy profiles", of(20, STEADY), of(400, noisy));
     let third = Service { presence: 0.33, ..STEADY };
     let rare = Service { presence: 0.05, ..STEADY };
-    let bursts = Service { measured: Measured::Bursting, ..STEADY };
-    let samples = Service { measured: Measured::Samples(30.0), ..STEADY };
+    let bursts = Service { measured: Measurement::Bursting, ..STEADY };
+    let samples = Service { measured: Measurement::Samples(30.0), ..STEADY };
     for (kind, service, few, many) in [
         ("profiles", STEADY, 5, 400),
         ("profiles with a third of the functions", third, 20, 400),
@@ -169,7 +169,7 @@ fn sides_of_different_length_and_noise_are_compared_fairly() {
 /// The additional permutation test must not hide real changes.
 #[test]
 fn changes_are_found_where_welch_is_in_doubt() {
-    let samples = Service { measured: Measured::Samples(30.0), ..STEADY };
+    let samples = Service { measured: Measurement::Samples(30.0), ..STEADY };
     let (before, after) = (Service { profiles: 400, ..samples }, Service { profiles: 20, factor: 5.0, ..samples });
     let found = |comparison: &Comparison| comparison.changed.iter().any(|change| change.function == "f03");
     let power = rate(100, before, after, found);

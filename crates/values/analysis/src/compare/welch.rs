@@ -3,7 +3,7 @@
 use super::student;
 
 /// The weight of the pooled variance, in degrees of freedom, when the variance of one side is shrunk towards it.
-const DRAW: f64 = 3.0;
+const POOLED_WEIGHT: f64 = 3.0;
 
 /// The summary statistics of one side. Most of its values may be 0.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -26,20 +26,20 @@ impl Sample {
     }
 
     /// Shrinks the variance towards the pooled variance of both sides, so that a few values that agree by luck do not appear exact.
-    pub(super) fn drawn_to(&self, other: &Self) -> Self {
+    pub(super) fn shrunk_towards(&self, other: &Self) -> Self {
         let [own, others] = [self, other].map(|sample| sample.count as f64 - 1.0);
-        let of_both = (own * self.variance + others * other.variance) / (own + others);
-        Self { variance: (own * self.variance + DRAW * of_both) / (own + DRAW), ..*self }
+        let pooled = (own * self.variance + others * other.variance) / (own + others);
+        Self { variance: (own * self.variance + POOLED_WEIGHT * pooled) / (own + POOLED_WEIGHT), ..*self }
     }
 
-    fn of_mean(&self) -> f64 {
+    fn variance_of_mean(&self) -> f64 {
         self.variance / self.count as f64
     }
 }
 
 /// The result of testing the difference of two means.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Verdict {
+pub(super) struct TestResult {
     /// The mean after minus the mean before.
     pub(super) difference: f64,
     /// The bounds of the confidence interval of the difference.
@@ -49,16 +49,16 @@ pub(super) struct Verdict {
 }
 
 /// Runs Welch's t-test, which allows the variances to differ.
-pub(super) fn test(before: &Sample, after: &Sample, confidence: f64) -> Verdict {
+pub(super) fn test(before: &Sample, after: &Sample, confidence: f64) -> TestResult {
     let difference = after.mean - before.mean;
     let statistic = Statistic::of(before, after);
     // Both sides are constant, so the t distribution does not apply. Any difference beyond rounding errors is certain.
     if statistic.error <= f64::EPSILON * before.mean.abs().max(after.mean.abs()) {
         let is_same = difference.abs() <= 1e-9 * before.mean.abs().max(after.mean.abs());
-        return Verdict { difference, interval: [difference; 2], p: if is_same { 1.0 } else { 0.0 } };
+        return TestResult { difference, interval: [difference; 2], p: if is_same { 1.0 } else { 0.0 } };
     }
     let reach = student::quantile(1.0 - confidence, statistic.freedom) * statistic.error;
-    Verdict {
+    TestResult {
         difference,
         interval: [difference - reach, difference + reach],
         p: student::two_sided(statistic.t, statistic.freedom),
@@ -78,7 +78,8 @@ pub(super) struct Statistic {
 
 impl Statistic {
     pub(super) fn of(before: &Sample, after: &Sample) -> Self {
-        let (difference, error) = ((after.mean - before.mean).abs(), (before.of_mean() + after.of_mean()).sqrt());
+        let (difference, error) =
+            ((after.mean - before.mean).abs(), (before.variance_of_mean() + after.variance_of_mean()).sqrt());
         if error <= 0.0 {
             return Self { error, t: if difference > 0.0 { f64::INFINITY } else { 0.0 }, freedom: 1.0 };
         }
@@ -86,13 +87,13 @@ impl Statistic {
         Self {
             error,
             t,
-            freedom: freedom(before, after).min(freedom(&before.drawn_to(after), &after.drawn_to(before))),
+            freedom: freedom(before, after).min(freedom(&before.shrunk_towards(after), &after.shrunk_towards(before))),
         }
     }
 
     /// A score that rises as the p-value falls, and is cheaper to compute. It uses Wallace's approximation of the square of the normal
     /// deviate with the same probability.
-    pub(super) fn surprise(&self) -> f64 {
+    pub(super) fn rarity(&self) -> f64 {
         let scale = (8.0 * self.freedom + 1.0) / (8.0 * self.freedom + 3.0);
         scale.powi(2) * self.freedom * (self.t.powi(2) / self.freedom).ln_1p()
     }
@@ -100,7 +101,7 @@ impl Statistic {
 
 /// The Welch–Satterthwaite degrees of freedom.
 fn freedom(before: &Sample, after: &Sample) -> f64 {
-    let (left, right) = (before.of_mean(), after.of_mean());
+    let (left, right) = (before.variance_of_mean(), after.variance_of_mean());
     let parts = left.powi(2) / (before.count as f64 - 1.0) + right.powi(2) / (after.count as f64 - 1.0);
     (left + right).powi(2) / parts
 }
@@ -137,17 +138,17 @@ mod tests {
         let after = Sample::of(&[10.0, 20.0, 30.0], 3);
         assert_eq!((before.mean, before.variance), (3.0, 2.5));
         assert_eq!((after.mean, after.variance), (20.0, 100.0));
-        let verdict = test(&before, &after, 0.95);
+        let result = test(&before, &after, 0.95);
         // t = 17 / sqrt(0.5 + 100 / 3) = 2.92265 with (0.5 + 100 / 3)² / (0.5² / 4 + (100 / 3)² / 2) = 2.06022 degrees of freedom.
         let (t, freedom): (f64, f64) = (17.0 / (0.5_f64 + 100.0 / 3.0).sqrt(), 2.0602);
         near(t, 2.922_65);
         near(
-            verdict.p,
+            result.p,
             student::two_sided(t, (0.5 + 100.0 / 3.0_f64).powi(2) / (0.0625 + (100.0 / 3.0_f64).powi(2) / 2.0)),
         );
-        assert!((verdict.p - student::two_sided(t, freedom)).abs() < 1e-3);
-        near(verdict.interval[0] + verdict.interval[1], 34.0);
-        assert!(verdict.interval[0] < 0.0, "p is above 5 %, so 0 lies in the interval: {verdict:?}");
+        assert!((result.p - student::two_sided(t, freedom)).abs() < 1e-3);
+        near(result.interval[0] + result.interval[1], 34.0);
+        assert!(result.interval[0] < 0.0, "p is above 5 %, so 0 lies in the interval: {result:?}");
     }
 
     #[test]

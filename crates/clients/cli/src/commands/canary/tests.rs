@@ -57,7 +57,7 @@ async fn answer(State(server): State<Shared>, body: Bytes) -> Response {
 }
 
 struct Case {
-    flight: Flight,
+    prober: Prober,
     server: Shared,
     clock: FakeClock,
     registry: Registry,
@@ -75,7 +75,7 @@ impl Case {
         tokio::spawn(async move { axum::serve(listener, routes).await });
         let client = || Client::new(&ClientOptions { url: url.clone(), ..ClientOptions::default() }).unwrap();
         let (clock, registry) = (FakeClock::at_unix_nanos(1_795_359_600_123_000_000), Registry::new());
-        let flight = Flight {
+        let prober = Prober {
             pushes: client(),
             queries: client(),
             service: "bird".to_owned(),
@@ -83,13 +83,13 @@ impl Case {
             metrics: Metrics::new(&registry).unwrap(),
             clock: clock.shared(),
         };
-        Self { flight, server, clock, registry }
+        Self { prober, server, clock, registry }
     }
 
     /// Runs one round, and returns its outcome and the non-zero counters.
     async fn round(&self) -> (Result<(), String>, Vec<String>) {
-        let outcome = match self.flight.push().await {
-            Ok(pushed) => self.flight.read(&pushed, Age::New).await,
+        let outcome = match self.prober.push().await {
+            Ok(pushed) => self.prober.read(&pushed, Age::New).await,
             Err(fault) => Err(fault),
         };
         let text = encode(&self.registry).unwrap();
@@ -119,15 +119,15 @@ async fn what_passes_is_repeated_as_long_as_there_is_time() {
     let case = Case::new(server()).await;
     assert_eq!(case.round().await, (Err("the push of a profile failed".to_owned()), counted("push_failed")));
 
-    let Case { flight, server, clock, .. } = Case::new(server()).await;
-    let flight = Flight { wait: Duration::from_secs(1), ..flight };
+    let Case { prober, server, clock, .. } = Case::new(server()).await;
+    let prober = Prober { wait: Duration::from_secs(1), ..prober };
     let time = async {
         while clock.sleepers() == 0 {
             tokio::task::yield_now().await;
         }
         clock.advance(PAUSE);
     };
-    let (pushed, ()) = tokio::join!(flight.push(), time);
+    let (pushed, ()) = tokio::join!(prober.push(), time);
     assert_eq!(server.lock().unwrap().stored, [(pushed.unwrap().at_ms, 10_600_123)]);
 }
 

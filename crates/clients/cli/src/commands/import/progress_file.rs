@@ -31,7 +31,7 @@ struct Progress {
 }
 
 impl Progress {
-    fn note(&mut self, at: i64, done: bool) {
+    fn record(&mut self, at: i64, done: bool) {
         if done {
             self.done.insert(at);
         } else {
@@ -75,7 +75,7 @@ impl ProgressFile {
         for line in lines {
             // A line may be truncated by a crash. Its step then counts as not recorded.
             let Ok(Line { unit, at, done }) = serde_json::from_str(&line?) else { continue };
-            progress.entry(unit).or_default().note(at, done);
+            progress.entry(unit).or_default().record(at, done);
         }
         if file.metadata()?.len() == 0 {
             writeln!(file, "{what}")?;
@@ -95,14 +95,14 @@ impl ProgressFile {
     }
 
     pub(super) fn begin(&self, unit: &Unit, at: i64) -> anyhow::Result<()> {
-        self.note(unit, at, false)
+        self.record(unit, at, false)
     }
 
     pub(super) fn finish(&self, unit: &Unit, at: i64) -> anyhow::Result<()> {
-        self.note(unit, at, true)
+        self.record(unit, at, true)
     }
 
-    fn note(&self, unit: &Unit, at: i64, done: bool) -> anyhow::Result<()> {
+    fn record(&self, unit: &Unit, at: i64, done: bool) -> anyhow::Result<()> {
         let line = serde_json::to_string(&Line { unit: unit.to_string(), at, done })? + "\n";
         let mut state = self.state.lock();
         state.0.write_all(line.as_bytes()).with_context(|| format!("write {}", self.path.display()))

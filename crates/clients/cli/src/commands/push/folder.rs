@@ -10,7 +10,7 @@ use flamelake_model::label_name::SERVICE_NAME;
 /// Maximum number of files. A folder with more was probably given by mistake.
 const FILES_MAX: usize = 100_000;
 /// File extensions that name a format or a compression.
-const ENDINGS: [&str; 19] = [
+const EXTENSIONS: [&str; 19] = [
     "gz",
     "pb",
     "pprof",
@@ -32,7 +32,7 @@ const ENDINGS: [&str; 19] = [
     "perf",
 ];
 /// Words in file names that indicate what a profile measures, each with its value for `--kind`. An empty value marks a filler word.
-const MEASURED: [(&str, &str); 15] = [
+const KIND_WORDS: [(&str, &str); 15] = [
     ("cpu", "cpu"),
     ("wall", "wall"),
     ("heap", "inuse_space"),
@@ -52,14 +52,14 @@ const MEASURED: [(&str, &str); 15] = [
 
 /// A file, with the labels and kind that its path implies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct FolderFile {
     pub(super) path: PathBuf,
     pub(super) labels: Vec<(String, String)>,
     pub(super) kind: Option<String>,
 }
 
 /// Lists all files below a folder, sorted by path. Hidden entries are skipped, and symbolic links to folders are not followed.
-pub(super) fn files(root: &Path) -> anyhow::Result<Vec<Found>> {
+pub(super) fn files(root: &Path) -> anyhow::Result<Vec<FolderFile>> {
     let whole = std::fs::canonicalize(root).with_context(|| root.display().to_string())?;
     let own_name = whole.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let (mut found, mut todo) = (Vec::new(), vec![root.to_owned()]);
@@ -73,8 +73,8 @@ pub(super) fn files(root: &Path) -> anyhow::Result<Vec<Found>> {
             if entry.file_type()?.is_dir() {
                 todo.push(path);
             } else if path.is_file() {
-                let (labels, kind) = said(path.strip_prefix(root).unwrap_or(&path), &own_name);
-                found.push(Found { path, labels, kind });
+                let (labels, kind) = parse_path(path.strip_prefix(root).unwrap_or(&path), &own_name);
+                found.push(FolderFile { path, labels, kind });
             }
         }
         ensure!(
@@ -89,7 +89,7 @@ pub(super) fn files(root: &Path) -> anyhow::Result<Vec<Found>> {
 
 /// Derives the labels and the kind from a path below the folder `root`. The service comes from the first of these that exists: a label, a
 /// folder in the path, the file name, `root`.
-fn said(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
+fn parse_path(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
     let parts: Vec<String> = path
         .components()
         .filter_map(|part| match part {
@@ -103,13 +103,13 @@ fn said(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
     for part in folders {
         match labels_of(part) {
             Some(found) => labels.extend(found),
-            None if !is_time(part) && measured(part).is_none() => service = Some(part.clone()),
+            None if !is_time(part) && kind_of_word(part).is_none() => service = Some(part.clone()),
             None => {}
         }
     }
     let mut stem = file.as_str();
     while let Some((rest, ending)) = stem.rsplit_once('.')
-        && ENDINGS.contains(&ending.to_ascii_lowercase().as_str())
+        && EXTENSIONS.contains(&ending.to_ascii_lowercase().as_str())
     {
         stem = rest;
     }
@@ -117,11 +117,11 @@ fn said(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
     match labels_of(stem) {
         Some(found) => labels.extend(found),
         None => {
-            let name = own_name(stem, &mut kind);
+            let name = strip_kind_and_time(stem, &mut kind);
             service = service.or_else(|| (!name.is_empty()).then(|| name.to_owned()));
         }
     }
-    let folder_kind = folders.iter().rev().find_map(|part| measured(part));
+    let folder_kind = folders.iter().rev().find_map(|part| kind_of_word(part));
     let kind = kind.or(folder_kind).filter(|kind| is_kind(kind)).map(str::to_owned);
     if !labels.iter().any(|(name, _)| name == SERVICE_NAME) {
         let service = service.unwrap_or_else(|| root.to_owned());
@@ -139,21 +139,21 @@ fn labels_of(part: &str) -> Option<Vec<(String, String)>> {
 }
 
 /// Strips the trailing words of a file name that give the kind or the time, and stores the kind in `kind`.
-fn own_name<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'a str {
+fn strip_kind_and_time<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'a str {
     if stem.is_empty() {
         return stem;
     }
     let (rest, word) = stem.rsplit_once(['-', '_', '.', '@']).unwrap_or(("", stem));
-    match measured(word) {
+    match kind_of_word(word) {
         Some(found) => *kind = kind.or(Some(found).filter(|found| !found.is_empty())),
         None if is_time(word) => {}
         None => return stem,
     }
-    own_name(rest, kind)
+    strip_kind_and_time(rest, kind)
 }
 
-fn measured(word: &str) -> Option<&'static str> {
-    MEASURED.iter().find(|(name, _)| word.eq_ignore_ascii_case(name)).map(|(_, kind)| *kind)
+fn kind_of_word(word: &str) -> Option<&'static str> {
+    KIND_WORDS.iter().find(|(name, _)| word.eq_ignore_ascii_case(name)).map(|(_, kind)| *kind)
 }
 
 /// Whether a word looks like a time or a counter: `20261122T150000Z`, `2026-11-22`, `7`. An empty word also counts.
@@ -177,7 +177,7 @@ mod tests {
             ("profile.pb.gz", "service_name=profiles", None),
             ("cart.jfr", "service_name=cart", None),
         ] {
-            let (found, found_kind) = said(Path::new(path), "profiles");
+            let (found, found_kind) = parse_path(Path::new(path), "profiles");
             let found: Vec<String> = found.iter().map(|(name, value)| format!("{name}={value}")).collect();
             assert_eq!((found.join(","), found_kind.as_deref()), (labels.to_owned(), kind), "{path}");
         }

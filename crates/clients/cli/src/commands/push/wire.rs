@@ -20,28 +20,28 @@ pub(super) struct Post {
     path: String,
     content_type: &'static str,
     body: Bytes,
-    answer: Answer,
+    answer: ResponseFormat,
 }
 
 /// The format of the server's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Answer {
+enum ResponseFormat {
     /// The response of `/ingest`, which is empty if everything was stored.
-    Ingested,
+    Ingest,
     Protobuf,
     Json,
 }
 
 /// The response of `/ingest` if it did not store everything.
 #[derive(Debug, Deserialize)]
-struct Ingested {
+struct IngestResponse {
     stored: u64,
     skipped: Vec<String>,
 }
 
 /// OTLP's `ExportProfilesServiceResponse`.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Exported {
+struct ExportResponse {
     #[prost(message, optional, tag = "1")]
     partial_success: Option<PartialSuccess>,
 }
@@ -58,9 +58,9 @@ struct PartialSuccess {
 pub(super) fn post(push: &Push, format: Format, body: Bytes) -> anyhow::Result<Post> {
     let (path, content_type, answer) = match format {
         // OTLP carries its own labels and times. If the user overrides them, the file goes to `/ingest` like any other.
-        Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", Answer::Protobuf),
-        Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", Answer::Json),
-        _ => (ingest(push, format)?, "application/octet-stream", Answer::Ingested),
+        Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", ResponseFormat::Protobuf),
+        Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json),
+        _ => (ingest_path(push, format)?, "application/octet-stream", ResponseFormat::Ingest),
     };
     Ok(Post { path, content_type, body, answer })
 }
@@ -70,7 +70,7 @@ fn is_plain(push: &Push) -> bool {
 }
 
 /// Builds the path and query string for `/ingest`. The parameter `name` has the form `service.kind{label=value,…}`.
-fn ingest(push: &Push, format: Format) -> anyhow::Result<String> {
+fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let service = push.label("service_name").unwrap_or("unknown_service");
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
@@ -128,12 +128,12 @@ impl Post {
     pub(super) async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
         let answer = client.post_body(&self.path, self.content_type, self.body.clone()).await?;
         let refused = |message| Err(CallError::Refused { code: "invalid_argument".to_owned(), message });
-        if self.answer == Answer::Ingested {
-            return match ingested(&answer).context("cannot read the server's response")? {
-                Ingested { stored: 0, skipped } => {
+        if self.answer == ResponseFormat::Ingest {
+            return match parse_ingest_response(&answer).context("cannot read the server's response")? {
+                IngestResponse { stored: 0, skipped } => {
                     refused(format!("the server stored nothing: {}", skipped.join("; ")))
                 }
-                Ingested { skipped, .. } => Ok(skipped),
+                IngestResponse { skipped, .. } => Ok(skipped),
             };
         }
         match self.answer.rejected(answer).context("cannot read the server's response")? {
@@ -144,20 +144,20 @@ impl Post {
 }
 
 /// Parses the response of `/ingest`. An empty body means that everything was stored.
-fn ingested(answer: &[u8]) -> anyhow::Result<Ingested> {
+fn parse_ingest_response(answer: &[u8]) -> anyhow::Result<IngestResponse> {
     if answer.is_empty() {
-        return Ok(Ingested { stored: 1, skipped: Vec::new() });
+        return Ok(IngestResponse { stored: 1, skipped: Vec::new() });
     }
     Ok(serde_json::from_slice(answer)?)
 }
 
-impl Answer {
+impl ResponseFormat {
     /// Returns the number of rejected profiles and the reason.
     fn rejected(self, answer: Bytes) -> anyhow::Result<(i64, String)> {
         match self {
-            Self::Ingested => Ok((0, String::new())),
+            Self::Ingest => Ok((0, String::new())),
             Self::Protobuf => {
-                let partial = Exported::decode(answer)?.partial_success.unwrap_or_default();
+                let partial = ExportResponse::decode(answer)?.partial_success.unwrap_or_default();
                 Ok((partial.rejected_profiles, partial.error_message))
             }
             Self::Json => {
@@ -252,7 +252,7 @@ mod tests {
 
     #[test]
     fn what_is_left_out_is_told() {
-        let told = |answer: &str| ingested(answer.as_bytes()).map(|told| (told.stored, told.skipped)).ok();
+        let told = |answer: &str| parse_ingest_response(answer.as_bytes()).map(|told| (told.stored, told.skipped)).ok();
         assert_eq!(told(""), Some((1, Vec::new())));
         assert_eq!(told(r#"{"stored":2,"skipped":["line 3"]}"#), Some((2, vec!["line 3".to_owned()])));
         assert_eq!(told("<html>"), None);
@@ -261,12 +261,14 @@ mod tests {
     #[test]
     fn partial_success_is_told() {
         let partial = PartialSuccess { rejected_profiles: 2, error_message: "old".to_owned() };
-        let protobuf = Exported { partial_success: Some(partial) }.encode_to_vec();
+        let protobuf = ExportResponse { partial_success: Some(partial) }.encode_to_vec();
         let json = br#"{"partialSuccess":{"rejectedProfiles":"2","errorMessage":"old"}}"#.to_vec();
-        for (answer, body) in [(Answer::Protobuf, protobuf), (Answer::Json, json)] {
+        for (answer, body) in [(ResponseFormat::Protobuf, protobuf), (ResponseFormat::Json, json)] {
             assert_eq!(answer.rejected(body.into()).unwrap(), (2, "old".to_owned()));
         }
-        for (answer, body) in [(Answer::Protobuf, ""), (Answer::Json, "{}"), (Answer::Ingested, "")] {
+        for (answer, body) in
+            [(ResponseFormat::Protobuf, ""), (ResponseFormat::Json, "{}"), (ResponseFormat::Ingest, "")]
+        {
             assert_eq!(answer.rejected(body.into()).unwrap().0, 0);
         }
     }

@@ -13,41 +13,41 @@ use crate::view::View;
 
 pub(super) async fn show(
     view: &View,
-    asked: &QueryClient,
+    queries: &QueryClient,
     base: &QueryClient,
     rows: Option<usize>,
     fail_over: Option<f64>,
 ) -> anyhow::Result<()> {
-    let types = (asked.profile_type().await?, base.profile_type().await?);
+    let types = (queries.profile_type().await?, base.profile_type().await?);
     let Some(profile_type) = types.0.or(types.1) else {
         ensure!(
             fail_over.is_none() || view.fail_if_empty,
             "neither the candidate nor the baseline has profiles, so --fail-over was not checked: {}",
-            explain_empty(asked).await
+            explain_empty(queries).await
         );
-        return view.nothing(asked).await;
+        return view.report_empty(queries).await;
     };
-    let (before, after) = tokio::try_join!(base.sums(&profile_type), asked.sums(&profile_type))?;
+    let (before, after) = tokio::try_join!(base.sums(&profile_type), queries.sums(&profile_type))?;
     let changes = share_changes(&before, &after);
     let table = || {
         let against = format!("against {}, {}\n", base.selector, show_range(base.range));
         let table = share_changes::table(&changes, view.rows(rows, 4), &view.screen);
-        view.with_head(asked, &profile_type, &if view.has_head { against + &table } else { table })
+        view.with_heading(queries, &profile_type, &if view.has_heading { against + &table } else { table })
     };
-    view.tell(asked, &share_changes::rows(&changes[..changes.len().min(rows.unwrap_or(usize::MAX))]), table).await?;
-    for (side, asked, tree) in [("baseline", base, &before), ("candidate", asked, &after)] {
+    view.show(queries, &share_changes::rows(&changes[..changes.len().min(rows.unwrap_or(usize::MAX))]), table).await?;
+    for (side, queries, tree) in [("baseline", base, &before), ("candidate", queries, &after)] {
         if tree.total() > 0 || (changes.is_empty() && fail_over.is_none()) {
             continue;
         }
-        let of = format!("{} from {}", asked.selector, show_range(asked.range));
+        let of = format!("{} from {}", queries.selector, show_range(queries.range));
         ensure!(fail_over.is_none(), "the {side} has no profiles, so --fail-over was not checked: {of}");
         remark(&format!("flamelake: the {side} has no profiles: {of}"));
     }
-    fail_over.map_or(Ok(()), |most| verdict(&changes, most))
+    fail_over.map_or(Ok(()), |most| check_growth(&changes, most))
 }
 
 /// Fails if a function's own share grew by more percentage points than `most`.
-fn verdict(changes: &[ShareChange], most: f64) -> anyhow::Result<()> {
+fn check_growth(changes: &[ShareChange], most: f64) -> anyhow::Result<()> {
     let worst = changes.iter().max_by(|one, other| one.growth().total_cmp(&other.growth()));
     match worst.filter(|worst| worst.growth() > most) {
         Some(worst) => bail!(Exit::Check(format!(

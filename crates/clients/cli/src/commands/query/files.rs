@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::type_name::{is_cpu, is_state, is_whole, usual};
+use flamelake_analysis::type_name::{default_type, is_cpu, is_full_id, is_state};
 use flamelake_api::go_pgo_refusal;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
@@ -21,31 +21,31 @@ use crate::time::show_range;
 
 /// Padding for output to a pipe. `go tool pprof` first reads eight bytes to check for a perf file, and on a pipe those bytes are then lost.
 /// The padding encodes `default_sample_type = 0`, so other readers accept it, and the profile's own field overrides it.
-const LOST_IN_PIPES: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
+const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
-pub(super) async fn pprof(asked: &QueryClient, output: &Path) -> anyhow::Result<()> {
-    let Some(profile_type) = asked.profile_type().await? else { bail!(Exit::Empty(explain_empty(asked).await)) };
-    let mut profile = asked.pprof(&profile_type).await?;
-    ensure!(!profile.is_empty(), Exit::Empty(explain_empty(asked).await));
+pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
+    let Some(profile_type) = queries.profile_type().await? else { bail!(Exit::Empty(explain_empty(queries).await)) };
+    let mut profile = queries.pprof(&profile_type).await?;
+    ensure!(!profile.is_empty(), Exit::Empty(explain_empty(queries).await));
     if is_state(&profile_type) {
-        let groups = asked.groups(&profile_type, None).await?;
+        let groups = queries.groups(&profile_type, None).await?;
         let profiles = groups.iter().map(|group| group.profiles).sum();
         profile = average(Profile::decode(profile).context("cannot read the server's profile")?, profiles);
     }
     if output == Path::new("-") {
-        return save(output, &[&LOST_IN_PIPES, &profile[..]].concat());
+        return save(output, &[&PIPE_PADDING, &profile[..]].concat());
     }
     let is_packed = output.extension().is_some_and(|extension| extension == "gz");
     save(output, &if is_packed { pack(&profile)? } else { profile.to_vec() })
 }
 
-pub(super) async fn go_pgo(asked: &QueryClient, output: &Path, keep_locations: u32) -> anyhow::Result<()> {
+pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations: u32) -> anyhow::Result<()> {
     let selector = StackTraceSelector {
         go_pgo: Some(GoPgo { keep_locations, aggregate_callees: true }),
         ..StackTraceSelector::default()
     };
-    let profile = asked.merged(&cpu_type(asked).await?, selector).await?;
-    ensure!(!profile.is_empty(), Exit::Empty(explain_empty(asked).await));
+    let profile = queries.merged(&cpu_type(queries).await?, selector).await?;
+    ensure!(!profile.is_empty(), Exit::Empty(explain_empty(queries).await));
     let refusal = go_pgo_refusal(&Profile::decode(&profile[..]).context("cannot read the server's profile")?);
     match refusal {
         Some(why) => bail!(why),
@@ -56,7 +56,7 @@ pub(super) async fn go_pgo(asked: &QueryClient, output: &Path, keep_locations: u
 /// Resolves the profile type, which must be a CPU profile because `go build` accepts no other type.
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     let mut types = match queries.wanted_type.as_deref() {
-        Some(whole) if is_whole(whole) => vec![whole.to_owned()],
+        Some(whole) if is_full_id(whole) => vec![whole.to_owned()],
         Some(_) => queries.profile_type().await?.into_iter().collect(),
         None => queries.selected_types().await?,
     };
@@ -66,7 +66,7 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
         bail!("go build -pgo accepts CPU profiles only, not {given}");
     }
     types.retain(|profile_type| is_cpu(profile_type));
-    match (types.len(), usual(&types)) {
+    match (types.len(), default_type(&types)) {
         (0, _) => bail!(
             "no CPU profiles for {} from {}: go build -pgo accepts no other type",
             queries.selector,

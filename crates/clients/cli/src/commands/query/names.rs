@@ -9,20 +9,20 @@ use crate::view::View;
 
 pub(super) async fn list(
     view: &View,
-    asked: &QueryClient,
+    queries: &QueryClient,
     column: &'static str,
     names: Vec<String>,
 ) -> anyhow::Result<()> {
     let (rows, table) = rows_and_table(view, column, &names);
-    view.tell(asked, &rows, || table).await
+    view.show(queries, &rows, || table).await
 }
 
-pub(super) async fn label_values(view: &View, asked: &QueryClient, label: &str) -> anyhow::Result<()> {
-    let (rows, table) = rows_and_table(view, "value", &asked.label_values(label).await?);
+pub(super) async fn label_values(view: &View, queries: &QueryClient, label: &str) -> anyhow::Result<()> {
+    let (rows, table) = rows_and_table(view, "value", &queries.label_values(label).await?);
     view.print(&rows, || table)?;
     match rows.is_empty() {
-        true if asked.label_names().await?.is_empty() => view.nothing(asked).await,
-        true => view.missing(explain_missing_label(asked, label).await),
+        true if queries.label_names().await?.is_empty() => view.report_empty(queries).await,
+        true => view.report_missing(explain_missing_label(queries, label).await),
         false => Ok(()),
     }
 }
@@ -30,5 +30,5 @@ pub(super) async fn label_values(view: &View, asked: &QueryClient, label: &str) 
 fn rows_and_table(view: &View, column: &'static str, names: &[String]) -> (Rows, String) {
     let mut rows = Rows::new(&[column]);
     names.iter().for_each(|name| rows.push(vec![json!(name)]));
-    (rows, names.iter().map(|name| format!("{}\n", view.screen.whole(name))).collect())
+    (rows, names.iter().map(|name| format!("{}\n", view.screen.escape_name(name))).collect())
 }

@@ -6,7 +6,7 @@ use flamelake_analysis::type_name::{is_state, unit_of};
 use flamelake_client::query::QueryClient;
 use flamelake_config::parse_duration;
 
-use crate::arguments::label_of;
+use crate::arguments::canonical_label;
 use crate::exit::Exit;
 use crate::hints::explain_missing_label;
 use crate::output::rows::Format;
@@ -25,16 +25,16 @@ const BARS: usize = 200;
 
 pub(super) async fn show(
     view: &View,
-    asked: &QueryClient,
+    queries: &QueryClient,
     group_by: &[String],
     step: Option<&str>,
     limit: Option<usize>,
 ) -> anyhow::Result<()> {
-    let group_by: Vec<String> = group_by.iter().map(|label| label_of(label)).collect();
-    let found = view.profile_type(asked).await?;
+    let group_by: Vec<String> = group_by.iter().map(|label| canonical_label(label)).collect();
+    let found = view.profile_type(queries).await?;
     let profile_type = found.clone().unwrap_or_default();
     let unit = unit_of(&profile_type);
-    let [start, end] = asked.range;
+    let [start, end] = queries.range;
     // Leave room for the sum and the labels.
     let columns = view.screen.size.map_or(BARS, |(columns, _)| columns.saturating_sub(40).max(POINTS_MIN));
     let step = match step {
@@ -48,7 +48,7 @@ pub(super) async fn show(
     // The server's limit keeps the groups with the largest sums, which are meaningless for states. Rank those here instead.
     let kept = limit.filter(|_| !is_state);
     let mut series = match found {
-        Some(_) => asked.points(&profile_type, &group_by, step, kept, is_state).await?,
+        Some(_) => queries.points(&profile_type, &group_by, step, kept, is_state).await?,
         None => Vec::new(),
     };
     if is_state {
@@ -56,13 +56,13 @@ pub(super) async fn show(
         series.truncate(limit.unwrap_or(usize::MAX));
     }
     let grid = Grid { start, end, step_ms: (step.as_millis() as i64).max(1), columns };
-    let head = if view.has_head { view.head(asked, &profile_type) } else { show_range(asked.range) };
-    let canvas = view.canvas(asked, &profile_type, &unit);
+    let head = if view.has_heading { view.head(queries, &profile_type) } else { show_range(queries.range) };
+    let canvas = view.canvas(queries, &profile_type, &unit);
     let table = || series::series(&series, &grid, &head, is_state, &canvas);
-    view.tell(asked, &series::series_rows(&series), table).await?;
+    view.show(queries, &series::series_rows(&series), table).await?;
     let is_absent = |label: &&String| !series.iter().any(|one| one.labels.iter().any(|own| own.name == **label));
     for label in group_by.iter().filter(is_absent).filter(|_| !series.is_empty()) {
-        remark(&format!("flamelake: {}", explain_missing_label(asked, label).await));
+        remark(&format!("flamelake: {}", explain_missing_label(queries, label).await));
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::cells;
 use crate::exit::Exit;
 use crate::output::rows::Format;
-use crate::state_folder::own_folder;
+use crate::state_folder::user_state_folder;
 
 /// The oldest major version that reads integers in the BYTE_STREAM_SPLIT encoding, which blocks use.
 const MAJOR_VERSION_MIN: u32 = 2;
@@ -61,7 +61,7 @@ impl DuckDb {
 
     /// Runs the setup script and a statement, and prints the result.
     pub async fn run(&self, script: &str, statement: &str, output: Format) -> anyhow::Result<()> {
-        let file = written(script)?;
+        let file = write_script(script)?;
         let mut command = match self {
             Self::Shell(program) => {
                 let format = match output {
@@ -86,9 +86,9 @@ impl DuckDb {
         };
         command.stdin(Stdio::null());
         let ended = match output {
-            Format::Csv => copied(command).await,
+            Format::Csv => run_with_csv_filter(command).await,
             // DuckDB escapes control characters itself in these formats.
-            Format::Table | Format::Json => ended(command, CtrlC::Ends).await,
+            Format::Table | Format::Json => run_to_end(command, CtrlC::Ends).await,
         };
         let ended = ended.with_context(|| format!("run {}", self.name()))?;
         // It is not a failure if the reader closes the pipe early, as `| head` does.
@@ -99,7 +99,7 @@ impl DuckDb {
 
     /// Runs the setup script and opens an interactive prompt.
     pub async fn shell(&self, script: &str) -> anyhow::Result<()> {
-        let file = written(script)?;
+        let file = write_script(script)?;
         let mut command = match self {
             Self::Shell(program) => {
                 let mut command = Command::new(program);
@@ -114,7 +114,7 @@ impl DuckDb {
         };
         command.env("FLAMELAKE_SQL_HISTORY", history().unwrap_or_default());
         // Ignore the exit status of an interactive session.
-        ended(command, CtrlC::IsForTheProgram).await.with_context(|| format!("run {}", self.name()))?;
+        run_to_end(command, CtrlC::IsForTheProgram).await.with_context(|| format!("run {}", self.name()))?;
         Ok(())
     }
 }
@@ -128,7 +128,7 @@ enum CtrlC {
 }
 
 /// Runs a program until it exits. If a signal ends this command first, the program is killed.
-async fn ended(command: Command, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> {
+async fn run_to_end(command: Command, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> {
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
     wait(&mut running, ctrl_c).await
 }
@@ -149,14 +149,14 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
 }
 
 /// Runs a program, and filters its CSV output with [`cells::copy`].
-async fn copied(mut command: Command) -> anyhow::Result<ExitStatus> {
+async fn run_with_csv_filter(mut command: Command) -> anyhow::Result<ExitStatus> {
     command.stdout(Stdio::piped());
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
     let csv = File::from(running.stdout.take().context("its output is piped")?.into_owned_fd()?);
     let copying = flamelake_runtime::spawn_blocking(move || {
         let out = std::io::stdout();
-        let is_seen = out.is_terminal();
-        cells::copy(BufReader::new(csv), out.lock(), is_seen)
+        let is_terminal = out.is_terminal();
+        cells::copy(BufReader::new(csv), out.lock(), is_terminal)
     });
     let ended = wait(&mut running, CtrlC::Ends).await?;
     match copying.await? {
@@ -168,14 +168,14 @@ async fn copied(mut command: Command) -> anyhow::Result<ExitStatus> {
 
 /// The history file of the Python prompt. DuckDB's own shell keeps its history elsewhere.
 fn history() -> Option<PathBuf> {
-    let folder = own_folder()?;
+    let folder = user_state_folder()?;
     std::fs::create_dir_all(&folder).ok()?;
     Some(folder.join("sql_history"))
 }
 
 /// Writes the script to a temporary file, which is deleted when the result is dropped. Only this user can read it, because it may contain
 /// credentials.
-fn written(script: &str) -> anyhow::Result<NamedTempFile> {
+fn write_script(script: &str) -> anyhow::Result<NamedTempFile> {
     let mut file =
         tempfile::Builder::new().prefix("flamelake-").suffix(".sql").tempfile().context("a temporary file")?;
     file.write_all(script.as_bytes()).context("write the views")?;

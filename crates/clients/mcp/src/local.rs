@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, header};
 use tower::ServiceExt as _;
 
-use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, refusal};
+use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, to_api_error};
 use crate::context::Site;
 
 /// Maximum size of the response to a query.
@@ -21,14 +21,14 @@ const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
 
 /// The query routes of this process, and the scheme and path of its web UI.
 #[derive(Debug)]
-pub(crate) struct Inside {
+pub(crate) struct LocalRoutes {
     queries: Router,
     scheme: &'static str,
     /// The path of the web UI, which begins and ends with a slash.
     path: String,
 }
 
-impl Inside {
+impl LocalRoutes {
     /// `has_tls` and `path_prefix` determine the links to the web UI.
     pub(crate) fn new(queries: Router, has_tls: bool, path_prefix: &str) -> Self {
         let scheme = if has_tls { "https" } else { "http" };
@@ -89,7 +89,7 @@ impl Api for Caller {
         let body = axum::body::to_bytes(body, ANSWER_BYTES_MAX).await;
         let body = body.map_err(|_| ApiError("the answer is too large: narrow the question".to_owned()))?;
         if !parts.status.is_success() {
-            return Err(refusal(parts.status.as_u16(), &body));
+            return Err(to_api_error(parts.status.as_u16(), &body));
         }
         let missing =
             parts.headers.get(PARTIAL_HEADER).map(|text| String::from_utf8_lossy(text.as_bytes()).into_owned());
@@ -102,9 +102,9 @@ mod tests {
     use super::*;
 
     fn site(headers: &[(&'static str, &'static str)]) -> Site {
-        let inside = Inside { queries: Router::new(), scheme: "http", path: "/profiles/".to_owned() };
+        let routes = LocalRoutes { queries: Router::new(), scheme: "http", path: "/profiles/".to_owned() };
         let request = headers.iter().fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
-        inside.site(&request.body(()).unwrap().into_parts().0)
+        routes.site(&request.body(()).unwrap().into_parts().0)
     }
 
     #[test]

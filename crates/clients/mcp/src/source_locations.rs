@@ -4,21 +4,21 @@ use std::collections::HashMap;
 
 use flamelake_api::google::v1::Profile;
 
-use crate::quote::{quote, visible};
+use crate::quote::{escape, quote};
 
 /// The source location of each function, by name.
 #[derive(Debug, Default)]
-pub(crate) struct Places(HashMap<String, Place>);
+pub(crate) struct SourceLocations(HashMap<String, SourceLocation>);
 
 /// The line of a function with the highest own cost, or its first line if it has no own cost.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct SourceLocation {
     file: String,
     /// 0 if the line is unknown.
     line: i64,
 }
 
-impl Places {
+impl SourceLocations {
     pub(crate) fn of(profile: &Profile) -> Self {
         let text = |index: i64| {
             usize::try_from(index).ok().and_then(|index| profile.string_table.get(index)).map_or("", String::as_str)
@@ -47,7 +47,7 @@ impl Places {
                 *best = (cost, line);
             }
         }
-        let mut places: HashMap<String, Place> = HashMap::new();
+        let mut locations: HashMap<String, SourceLocation> = HashMap::new();
         let mut best: HashMap<&str, i64> = HashMap::new();
         for function in &profile.function {
             let (name, file) = (text(function.name), text(function.filename));
@@ -56,10 +56,10 @@ impl Places {
             // Several functions can have the same name. Use the most expensive one.
             if !file.is_empty() && best.get(name).is_none_or(|known| cost > *known) {
                 best.insert(name, cost);
-                places.insert(name.to_owned(), Place { file: file.to_owned(), line });
+                locations.insert(name.to_owned(), SourceLocation { file: file.to_owned(), line });
             }
         }
-        Self(places)
+        Self(locations)
     }
 
     /// Returns a suffix such as ` at "shop/cart.go:42"`, or an empty string if the location is unknown.
@@ -69,11 +69,11 @@ impl Places {
 
     /// Returns the location for the structured content.
     pub(crate) fn json(&self, function: &str) -> Option<String> {
-        self.0.get(function).map(|place| visible(&place.text()))
+        self.0.get(function).map(|place| escape(&place.text()))
     }
 }
 
-impl Place {
+impl SourceLocation {
     fn text(&self) -> String {
         if self.line > 0 { format!("{}:{}", self.file, self.line) } else { self.file.clone() }
     }
@@ -104,12 +104,12 @@ mod tests {
             sample: vec![sample(&[1, 3], 5), sample(&[2, 3], 8), sample(&[1, 3], 2)],
             ..Profile::default()
         };
-        let places = Places::of(&profile);
-        assert_eq!(places.at("cart.total"), " at \"shop/cart.go:57\"");
-        assert_eq!(places.json("main").as_deref(), Some("main.go:7"), "no cost of its own: where it begins");
-        assert_eq!(places.at("unknown"), "");
+        let locations = SourceLocations::of(&profile);
+        assert_eq!(locations.at("cart.total"), " at \"shop/cart.go:57\"");
+        assert_eq!(locations.json("main").as_deref(), Some("main.go:7"), "no cost of its own: where it begins");
+        assert_eq!(locations.at("unknown"), "");
         // Invalid indexes must not cause a failure.
         let broken = Profile { string_table: Vec::new(), ..profile };
-        assert_eq!(Places::of(&broken).at("cart.total"), "");
+        assert_eq!(SourceLocations::of(&broken).at("cart.total"), "");
     }
 }
