@@ -1,4 +1,4 @@
-//! The clock of a process: the world's time with an error of its own. Randomness comes from the seed.
+//! The clock of a simulated process: the true simulated time plus the error of that process. Random numbers come from the seed.
 
 use std::fmt;
 use std::future::Future;
@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::world::{EPOCH_NS, Event, ProcessId, World};
 
-/// See the module. Clones share the error.
+/// The [`Clock`] of one process. Clones share the clock error.
 #[derive(Clone)]
 pub(crate) struct ProcessClock {
     world: Arc<World>,
@@ -24,7 +24,7 @@ pub(crate) struct ProcessClock {
 #[derive(Debug, Default)]
 struct ClockError {
     unix_ns: i64,
-    /// Time that the monotonic clock stood still: a machine that was suspended.
+    /// Total time for which the machine was suspended. The monotonic clock does not advance during a suspension.
     suspended: Duration,
 }
 
@@ -34,12 +34,12 @@ impl ProcessClock {
         Self { world: Arc::clone(world), process, error: Arc::new(Mutex::new(error)) }
     }
 
-    /// The Unix time is set.
+    /// Sets the offset of the wall clock from the true time.
     pub(crate) fn set_error(&self, error_ns: i64) {
         self.error.lock().unix_ns = error_ns;
     }
 
-    /// The machine was suspended for so long.
+    /// Holds the monotonic clock back by `time`, as a suspension of the machine does.
     pub(crate) fn suspend(&self, time: Duration) {
         self.error.lock().suspended += time;
     }
@@ -68,7 +68,7 @@ impl Clock for ProcessClock {
         let (wake, woken) = oneshot::channel();
         self.world.schedule(duration, Event::Wake(self.process, wake));
         Box::pin(async move {
-            // An error means that the world has ended.
+            // The sender is dropped only when the simulation has ended.
             if woken.await.is_err() {
                 std::future::pending().await
             }

@@ -1,5 +1,5 @@
-//! Plays a story: takes events in their order, runs the processes that they wake, breaks what the plan says, and asks at the end whether
-//! everything is there.
+//! Runs one simulation: handles events in order, runs the processes that they wake, and injects the planned faults. At the end it checks
+//! that no data is missing.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,90 +22,91 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::clock::ProcessClock;
-use crate::face::{Ending, Front};
-use crate::ledger::{DESTROYED, Ledger};
-use crate::life::{Seat, outcome_name};
+use crate::endpoints::{Front, ShutdownMode};
+use crate::ledger::{DATA_LOSS_PREFIX, Ledger};
+use crate::life::{ProcessContext, outcome_name};
 use crate::mistake::{Mistake, RETENTION};
 use crate::plan::{Plan, TENANTS, draw};
-use crate::plant::Plant;
+use crate::plant::PlantedBug;
 use crate::process::Process;
-use crate::step::{EtcdFault, Kind, Step, Weather};
+use crate::step::{EtcdFault, ProcessKind, Step, Weather};
 use crate::world::{EPOCH_NS, Event, ProcessId, World, panic_text};
 
-/// After everything is mended, queries must be answered within this time.
+/// After all faults are repaired, queries must succeed within this time.
 const HEALED_WITHIN: Duration = Duration::from_secs(240);
-/// After a mistake, long enough for every process to list the catalog, and for the sweeper to destroy whatever it is going to.
+/// The wait after an operator's mistake. It lets every process list the catalog, and lets the sweeper delete everything that it would
+/// delete.
 const SWEPT_WITHIN: Duration = Duration::from_secs(200);
-/// Between two looks.
-const LOOK_EVERY: Duration = Duration::from_secs(4);
-/// The phases that end a story with a mistake.
+/// The interval between two rounds of the final check.
+const CHECK_INTERVAL: Duration = Duration::from_secs(4);
+/// `SWEEPING` and `RESTARTING` are extra phases of the final check, for runs with an operator's mistake.
 const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
-/// A story that goes on and on is a failure.
+/// A run with more events is assumed to be in an endless loop, and fails.
 const EVENTS_MAX: u64 = 2_000_000;
 
-/// How a story went.
+/// The result of one simulation run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Its seed.
+    /// The seed that reproduces the run.
     pub seed: u64,
-    /// Broken promises; empty = all were kept.
+    /// The guarantees that were violated. Empty if the run passed.
     pub failures: Vec<String>,
-    /// What happened, if it was to be traced.
+    /// The lines of the trace. Empty unless the run was traced.
     pub trace: Vec<String>,
-    /// Of the trace without what processes logged; equal stories have equal ones.
+    /// A hash of the trace, without the log messages of the processes. Identical runs have the same hash.
     pub hash: u64,
-    /// Lines that the hash is of.
+    /// The number of trace lines that the hash covers.
     pub lines: u64,
-    /// Events.
+    /// The number of events that were handled.
     pub events: u64,
-    /// How long it took in its own time.
+    /// The duration of the run in simulated time.
     pub took: Duration,
-    /// Frames acknowledged.
+    /// The number of frames that were acknowledged.
     pub acknowledged: u64,
-    /// Frames whose push failed or was unclear.
+    /// The number of frames whose push failed or had an unknown outcome.
     pub refused: u64,
-    /// Queries answered.
+    /// The number of queries that succeeded.
     pub answered: u64,
-    /// Queries that failed.
+    /// The number of queries that failed.
     pub unanswered: u64,
-    /// Parts of answers that came from the log of an ingester that did not answer itself.
-    pub stood_in: u64,
+    /// The number of partial answers that one ingester served from the log of an unreachable ingester.
+    pub stand_in_answers: u64,
 }
 
-/// Plays the story of a seed.
-pub fn run(seed: u64, plant: Plant) -> Report {
-    play(seed, plant, false)
+/// Runs the simulation for one seed.
+pub fn run(seed: u64, plant: PlantedBug) -> Report {
+    simulate(seed, plant, false)
 }
 
-/// The same, with its trace.
-pub fn run_traced(seed: u64, plant: Plant) -> Report {
-    play(seed, plant, true)
+/// Like [`run`], but also records the trace.
+pub fn run_traced(seed: u64, plant: PlantedBug) -> Report {
+    simulate(seed, plant, true)
 }
 
 thread_local! {
-    /// Whose tasks run on this thread now; `None` = no story is played here.
+    /// The name of the process that is running on this thread. `None` if this thread runs no simulation.
     static CURRENT: RefCell<Option<String>> = const { RefCell::new(None) };
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
-    /// Into whose trace goes what is logged on this thread.
+    /// The simulation whose trace receives the log messages of this thread.
     static TRACED: RefCell<Option<Arc<World>>> = const { RefCell::new(None) };
 }
 
-fn play(seed: u64, plant: Plant, traced: bool) -> Report {
+fn simulate(seed: u64, plant: PlantedBug, traced: bool) -> Report {
     watch_panics();
     collect_logs();
     let world = World::new(seed, plant, traced);
     CURRENT.set(Some("world".to_owned()));
     let mut driver = Driver::new(Arc::clone(&world), seed);
     TRACED.set(traced.then(|| Arc::clone(&world)));
-    driver.play();
+    driver.simulate();
     TRACED.set(None);
     let report = driver.end(seed);
     CURRENT.set(None);
     report
 }
 
-/// A task that panics ends quietly in its runtime; here it is a failure.
+/// Installs a hook that records panics as failures. Without it, tokio would end the panicking task and the run would go on.
 fn watch_panics() {
     static WATCH: Once = Once::new();
     WATCH.call_once(|| {
@@ -121,8 +122,10 @@ fn watch_panics() {
     });
 }
 
-/// What processes log becomes part of the trace. One collector for all threads and for good: one that comes and goes with each story would race
-/// with the others for what `tracing` remembers of a place that logs.
+/// Adds the log messages of the processes to the trace.
+///
+/// The subscriber is global and permanent. `tracing` caches its interest in each call site globally, so a subscriber per run would race
+/// with the runs on other threads.
 fn collect_logs() {
     static COLLECT: Once = Once::new();
     COLLECT.call_once(|| {
@@ -130,15 +133,15 @@ fn collect_logs() {
             *metadata.level() <= tracing::Level::DEBUG && TRACED.with_borrow(Option::is_some)
         };
         let lines = tracing_subscriber::fmt::layer().with_ansi(false).without_time().with_target(false);
-        let lines = lines.with_writer(|| Line).with_filter(dynamic_filter_fn(wanted));
-        // Somebody else's collector: then the traces are without what is logged.
+        let lines = lines.with_writer(|| TraceWriter).with_filter(dynamic_filter_fn(wanted));
+        // If another subscriber is already installed, the traces contain no log messages.
         let _ = tracing_subscriber::registry().with(lines).try_init();
     });
 }
 
-struct Line;
+struct TraceWriter;
 
-impl Write for Line {
+impl Write for TraceWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let who = CURRENT.with_borrow(Clone::clone).unwrap_or_default();
         if let Some(world) = TRACED.with_borrow(Clone::clone) {
@@ -155,29 +158,29 @@ impl Write for Line {
 struct Driver {
     world: Arc<World>,
     processes: Vec<Process>,
-    /// The start that a member's name means now.
+    /// The most recently started process for each member name.
     current: BTreeMap<String, ProcessId>,
-    kinds: BTreeMap<String, Kind>,
-    /// Members that stay away until everything is mended.
-    away: BTreeSet<String>,
-    /// When a process that ends in order comes back.
-    back: BTreeMap<ProcessId, Duration>,
+    kinds: BTreeMap<String, ProcessKind>,
+    /// Members that are not restarted until all faults are repaired.
+    kept_down: BTreeSet<String>,
+    /// The restart delay of each process that is shutting down cleanly.
+    restart_delays: BTreeMap<ProcessId, Duration>,
     ledger: Arc<Mutex<Ledger>>,
-    look: Look,
+    final_check: FinalCheck,
     events: u64,
     done: bool,
 }
 
-/// Questions of a look without an answer yet, and the last that failed.
-type Asked = Arc<Mutex<(usize, Option<String>)>>;
+/// The number of queries in a round of the final check that have not succeeded yet, and the most recent error.
+type PendingQueries = Arc<Mutex<(usize, Option<String>)>>;
 
-/// The looks at the end.
+/// The state of the final check, which runs after all faults are repaired.
 #[derive(Default)]
-struct Look {
+struct FinalCheck {
     phase: u32,
     began: Duration,
-    open: Asked,
-    asked: bool,
+    open: PendingQueries,
+    has_queried: bool,
 }
 
 impl Driver {
@@ -191,16 +194,16 @@ impl Driver {
             processes: Vec::new(),
             current: BTreeMap::new(),
             kinds: names.into_iter().collect(),
-            away: BTreeSet::new(),
-            back: BTreeMap::new(),
+            kept_down: BTreeSet::new(),
+            restart_delays: BTreeMap::new(),
             ledger: Arc::default(),
-            look: Look::default(),
+            final_check: FinalCheck::default(),
             events: 0,
             done: false,
         }
     }
 
-    fn play(&mut self) {
+    fn simulate(&mut self) {
         while let Some(event) = self.world.next() {
             self.events += 1;
             self.handle(event);
@@ -221,7 +224,7 @@ impl Driver {
         for process in &mut self.processes {
             process.kill();
         }
-        let (took, stood_in) = (self.world.now(), self.world.stood_in());
+        let (took, stand_in_answers) = (self.world.now(), self.world.stand_in_answers());
         let (failures, trace, hash, lines) = self.world.finish();
         PANICS.take();
         let ledger = self.ledger.lock();
@@ -237,7 +240,7 @@ impl Driver {
             refused: ledger.refused,
             answered: ledger.answered,
             unanswered: ledger.unanswered,
-            stood_in,
+            stand_in_answers,
         }
     }
 
@@ -280,10 +283,10 @@ impl Driver {
         match found {
             Some(at) => {
                 let process = &self.processes[at];
-                process.spawn(job(process.face.service()));
+                process.spawn(job(process.endpoints.service()));
                 self.world.wake(at);
             }
-            // Nobody listens there: its sender hears so at once.
+            // No process listens on this address. Dropping the job fails the caller's request immediately.
             None => {
                 drop(job);
                 self.world.wake_all();
@@ -309,13 +312,13 @@ impl Driver {
                 }
             }
             Step::Thaw(process, suspended, time) => self.thaw(process, suspended, time),
-            Step::Double { name, time } => self.double(&name, time),
+            Step::StartDuplicate { name, time } => self.start_duplicate(&name, time),
             Step::Cut { a, b, time } => {
                 self.world.trace("world", || format!("{a} and {b} cannot reach each other for {time:?}"));
                 self.world.set_cut(&a, &b, true);
-                self.world.schedule(time, Event::Step(Step::Mend { a, b }));
+                self.world.schedule(time, Event::Step(Step::Reconnect { a, b }));
             }
-            Step::Mend { a, b } => {
+            Step::Reconnect { a, b } => {
                 self.world.trace("world", || format!("{a} and {b} reach each other again"));
                 self.world.set_cut(&a, &b, false);
             }
@@ -344,16 +347,16 @@ impl Driver {
             Step::PowerOff => {
                 self.world.trace("world", || "the power is off".to_owned());
                 self.processes.iter_mut().for_each(Process::kill);
-                self.away.extend(self.kinds.keys().cloned());
+                self.kept_down.extend(self.kinds.keys().cloned());
                 self.world.wake_all();
             }
             Step::PowerOn => {
-                for name in std::mem::take(&mut self.away) {
+                for name in std::mem::take(&mut self.kept_down) {
                     self.start_after(&name, self.world.latency(0, 3000));
                 }
             }
             Step::Heal => self.heal(),
-            Step::Look(number) => self.look(number),
+            Step::FinalCheck(number) => self.final_check(number),
         }
     }
 
@@ -384,13 +387,13 @@ impl Driver {
         }
     }
 
-    /// The start that a name means, if it lives.
+    /// Returns the current process of the member `name`, if it is alive.
     fn alive(&self, name: &str) -> Option<ProcessId> {
         self.current.get(name).copied().filter(|process| self.processes[*process].is_alive())
     }
 
-    fn start(&mut self, name: &str, kind: Kind) {
-        if self.alive(name).is_some() || self.away.contains(name) {
+    fn start(&mut self, name: &str, kind: ProcessKind) {
+        if self.alive(name).is_some() || self.kept_down.contains(name) {
             return;
         }
         let process = self.processes.len();
@@ -399,21 +402,21 @@ impl Driver {
         let mut started = Process::new(name, &format!("{name}:{process}"), clock.clone());
         let (stop, stopped) = oneshot::channel();
         started.stop = Some(stop);
-        let seat = Seat {
+        let context = ProcessContext {
             world: Arc::clone(&self.world),
             process,
             name: name.to_owned(),
             address: started.address.clone(),
             clock: Arc::new(clock),
-            face: started.face.clone(),
+            endpoints: started.endpoints.clone(),
         };
         let world = Arc::clone(&self.world);
         self.world.trace("world", || format!("{name} starts as process {process}"));
         started.spawn(async move {
             let outcome = match kind {
-                Kind::Ingester => seat.ingester(stopped).await,
-                Kind::Front => seat.front(stopped).await,
-                Kind::Compactor => seat.compactor(stopped).await,
+                ProcessKind::Ingester => context.ingester(stopped).await,
+                ProcessKind::Front => context.front(stopped).await,
+                ProcessKind::Compactor => context.compactor(stopped).await,
             };
             let why = outcome.map_or_else(|error| format!("failed: {error}"), str::to_owned);
             world.schedule(Duration::ZERO, Event::Exited(process, why));
@@ -429,7 +432,7 @@ impl Driver {
         self.processes[process].kill();
         self.world.wake_all();
         if self.current.get(&name) == Some(&process) {
-            let after = self.back.remove(&process).unwrap_or(Duration::from_secs(1));
+            let after = self.restart_delays.remove(&process).unwrap_or(Duration::from_secs(1));
             self.start_after(&name, after);
         }
     }
@@ -447,7 +450,7 @@ impl Driver {
         self.world.wake_all();
         match back_after {
             Some(after) => self.start_after(name, after),
-            None => drop(self.away.insert(name.to_owned())),
+            None => drop(self.kept_down.insert(name.to_owned())),
         }
     }
 
@@ -455,8 +458,8 @@ impl Driver {
         let Some(process) = self.alive(name) else { return };
         let Some(stop) = self.processes[process].stop.take() else { return };
         self.world.trace("world", || format!("{name} is told to {}", if leaves { "leave" } else { "stop" }));
-        let _ = stop.send(if leaves { Ending::Leave } else { Ending::Pause });
-        self.back.insert(process, back_after.unwrap_or(Duration::from_secs(1)));
+        let _ = stop.send(if leaves { ShutdownMode::Leave } else { ShutdownMode::Pause });
+        self.restart_delays.insert(process, back_after.unwrap_or(Duration::from_secs(1)));
         self.world.wake(process);
     }
 
@@ -483,16 +486,16 @@ impl Driver {
         self.world.wake(process);
     }
 
-    fn double(&mut self, name: &str, time: Duration) {
+    fn start_duplicate(&mut self, name: &str, time: Duration) {
         let Some(process) = self.alive(name) else { return };
         self.freeze(process, time, false);
         self.current.remove(name);
-        self.start(name, Kind::Ingester);
+        self.start(name, ProcessKind::Ingester);
     }
 
     fn front(&self, name: &str) -> Option<(ProcessId, Front)> {
         let process = self.alive(name)?;
-        Some((process, self.processes[process].face.front()?))
+        Some((process, self.processes[process].endpoints.front()?))
     }
 
     fn push(&mut self, front: &str, tenant: &'static str, frames: &[(u32, &'static str)]) {
@@ -502,7 +505,7 @@ impl Driver {
         for (number, service) in frames {
             let name = format!("{tenant}-{number}");
             encoded.push(frame(&name, *number, service));
-            self.ledger.lock().pushed(tenant, &name);
+            self.ledger.lock().record_push(tenant, &name);
             names.push(name);
         }
         let (world, ledger) = (Arc::clone(&self.world), Arc::clone(&self.ledger));
@@ -517,29 +520,29 @@ impl Driver {
             };
             for (name, outcome) in names.iter().zip(outcomes) {
                 world.trace(&who, || format!("push of {name}: {}", outcome_name(&outcome)));
-                ledger.lock().told(tenant, name, outcome.is_ok());
+                ledger.lock().record_outcome(tenant, name, outcome.is_ok());
             }
         });
         self.world.wake(process);
     }
 
-    fn query(&self, process: ProcessId, front: Front, tenant: &'static str, look: Option<Asked>) {
+    fn query(&self, process: ProcessId, front: Front, tenant: &'static str, final_check: Option<PendingQueries>) {
         let (world, ledger) = (Arc::clone(&self.world), Arc::clone(&self.ledger));
-        let seen = self.look.phase > 0 || world.stood_in() == 0;
-        let must = ledger.lock().must(tenant, seen);
+        let seen = self.final_check.phase > 0 || world.stand_in_answers() == 0;
+        let required_frames = ledger.lock().required_frames(tenant, seen);
         let who = self.processes[process].name.clone();
-        self.world.trace(&who, || format!("asks for {tenant}: at least {} frames", must.len()));
+        self.world.trace(&who, || format!("asks for {tenant}: at least {} frames", required_frames.len()));
         self.processes[process].spawn(async move {
             match front.query(tenant).await {
                 Ok(answer) => {
                     world.trace(&who, || format!("is answered for {tenant}"));
-                    let wrong = ledger.lock().judge(tenant, &must, &answer);
+                    let wrong = ledger.lock().check_answer(tenant, &required_frames, &answer);
                     let (missing, wrong): (Vec<_>, Vec<_>) =
-                        wrong.into_iter().partition(|wrong| wrong.starts_with(DESTROYED));
+                        wrong.into_iter().partition(|wrong| wrong.starts_with(DATA_LOSS_PREFIX));
                     wrong.into_iter().for_each(|wrong| world.fail(wrong));
-                    match (look, missing.into_iter().next()) {
-                        (Some(look), None) => look.lock().0 -= 1,
-                        (Some(look), missing) => look.lock().1 = missing,
+                    match (final_check, missing.into_iter().next()) {
+                        (Some(final_check), None) => final_check.lock().0 -= 1,
+                        (Some(final_check), missing) => final_check.lock().1 = missing,
                         (None, _) => {}
                     }
                 }
@@ -551,8 +554,8 @@ impl Driver {
                     if (status == StatusCode::OK && !may_be_partial) || status == StatusCode::INTERNAL_SERVER_ERROR {
                         world.fail(format!("a query failed as none may: {status} {text}"));
                     }
-                    if let Some(look) = look {
-                        look.lock().1 = Some(format!("{status} {text}"));
+                    if let Some(final_check) = final_check {
+                        final_check.lock().1 = Some(format!("{status} {text}"));
                     }
                 }
             }
@@ -582,37 +585,51 @@ impl Driver {
                 self.thaw(process, false, Duration::ZERO);
             }
         }
-        let mut away = std::mem::take(&mut self.away);
-        // Of ingesters one may stay away for good: its peers recover what it had.
+        let mut kept_down = std::mem::take(&mut self.kept_down);
+        // Killed ingesters may stay down permanently, because their peers must recover their logs.
         let living = |driver: &Self| {
-            driver.kinds.iter().filter(|(name, kind)| **kind == Kind::Ingester && driver.alive(name).is_some()).count()
+            driver
+                .kinds
+                .iter()
+                .filter(|(name, kind)| **kind == ProcessKind::Ingester && driver.alive(name).is_some())
+                .count()
         };
         if living(self) > 0 && self.world.draw(|rng| rng.random_bool(0.5)) {
-            self.away = away.iter().filter(|name| self.kinds.get(*name) == Some(&Kind::Ingester)).cloned().collect();
-            away.retain(|name| !self.away.contains(name));
+            self.kept_down = kept_down
+                .iter()
+                .filter(|name| self.kinds.get(*name) == Some(&ProcessKind::Ingester))
+                .cloned()
+                .collect();
+            kept_down.retain(|name| !self.kept_down.contains(name));
         }
-        for name in away {
+        for name in kept_down {
             self.start_after(&name, Duration::from_millis(100));
         }
-        self.look.began = self.world.now();
-        self.world.schedule(LOOK_EVERY, Event::Step(Step::Look(0)));
+        self.final_check.began = self.world.now();
+        self.world.schedule(CHECK_INTERVAL, Event::Step(Step::FinalCheck(0)));
     }
 
-    /// Asks every front for everything until all are answered; then once more after a flush and compactions, and after a restart of all.
-    fn look(&mut self, number: u32) {
-        if self.look.asked {
-            let (open, error) = self.look.open.lock().clone();
-            if open == 0 && self.look.phase == SWEEPING && self.world.now() < self.look.began + SWEPT_WITHIN {
-                self.look.asked = false;
-                return self
-                    .world
-                    .schedule(self.look.began + SWEPT_WITHIN - self.world.now(), Event::Step(Step::Look(number)));
+    /// Runs one round of the final check, which queries every front-end process for every tenant until all queries succeed.
+    ///
+    /// The check is repeated after a flush and compactions, and again after a restart of all ingesters.
+    fn final_check(&mut self, number: u32) {
+        if self.final_check.has_queried {
+            let (open, error) = self.final_check.open.lock().clone();
+            if open == 0
+                && self.final_check.phase == SWEEPING
+                && self.world.now() < self.final_check.began + SWEPT_WITHIN
+            {
+                self.final_check.has_queried = false;
+                return self.world.schedule(
+                    self.final_check.began + SWEPT_WITHIN - self.world.now(),
+                    Event::Step(Step::FinalCheck(number)),
+                );
             } else if open == 0 {
                 self.next_phase();
             } else if self.world.now()
-                > self.look.began
+                > self.final_check.began
                     + HEALED_WITHIN
-                    + if self.look.phase == SWEEPING { SWEPT_WITHIN } else { Duration::ZERO }
+                    + if self.final_check.phase == SWEEPING { SWEPT_WITHIN } else { Duration::ZERO }
             {
                 let error = error.unwrap_or_else(|| "no answer came".to_owned());
                 self.world.fail(format!(
@@ -625,29 +642,29 @@ impl Driver {
             return;
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
-        let names = self.kinds.values().filter(|kind| **kind == Kind::Front).count();
-        self.look.open = Arc::new(Mutex::new((names * TENANTS.len(), None)));
-        self.look.asked = true;
+        let names = self.kinds.values().filter(|kind| **kind == ProcessKind::Front).count();
+        self.final_check.open = Arc::new(Mutex::new((names * TENANTS.len(), None)));
+        self.final_check.has_queried = true;
         for (process, front) in fronts {
             for tenant in TENANTS {
-                self.query(process, front.clone(), tenant, Some(Arc::clone(&self.look.open)));
+                self.query(process, front.clone(), tenant, Some(Arc::clone(&self.final_check.open)));
             }
         }
-        let pause = if self.look.phase == 1 { Duration::from_secs(20) } else { LOOK_EVERY };
-        self.world.schedule(pause, Event::Step(Step::Look(number + 1)));
+        let pause = if self.final_check.phase == 1 { Duration::from_secs(20) } else { CHECK_INTERVAL };
+        self.world.schedule(pause, Event::Step(Step::FinalCheck(number + 1)));
     }
 
     fn next_phase(&mut self) {
-        self.look.phase += 1;
-        self.look.began = self.world.now();
-        self.world.trace("world", || format!("all is there; phase {}", self.look.phase));
-        match self.look.phase {
+        self.final_check.phase += 1;
+        self.final_check.began = self.world.now();
+        self.world.trace("world", || format!("all is there; phase {}", self.final_check.phase));
+        match self.final_check.phase {
             1 => self.flush("f0"),
             2 => {
                 let ingesters: Vec<String> = self
                     .kinds
                     .iter()
-                    .filter(|(_, kind)| **kind == Kind::Ingester)
+                    .filter(|(_, kind)| **kind == ProcessKind::Ingester)
                     .map(|(name, _)| name.clone())
                     .collect();
                 for name in ingesters {
@@ -655,7 +672,7 @@ impl Driver {
                 }
             }
             SWEEPING if self.ledger.lock().has_mistake => {}
-            // Nothing that a process remembers may hide a loss.
+            // Restart every process, so that cached state cannot hide a loss of data.
             RESTARTING => {
                 for name in self.kinds.keys().cloned().collect::<Vec<_>>() {
                     self.kill(&name, Some(Duration::from_secs(1)));
@@ -666,7 +683,7 @@ impl Driver {
     }
 }
 
-/// One profile: a stack of two functions, the lower of which bears its name.
+/// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies the frame in query results.
 fn frame(name: &str, number: u32, service: &str) -> Bytes {
     let frame = FrameBuilder::cpu(service).folded(&format!("main;{name} 1")).id_from(u128::from(number));
     let mut bytes = Vec::new();

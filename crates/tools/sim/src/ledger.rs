@@ -1,14 +1,14 @@
-//! What was pushed and what queries said of it: the judge of the promises P1 to P4, and P9.
+//! Records what was pushed and checks query results against it. This verifies the guarantees P1 to P4, and P9.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-/// Frames by tenant and name.
+/// The state of every pushed frame, by tenant and frame name.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    frames: BTreeMap<String, BTreeMap<String, Standing>>,
-    /// An operator has made a mistake. From then on rows may be missing from an answer, but they must all come back.
+    frames: BTreeMap<String, BTreeMap<String, FrameState>>,
+    /// True after an operator's mistake. From then on, answers may lack rows for a while, but all rows must come back.
     pub(crate) has_mistake: bool,
     pub(crate) acknowledged: u64,
     pub(crate) refused: u64,
@@ -17,64 +17,71 @@ pub(crate) struct Ledger {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Standing {
-    /// Some push of it was acknowledged.
+struct FrameState {
+    /// At least one push of the frame was acknowledged.
     acknowledged: bool,
-    /// Some answer showed it.
+    /// At least one answer contained the frame.
     seen: bool,
 }
 
-/// How a failure begins that only counts if it lasts.
-pub(crate) const DESTROYED: &str = "P9";
+/// The prefix of a violation that fails the run only if it persists until the end.
+pub(crate) const DATA_LOSS_PREFIX: &str = "P9";
 
-/// What an answer must show: all that was acknowledged before the question was asked, and what was seen before.
-pub(crate) type Must = BTreeSet<String>;
+/// The frames that an answer must contain: those that were acknowledged, or were in an answer, before the query began.
+pub(crate) type RequiredFrames = BTreeSet<String>;
 
 impl Ledger {
-    pub(crate) fn pushed(&mut self, tenant: &str, frame: &str) {
+    pub(crate) fn record_push(&mut self, tenant: &str, frame: &str) {
         self.frames.entry(tenant.to_owned()).or_default().entry(frame.to_owned()).or_default();
     }
 
-    pub(crate) fn told(&mut self, tenant: &str, frame: &str, acknowledged: bool) {
+    pub(crate) fn record_outcome(&mut self, tenant: &str, frame: &str, acknowledged: bool) {
         if acknowledged {
             self.acknowledged += 1;
-            if let Some(standing) = self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(frame)) {
-                standing.acknowledged = true;
+            if let Some(state) = self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(frame)) {
+                state.acknowledged = true;
             }
         } else {
             self.refused += 1;
         }
     }
 
-    /// `seen`: also what was only seen. A stand-in shows a segment that is durable; its owner, should it live, may not know that yet, and shows it
-    /// once it acknowledges.
-    pub(crate) fn must(&self, tenant: &str, seen: bool) -> Must {
+    /// Returns the frames that a query starting now must find. With `include_seen`, this includes unacknowledged frames of earlier answers.
+    ///
+    /// Such a frame can disappear for a while. A stand-in serves every durable segment of another ingester's log. If that ingester is still
+    /// alive, it may not know yet that the segment is durable, and serves it only after acknowledging it.
+    pub(crate) fn required_frames(&self, tenant: &str, include_seen: bool) -> RequiredFrames {
         let frames = self.frames.get(tenant).into_iter().flatten();
-        let is_owed = |standing: &Standing| standing.acknowledged || (seen && standing.seen);
-        frames.filter(|(_, standing)| is_owed(standing)).map(|(name, _)| name.clone()).collect()
+        let is_owed = |state: &FrameState| state.acknowledged || (include_seen && state.seen);
+        frames.filter(|(_, state)| is_owed(state)).map(|(name, _)| name.clone()).collect()
     }
 
-    /// What is wrong with an answer; nothing, usually.
-    pub(crate) fn judge(&mut self, tenant: &str, must: &Must, answer: &[u8]) -> Vec<String> {
+    /// Checks an answer and returns a description of each violated guarantee.
+    pub(crate) fn check_answer(
+        &mut self,
+        tenant: &str,
+        required_frames: &RequiredFrames,
+        answer: &[u8],
+    ) -> Vec<String> {
         self.answered += 1;
-        let found = match counts(answer) {
+        let found = match self_values(answer) {
             Ok(found) => found,
             Err(reason) => return vec![format!("an answer to {tenant} cannot be read: {reason}")],
         };
         let mut wrong = Vec::new();
-        for name in must.iter().filter(|name| !found.contains_key(*name)) {
-            let standing = self.frames.get(tenant).and_then(|frames| frames.get(name)).copied().unwrap_or_default();
-            let was = if standing.acknowledged { "was acknowledged" } else { "was seen" };
+        for name in required_frames.iter().filter(|name| !found.contains_key(*name)) {
+            let state = self.frames.get(tenant).and_then(|frames| frames.get(name)).copied().unwrap_or_default();
+            let was = if state.acknowledged { "was acknowledged" } else { "was seen" };
             wrong.push(format!(
                 "{}: {name} of {tenant} {was} and is missing",
-                if self.has_mistake { DESTROYED } else { "P1" }
+                if self.has_mistake { DATA_LOSS_PREFIX } else { "P1" }
             ));
         }
         for (name, count) in &found {
             match self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(name)) {
                 None => wrong.push(format!("P4: {tenant} was answered with {name}")),
                 Some(_) if *count != 1 => wrong.push(format!("P2: {name} of {tenant} counts {count} times")),
-                Some(standing) => standing.seen = true,
+                Some(state) => state.seen = true,
             }
         }
         wrong
@@ -83,25 +90,25 @@ impl Ledger {
 
 #[derive(Deserialize)]
 struct Document {
-    flamebearer: Bars,
+    flamebearer: Flamebearer,
 }
 
 #[derive(Deserialize)]
-struct Bars {
+struct Flamebearer {
     names: Vec<String>,
     levels: Vec<Vec<i64>>,
 }
 
-/// Own values by name. Every frame is one leaf of value 1.
-fn counts(answer: &[u8]) -> Result<BTreeMap<String, i64>, String> {
+/// Returns the self value of each function in a flame graph. Every frame contributes one leaf with the value 1.
+fn self_values(answer: &[u8]) -> Result<BTreeMap<String, i64>, String> {
     let Document { flamebearer } = serde_json::from_slice(answer).map_err(|error| error.to_string())?;
-    let mut counts = BTreeMap::new();
+    let mut self_values = BTreeMap::new();
     for bar in flamebearer.levels.iter().flat_map(|level| level.chunks(4)) {
         let &[_, _, own, name] = bar else { return Err("a bar has four numbers".to_owned()) };
         if own != 0 {
             let name = usize::try_from(name).ok().and_then(|name| flamebearer.names.get(name));
-            *counts.entry(name.ok_or("a name is missing")?.clone()).or_default() += own;
+            *self_values.entry(name.ok_or("a name is missing")?.clone()).or_default() += own;
         }
     }
-    Ok(counts)
+    Ok(self_values)
 }

@@ -1,15 +1,16 @@
-//! A deterministic simulation of a cluster: the real journal, catalog, ring and roles in processes that are simulated, over a network,
-//! an object store and an etcd that are simulated, with faults drawn from a seed (`docs/simulation.md`).
+//! A deterministic simulation of a cluster. The real journal, catalog, ring and roles run in simulated processes, over a simulated network,
+//! object store and etcd. A seed determines the faults (`docs/simulation.md`).
 //!
-//! One thread, one queue of events, one generator: a seed always tells the same story, to the byte. A *process* is a tokio runtime of a
-//! single thread, without timers and I/O of its own: dropping it kills the process at whatever await point its tasks stand, not running
-//! it freezes it. Time, randomness, the store, etcd and peers come in through the traits that the server uses.
+//! There is one thread, one event queue and one random number generator, so a seed always produces the same trace, byte for byte.
+//! A *process* is a single-threaded tokio runtime without timers or I/O. Dropping the runtime kills the process at whatever await points
+//! its tasks have reached, and not running it freezes the process. Time, randomness, the object store, etcd and peers are injected through
+//! the traits that the server uses.
 //!
-//! Never shipped in the server. Knows the roles, as `flamelake` does, because it builds them.
+//! This crate is not part of the server binary. Like `flamelake`, it depends on the roles because it wires them together.
 
 mod world;
 mod step;
-mod face;
+mod endpoints;
 mod process;
 mod clock;
 mod remote;
@@ -21,4 +22,4 @@ mod mistake;
 mod driver;
 
 pub use driver::{Report, run, run_traced};
-pub use plant::Plant;
+pub use plant::PlantedBug;

@@ -1,4 +1,4 @@
-//! The lives of processes, in the order of `flamelake_cluster::Life` as the server's, with short times.
+//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::Life`, as in the server, but with short intervals.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,29 +25,29 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use ulid::Ulid;
 
-use crate::face::{Ending, Face, Front, Service};
+use crate::endpoints::{Endpoints, Front, Service, ShutdownMode};
 use crate::mistake::ORPHAN_GRACE;
 use crate::remote::SimRemote;
 use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
 use crate::world::{ProcessId, World};
 
-/// Keeping times, short enough that a story is longer than they are. Clocks err by less than a quarter of each.
+/// How long the end marker of a sealed log is kept. A run lasts longer than this, and clock errors stay below a quarter of it.
 pub(crate) const TOMBSTONE_KEEP: Duration = Duration::from_secs(120);
-/// As above, of the catalog.
+/// The catalog's delete delay, chosen by the same rules as [`TOMBSTONE_KEEP`].
 pub(crate) const DELETE_DELAY: Duration = Duration::from_secs(80);
 const LEASE_TTL: Duration = Duration::from_secs(4);
 const COMMIT_WITHIN: Duration = Duration::from_secs(120);
 
-/// What every life begins with.
+/// The identity and the dependencies with which a process starts.
 #[derive(Clone)]
-pub(crate) struct Seat {
+pub(crate) struct ProcessContext {
     pub(crate) world: Arc<World>,
     pub(crate) process: ProcessId,
     pub(crate) name: String,
     pub(crate) address: String,
     pub(crate) clock: SharedClock,
-    pub(crate) face: Face,
+    pub(crate) endpoints: Endpoints,
 }
 
 type Outcome = Result<&'static str, String>;
@@ -62,7 +62,7 @@ struct Storage {
     registry: Registry,
 }
 
-impl Seat {
+impl ProcessContext {
     fn storage(&self) -> Storage {
         let registry = Registry::new();
         let (world, name) = (Arc::clone(&self.world), self.name.clone());
@@ -124,11 +124,11 @@ impl Seat {
 
     fn serve(&self, cluster: &Cluster, ingester: Option<Arc<dyn IngesterApi>>) {
         let ring = Some((cluster.handle(), Arc::clone(&self.clock)));
-        self.face.set_service(Service { ingester, ring });
+        self.endpoints.set_service(Service { ingester, ring });
     }
 
-    /// Makes frames durable and answers for them.
-    pub(crate) async fn ingester(self, stop: oneshot::Receiver<Ending>) -> Outcome {
+    /// Runs an ingester until it is stopped or superseded.
+    pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut life = Life::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Ingester]).await?;
         life.ring(&cluster);
@@ -155,11 +155,11 @@ impl Seat {
         let ingester = Arc::new(ingester.map_err(|error| with_causes(&error))?);
         self.serve(&cluster, Some(cluster.admit(Arc::clone(&ingester) as _)));
         life.ingester(&ingester, &cluster);
-        self.live(life, &cluster, Some(&ingester), stop).await
+        self.run_member(life, &cluster, Some(&ingester), stop).await
     }
 
-    /// Takes pushes and queries: a distributor, a querier and a store-gateway.
-    pub(crate) async fn front(self, stop: oneshot::Receiver<Ending>) -> Outcome {
+    /// Runs a front-end process, which combines a distributor, a querier and a store-gateway.
+    pub(crate) async fn front(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut life = Life::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
         life.ring(&cluster);
@@ -190,12 +190,12 @@ impl Seat {
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
         let read = Querier::new(config, deps).http(Tenancy::Multi);
         self.serve(&cluster, None);
-        self.face.set_front(Front { write: Arc::new(write), admin: cluster.members(), read });
-        self.live(life, &cluster, None, stop).await
+        self.endpoints.set_front(Front { write: Arc::new(write), admin: cluster.members(), read });
+        self.run_member(life, &cluster, None, stop).await
     }
 
-    /// Merges blocks and sweeps.
-    pub(crate) async fn compactor(self, stop: oneshot::Receiver<Ending>) -> Outcome {
+    /// Runs a compactor, which merges blocks and sweeps the bucket.
+    pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let Storage { bucket, catalog, registry } = self.storage();
         let config = CompactorConfig {
             cleanup_interval: Duration::from_secs(20),
@@ -210,7 +210,7 @@ impl Seat {
             bucket,
             catalog,
             ownership,
-            ingesters: Arc::new(Nobody),
+            ingesters: Arc::new(NoIngesters),
             limits: Arc::new(WorldLimits(Arc::clone(&self.world))),
             clock,
             registry,
@@ -226,38 +226,38 @@ impl Seat {
         Ok("was stopped")
     }
 
-    /// A member until it is told to end, or its id is taken.
-    async fn live(
+    /// Runs as a member of the ring until the process is told to stop, or another process takes its id.
+    async fn run_member(
         &self,
         life: Life,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
-        stop: oneshot::Receiver<Ending>,
+        stop: oneshot::Receiver<ShutdownMode>,
     ) -> Outcome {
         let mut why = "was stopped";
-        let asked = async {
+        let stop_requested = async {
             tokio::select! {
                 biased;
-                ending = stop => cluster.prepare_to_leave(ending == Ok(Ending::Leave)),
+                ending = stop => cluster.prepare_to_leave(ending == Ok(ShutdownMode::Leave)),
                 () = cluster.superseded() => why = "its id was taken",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());
-        life.run(cluster, ingester, ready, asked).await.map_err(|error| with_causes(&error))?;
+        life.run(cluster, ingester, ready, stop_requested).await.map_err(|error| with_causes(&error))?;
         Ok(why)
     }
 }
 
-/// Whom the compactor asks for a delete; no story has one.
-struct Nobody;
+/// An empty list of ingesters. The compactor needs ingesters only for delete requests, which the simulation never makes.
+struct NoIngesters;
 
-impl AdminTargets for Nobody {
+impl AdminTargets for NoIngesters {
     fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
         Vec::new()
     }
 }
 
-/// The limits of all tenants, whose retention an operator can change.
+/// The limits of all tenants. A simulated operator can change the retention.
 #[derive(Debug)]
 struct WorldLimits(Arc<World>);
 
@@ -280,7 +280,7 @@ impl LimitsSource for WorldLimits {
     }
 }
 
-/// A push's outcome in a word.
+/// Formats the outcome of a push or a flush for the trace.
 pub(crate) fn outcome_name(outcome: &Result<(), StatusError>) -> String {
     match outcome {
         Ok(()) => "acknowledged".to_owned(),

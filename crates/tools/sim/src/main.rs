@@ -1,11 +1,11 @@
-//! `flamelake-sim`: plays stories on all cores and prints what failed, or one story with its trace.
+//! `flamelake-sim` runs many seeds on all cores and prints the failures, or runs one seed and prints its trace.
 //!
-//! | variable | |
+//! | Variable | Meaning |
 //! |---|---|
-//! | `SEED` | play this one and print its trace |
-//! | `SEEDS` | how many to play otherwise, 10000 if it is not set |
-//! | `FIRST` | the first one, 1 if it is not set |
-//! | `PLANT` | a bug to plant: a variant of `Plant`, such as `IgnoreWatermarks` or `SweepByAge` |
+//! | `SEED` | run only this seed and print its trace |
+//! | `SEEDS` | the number of seeds to run otherwise (default 10000) |
+//! | `FIRST` | the first seed to run (default 1) |
+//! | `PLANT` | a bug to plant: a variant of `PlantedBug`, such as `IgnoreWatermarks` or `SweepByAge` |
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -14,22 +14,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_runtime::clock::SystemClock;
-use flamelake_sim::{Plant, Report, run, run_traced};
+use flamelake_sim::{PlantedBug, Report, run, run_traced};
 
-/// Failing seeds that are shown in full; more are only named.
+/// The number of failing seeds that are reported in full. Further seeds get one line each.
 const SHOWN_MAX: usize = 10;
 
-fn number(name: &str, default: u64) -> Result<u64, String> {
+fn env_number(name: &str, default: u64) -> Result<u64, String> {
     match std::env::var(name) {
         Ok(text) => text.trim().parse().map_err(|_| format!("{name}={text} is no number")),
         Err(_) => Ok(default),
     }
 }
 
-fn plant() -> Result<Plant, String> {
-    let Ok(name) = std::env::var("PLANT") else { return Ok(Plant::Nothing) };
-    let found = Plant::ALL.into_iter().find(|plant| format!("{plant:?}") == name);
-    found.ok_or_else(|| format!("PLANT={name} is none of {:?}", Plant::ALL))
+fn plant() -> Result<PlantedBug, String> {
+    let Ok(name) = std::env::var("PLANT") else { return Ok(PlantedBug::Nothing) };
+    let found = PlantedBug::ALL.into_iter().find(|plant| format!("{plant:?}") == name);
+    found.ok_or_else(|| format!("PLANT={name} is none of {:?}", PlantedBug::ALL))
 }
 
 fn start() -> Result<bool, String> {
@@ -40,8 +40,8 @@ fn start() -> Result<bool, String> {
     }
     let plant = plant()?;
     match std::env::var_os("SEED") {
-        Some(_) => Ok(replay(number("SEED", 0)?, plant)),
-        None => Ok(play_all(number("FIRST", 1)?, number("SEEDS", 10_000)?, plant)),
+        Some(_) => Ok(replay(env_number("SEED", 0)?, plant)),
+        None => Ok(run_seeds(env_number("FIRST", 1)?, env_number("SEEDS", 10_000)?, plant)),
     }
 }
 
@@ -58,12 +58,12 @@ fn main() -> ExitCode {
     }
 }
 
-/// True if all promises were kept.
-fn replay(seed: u64, plant: Plant) -> bool {
+/// Runs one seed and prints its trace. Returns true if the run passed.
+fn replay(seed: u64, plant: PlantedBug) -> bool {
     let report = run_traced(seed, plant);
     let mut out = std::io::stdout().lock();
     for line in &report.trace {
-        // Nobody may be reading on.
+        // The reader may have closed the pipe, as `head` does.
         if writeln!(out, "{line}").is_err() {
             break;
         }
@@ -98,8 +98,8 @@ struct Totals {
     done: AtomicU64,
 }
 
-/// True if all promises were kept in all of them.
-fn play_all(first: u64, count: u64, plant: Plant) -> bool {
+/// Runs `count` seeds on all cores. Returns true if all runs passed.
+fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let (next, totals, failed) = (AtomicU64::new(first), Totals::default(), Mutex::new(Vec::<Report>::new()));
     let finished = AtomicBool::new(false);
@@ -110,7 +110,7 @@ fn play_all(first: u64, count: u64, plant: Plant) -> bool {
         scope.spawn(|| {
             while !finished.load(Ordering::Relaxed) {
                 std::thread::park_timeout(Duration::from_secs(2));
-                show(&totals, count, failed.lock().map_or(0, |failed| failed.len()), clock.monotonic());
+                print_progress(&totals, count, failed.lock().map_or(0, |failed| failed.len()), clock.monotonic());
             }
         });
         for worker in workers {
@@ -143,7 +143,7 @@ fn play_all(first: u64, count: u64, plant: Plant) -> bool {
     failed.is_empty() && played == count
 }
 
-fn work(next: &AtomicU64, end: u64, plant: Plant, totals: &Totals, failed: &Mutex<Vec<Report>>) {
+fn work(next: &AtomicU64, end: u64, plant: PlantedBug, totals: &Totals, failed: &Mutex<Vec<Report>>) {
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= end {
@@ -155,7 +155,7 @@ fn work(next: &AtomicU64, end: u64, plant: Plant, totals: &Totals, failed: &Mute
         totals.unanswered.fetch_add(report.unanswered, Ordering::Relaxed);
         totals.done.fetch_add(1, Ordering::Relaxed);
         if let Some(first) = report.failures.first() {
-            // At once: whoever waits for ten thousand need not.
+            // Report the failure now, so that the user need not wait for the remaining seeds.
             let _ = writeln!(std::io::stderr().lock(), "seed {seed} FAILED: {first}");
         }
         if !report.failures.is_empty()
@@ -166,7 +166,7 @@ fn work(next: &AtomicU64, end: u64, plant: Plant, totals: &Totals, failed: &Mute
     }
 }
 
-fn show(totals: &Totals, count: u64, failed: usize, elapsed: Duration) {
+fn print_progress(totals: &Totals, count: u64, failed: usize, elapsed: Duration) {
     let done = totals.done.load(Ordering::Relaxed);
     let rate = done as f64 / elapsed.as_secs_f64().max(0.001) * 60.0;
     let mut err = std::io::stderr().lock();

@@ -1,21 +1,22 @@
-//! Mistakes of operators, and what they excuse: rows may be hidden for a while, but none may be destroyed (promise P9).
+//! Mistakes of operators. A mistake may hide rows for a while, but must never destroy them (guarantee P9).
 
 use std::time::Duration;
 
-/// The retention while nobody has mistyped it. No story lasts that long.
+/// The correct retention, which is longer than any run.
 pub(crate) const RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Longer than the processes of a story run with a wrong retention or clock, even if the compactor is frozen meanwhile.
+/// Longer than any process runs with a wrong retention or clock, even if the compactor is frozen in the meantime.
 pub(crate) const RETENTION_GRACE: Duration = Duration::from_secs(400);
-/// For how long a block must be seen unlisted. Short, so that stories reach it.
+/// How long a block must be missing from the catalog before it is swept. It is short, so that runs reach it.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 
-/// One mistake.
+/// A mistake that a simulated operator makes.
 #[derive(Clone, Debug)]
 pub(crate) enum Mistake {
-    /// Each object of the tenant's catalog from this share of the chain on is lost with this chance: deleted, or cut if `cuts`.
+    /// Damages the tenant's catalog. The oldest objects, a fraction `from` of them, stay intact. Each later object is deleted with
+    /// probability `chance`, or truncated if `cuts` is set.
     LoseCatalog { tenant: &'static str, from: f64, chance: f64, cuts: bool },
-    /// The retention of all tenants is a millisecond for this long.
+    /// Sets the retention of all tenants to one millisecond for the given duration.
     ShortenRetention(Duration),
-    /// The wall clock of one process, or of all, is wrong by days or years for this long.
+    /// Moves the wall clock of one process by days or years for the duration `time`. Without a `name`, it moves all clocks.
     JumpClock { name: Option<String>, by_ms: i64, time: Duration },
 }

@@ -1,4 +1,4 @@
-//! The plan of a story, drawn from the seed before it begins: pushes, queries, and what goes wrong when.
+//! The plan of a run: the times of its pushes, queries and faults. It is generated from the seed before the run starts.
 
 use std::time::Duration;
 
@@ -7,34 +7,35 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 use crate::mistake::Mistake;
-use crate::step::{EtcdFault, Kind, Step, Weather};
+use crate::step::{EtcdFault, ProcessKind, Step, Weather};
 use crate::world::{ETCD, STORE};
 
-/// Whose data.
+/// The tenants that push and query.
 pub(crate) const TENANTS: [&str; 2] = ["red", "blue"];
 const SERVICES: [&str; 3] = ["api", "web", "db"];
 
-/// The other stories have no mistake that would excuse a missing row, so every answer is checked in full.
+/// The fraction of runs with operators' mistakes. In the other runs no row may ever be missing, so every answer is checked in full.
 const MISTAKES_CHANCE: f64 = 0.35;
 const DAY_MS: i64 = 86_400_000;
 
-/// Who takes part, and when what happens.
+/// The timed steps of a run, and the members of its cluster.
 pub(crate) struct Plan {
     pub(crate) steps: Vec<(Duration, Step)>,
-    pub(crate) names: Vec<(String, Kind)>,
+    pub(crate) names: Vec<(String, ProcessKind)>,
 }
 
 fn seconds(rng: &mut StdRng, from: f64, to: f64) -> Duration {
     Duration::from_secs_f64(rng.random_range(from..to)).max(Duration::from_millis(1))
 }
 
-/// Draws a plan.
+/// Generates a random plan.
 pub(crate) fn draw(rng: &mut StdRng) -> Plan {
     let ingesters: Vec<String> = (0..rng.random_range(2..=3)).map(|at| format!("i{at}")).collect();
     let fronts: Vec<String> = (0..2).map(|at| format!("f{at}")).collect();
-    let mut names: Vec<(String, Kind)> = ingesters.iter().map(|name| (name.clone(), Kind::Ingester)).collect();
-    names.extend(fronts.iter().map(|name| (name.clone(), Kind::Front)));
-    names.push(("c0".to_owned(), Kind::Compactor));
+    let mut names: Vec<(String, ProcessKind)> =
+        ingesters.iter().map(|name| (name.clone(), ProcessKind::Ingester)).collect();
+    names.extend(fronts.iter().map(|name| (name.clone(), ProcessKind::Front)));
+    names.push(("c0".to_owned(), ProcessKind::Compactor));
     let mut steps: Vec<(Duration, Step)> = Vec::new();
     for (name, kind) in &names {
         steps.push((seconds(rng, 0.0, 0.5), Step::Start(name.clone(), *kind)));
@@ -74,7 +75,7 @@ fn draw_mistake(rng: &mut StdRng, names: &[String]) -> Mistake {
     match rng.random_range(0..10) {
         0..6 => {
             let tenant = TENANTS.choose(rng).copied().unwrap_or("red");
-            // All of it, its end as after the restore of an old copy, or some objects anywhere.
+            // Lose the whole catalog, or its newest objects (as when an old backup is restored), or random objects.
             let (from, chance) = match rng.random_range(0..3) {
                 0 => (0.0, 1.0),
                 1 => (rng.random_range(0.0..1.0), 1.0),
@@ -91,8 +92,8 @@ fn draw_mistake(rng: &mut StdRng, names: &[String]) -> Mistake {
     }
 }
 
-/// Adds mistakes of operators, and mostly a pause of days: blocks are old then, as in an installation that has run for a while.
-fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(String, Kind)], length: f64) {
+/// Adds operators' mistakes, and usually a power-off of several days. The power-off ages the blocks, as in a long-running installation.
+fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(String, ProcessKind)], length: f64) {
     let names: Vec<String> = names.iter().map(|(name, _)| name.clone()).collect();
     for _ in 0..rng.random_range(1..=3) {
         steps.push((seconds(rng, 20.0, length), Step::Mistake(draw_mistake(rng, &names))));
@@ -107,7 +108,7 @@ fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(S
     }
 }
 
-/// Mostly shorter than a lease or a little longer, sometimes longer than what is kept.
+/// Picks the duration of a freeze. Most are around the lease time, but some exceed the delete delay and the lifetime of a log's end marker.
 fn sleep_time(rng: &mut StdRng) -> Duration {
     match rng.random_range(0..10) {
         0..4 => seconds(rng, 0.1, 4.0),
@@ -116,10 +117,10 @@ fn sleep_time(rng: &mut StdRng) -> Duration {
     }
 }
 
-fn draw_fault(rng: &mut StdRng, ingesters: &[String], names: &[(String, Kind)]) -> Step {
+fn draw_fault(rng: &mut StdRng, ingesters: &[String], names: &[(String, ProcessKind)]) -> Step {
     let ingester = ingesters.choose(rng).cloned().unwrap_or_default();
     let any = names.choose(rng).map(|(name, _)| name.clone()).unwrap_or_default();
-    // The interesting ones hold data.
+    // Prefer ingesters, because they hold data.
     let name = if rng.random_bool(0.7) { ingester.clone() } else { any.clone() };
     let time = seconds(rng, 0.5, 25.0);
     match rng.random_range(0..100) {
@@ -132,7 +133,7 @@ fn draw_fault(rng: &mut StdRng, ingesters: &[String], names: &[(String, Kind)]) 
             Step::Stop { name, leaves, back_after: Some(seconds(rng, 0.2, 15.0)) }
         }
         32..52 => Step::Freeze { name, time: sleep_time(rng), suspended: rng.random_bool(0.3) },
-        52..58 => Step::Double { name: ingester, time: sleep_time(rng) },
+        52..58 => Step::StartDuplicate { name: ingester, time: sleep_time(rng) },
         58..66 => Step::Cut { a: name, b: STORE.to_owned(), time },
         66..74 => Step::Cut { a: any, b: ETCD.to_owned(), time },
         74..80 => {

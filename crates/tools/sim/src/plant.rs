@@ -1,4 +1,5 @@
-//! Bugs on purpose, to see that the simulation finds them: wrappers of the traits between parts, never code of the server.
+//! Deliberate bugs, which prove that the simulation finds real ones. They wrap the traits between components, so the server's code contains
+//! none.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,28 +22,28 @@ use ulid::Ulid;
 
 use crate::mistake::{ORPHAN_GRACE, RETENTION_GRACE};
 
-/// What is wrong with the system on purpose.
+/// A bug that is injected into the simulated cluster on purpose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Plant {
-    /// Nothing.
+pub enum PlantedBug {
+    /// No bug is injected.
     #[default]
     Nothing,
-    /// The log says that a segment is durable before it is.
+    /// The log reports a segment as durable before it has been written.
     AcknowledgeBeforeDurable,
-    /// Commits of flushes do not say which log they cover.
+    /// The commit of a flush does not record which part of the log it covers.
     CommitWithoutCovered,
-    /// A reader asks ingesters for all rows, whatever lies in blocks.
+    /// Queriers request all rows from ingesters, including those that are already in blocks.
     IgnoreWatermarks,
-    /// Who reads the log of somebody that may still write to it does not see the newest segment.
+    /// Reading another ingester's log misses the newest segment, unless the log has been sealed.
     OpenLogLags,
-    /// The sweeper of release `462965c`: it destroys every unlisted block whose id is older than the grace period.
+    /// The sweeper deletes every unlisted block whose id is older than the grace period, as it did in release `462965c`.
     SweepByAge,
-    /// Expired blocks are removed at once.
+    /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
 }
 
-impl Plant {
-    /// All that are wrong.
+impl PlantedBug {
+    /// All variants except [`Self::Nothing`].
     pub const ALL: [Self; 6] = [
         Self::AcknowledgeBeforeDurable,
         Self::CommitWithoutCovered,
@@ -56,14 +57,14 @@ impl Plant {
         if self == Self::RetentionWithoutGrace { Duration::ZERO } else { RETENTION_GRACE }
     }
 
-    /// Runs beside the compactor, and never ends.
+    /// Runs the faulty sweeper next to the compactor, if that bug is planted. Never returns.
     pub(crate) async fn sweep(self, bucket: Bucket, catalog: Arc<CatalogStore>, clock: SharedClock) {
         if self != Self::SweepByAge {
             return std::future::pending().await;
         }
         loop {
             for tenant in catalog.tenants().await.unwrap_or_default() {
-                // A failure is tried again in the next round.
+                // The next round retries after a failure.
                 let _ = sweep_by_age(&bucket, &catalog, &clock, &tenant).await;
             }
             clock.sleep(Duration::from_secs(20)).await;
@@ -77,8 +78,8 @@ impl Plant {
         }
     }
 
-    /// What is written under a name.
-    pub(crate) fn written(self, key: &str, bytes: Bytes) -> Bytes {
+    /// Returns the bytes to store under `key`. Only [`Self::CommitWithoutCovered`] changes them.
+    pub(crate) fn tamper_with_write(self, key: &str, bytes: Bytes) -> Bytes {
         if self != Self::CommitWithoutCovered || !key.contains("/catalog/") || key.contains("/checkpoints/") {
             return bytes;
         }
@@ -87,8 +88,8 @@ impl Plant {
         stored.to_bytes().into()
     }
 
-    pub(crate) fn asked(self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
-        if self == Self::IgnoreWatermarks { Arc::new(AskedForAll(ingester)) } else { ingester }
+    pub(crate) fn wrap_ingester(self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
+        if self == Self::IgnoreWatermarks { Arc::new(WatermarkIgnoringIngester(ingester)) } else { ingester }
     }
 }
 
@@ -117,13 +118,13 @@ async fn sweep_by_age(
     Ok(())
 }
 
-/// As a disk that keeps writes in its own memory for a while.
+/// The delay between acknowledging a segment and writing it. This imitates a disk with a volatile write cache.
 const WRITTEN_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 struct PlantedLogs {
     logs: Arc<dyn LogStore>,
-    plant: Plant,
+    plant: PlantedBug,
 }
 
 #[async_trait]
@@ -157,7 +158,7 @@ impl LogStore for PlantedLogs {
     }
 
     async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
-        if self.plant != Plant::AcknowledgeBeforeDurable {
+        if self.plant != PlantedBug::AcknowledgeBeforeDurable {
             return self.logs.create(log).await;
         }
         let log: Arc<dyn Log> = Arc::from(self.logs.create(log).await?);
@@ -166,7 +167,7 @@ impl LogStore for PlantedLogs {
 
     async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
         let old = self.logs.old(log).await?;
-        let lags = self.plant == Plant::OpenLogLags;
+        let lags = self.plant == PlantedBug::OpenLogLags;
         Ok(if lags { Box::new(LaggingLog { old, is_sealed: AtomicBool::new(false) }) } else { old })
     }
 }
@@ -174,7 +175,7 @@ impl LogStore for PlantedLogs {
 struct EagerLog {
     log: Arc<dyn Log>,
     clock: SharedClock,
-    /// Puts stay in order.
+    /// Keeps the delayed writes in order.
     last: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -241,17 +242,17 @@ impl OldLog for LaggingLog {
     }
 }
 
-struct AskedForAll(Arc<dyn IngesterApi>);
+struct WatermarkIgnoringIngester(Arc<dyn IngesterApi>);
 
 #[async_trait]
-impl IngesterAppendApi for AskedForAll {
+impl IngesterAppendApi for WatermarkIgnoringIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         self.0.append(request).await
     }
 }
 
 #[async_trait]
-impl IngesterQueryApi for AskedForAll {
+impl IngesterQueryApi for WatermarkIgnoringIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.0.query(IngesterQuery { watermarks: Vec::new(), ..request }).await
     }
@@ -262,7 +263,7 @@ impl IngesterQueryApi for AskedForAll {
 }
 
 #[async_trait]
-impl IngesterAdminApi for AskedForAll {
+impl IngesterAdminApi for WatermarkIgnoringIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.0.flush(tenant).await
     }

@@ -1,4 +1,4 @@
-//! A process: a runtime of its own that is run until all its tasks wait for something.
+//! A simulated process: a separate tokio runtime that the driver runs until all its tasks are waiting.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -9,24 +9,24 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 use crate::clock::ProcessClock;
-use crate::face::{Ending, Face};
+use crate::endpoints::{Endpoints, ShutdownMode};
 
-/// One start of a process.
+/// One incarnation of a member. A restart creates a new `Process`.
 pub(crate) struct Process {
-    /// The member it is; two starts may share it.
+    /// The member name, which several incarnations can share.
     pub(crate) name: String,
-    /// Where messages find this start.
+    /// The network address, which is unique to this incarnation.
     pub(crate) address: String,
     pub(crate) is_frozen: bool,
-    pub(crate) face: Face,
+    pub(crate) endpoints: Endpoints,
     pub(crate) clock: ProcessClock,
-    /// Ends it in order.
-    pub(crate) stop: Option<oneshot::Sender<Ending>>,
+    /// Requests a clean shutdown.
+    pub(crate) stop: Option<oneshot::Sender<ShutdownMode>>,
     runtime: Option<Runtime>,
     idle: Arc<Idle>,
 }
 
-/// Told by the runtime that nothing is left to run.
+/// Set by the runtime's park hook when no task is ready to run. It wakes [`Process::run_until_idle`].
 #[derive(Default)]
 struct Idle(Mutex<(bool, Option<Waker>)>);
 
@@ -45,7 +45,7 @@ impl Process {
     pub(crate) fn new(name: &str, address: &str, clock: ProcessClock) -> Self {
         let idle = Arc::new(Idle::default());
         let parked = Arc::clone(&idle);
-        // Neither timers nor I/O: whoever asks the machine for either fails at once.
+        // Timers and I/O stay disabled, so code that bypasses the simulation panics immediately.
         let runtime = Builder::new_current_thread()
             .on_thread_park(move || parked.parked())
             .build()
@@ -54,7 +54,7 @@ impl Process {
             name: name.to_owned(),
             address: address.to_owned(),
             is_frozen: false,
-            face: Face::default(),
+            endpoints: Endpoints::default(),
             clock,
             stop: None,
             runtime: Some(runtime),
@@ -72,7 +72,7 @@ impl Process {
         }
     }
 
-    /// Runs its tasks until all of them wait.
+    /// Runs the tasks until all of them are waiting. Does nothing if the process is frozen or dead.
     pub(crate) fn run_until_idle(&self) {
         let Some(runtime) = self.runtime.as_ref().filter(|_| !self.is_frozen) else { return };
         runtime.block_on(poll_fn(|context| {
@@ -85,10 +85,10 @@ impl Process {
         }));
     }
 
-    /// Drops all tasks where they stand.
+    /// Drops all tasks at their current await points.
     pub(crate) fn kill(&mut self) {
         self.stop = None;
-        self.face.clear();
+        self.endpoints.clear();
         if let Some(runtime) = self.runtime.take() {
             drop(runtime);
         }

@@ -1,4 +1,4 @@
-//! How a process reaches roles in others: messages with latency that may be lost, to processes that may be dead, asleep or cut off.
+//! The simulated network between processes. Messages have latency and can be lost, and the receiver can be dead, frozen or unreachable.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,15 +15,15 @@ use flamelake_ring::Member;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::oneshot;
 
-use crate::face::Service;
+use crate::endpoints::Service;
 use crate::world::{Event, ProcessId, World};
 
-/// A call that is not answered ends after this.
+/// The timeout of a call to another process.
 const TIMEOUT: Duration = Duration::from_secs(8);
-/// How long a member waits for the caller's epoch before it says what it has, as the program does.
+/// How long a member waits to reach the caller's ring epoch before it reports its own. The server waits in the same way.
 const NOTE_WITHIN: Duration = Duration::from_secs(1);
 
-/// See the module. Cheap to clone.
+/// The [`Remote`] of one process, which replaces gRPC. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct SimRemote {
     pub(crate) world: Arc<World>,
@@ -42,10 +42,10 @@ impl fmt::Debug for SimRemote {
 impl Remote for SimRemote {
     fn ingester(&self, name: &str, address: &str) -> Arc<dyn IngesterApi> {
         let ingester = RemoteIngester { remote: self.clone(), to: name.to_owned(), address: address.to_owned() };
-        self.world.plant.asked(Arc::new(ingester))
+        self.world.plant.wrap_ingester(Arc::new(ingester))
     }
 
-    /// Every querier has a store-gateway of its own.
+    /// Never called, because every simulated querier has its own store-gateway.
     fn gateway(&self, _: &Member) -> Arc<dyn StoreGatewayApi> {
         unreachable!("no member of a simulation registers as a store-gateway")
     }
@@ -93,7 +93,7 @@ impl SimRemote {
                 let work = async move {
                     let result = handled.await;
                     if !job_world.reaches(&names.0, &names.1) {
-                        // Its caller waits for an answer that never comes.
+                        // The response is lost, so the caller has to run into its timeout.
                         job_world.trace(&names.1, || format!("answer to {what} of {} is lost", names.0));
                         hold(&job_world, reply);
                         return;
@@ -119,7 +119,7 @@ impl SimRemote {
     }
 }
 
-/// Keeps the caller waiting until it has given up by itself.
+/// Keeps `reply` alive until the caller has timed out. Dropping it earlier would look like a connection reset.
 fn hold<T: Send + 'static>(world: &Arc<World>, reply: oneshot::Sender<T>) {
     world.schedule(TIMEOUT * 2, Event::Do(Box::new(move |_| drop(reply))));
 }
@@ -161,7 +161,7 @@ impl IngesterQueryApi for RemoteIngester {
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
-        if world.is_old(&self.remote.name) || world.is_old(&self.to) {
+        if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
             return Err(StatusError::unimplemented("no such method"));
         }
         let name = missing.to_owned();

@@ -1,22 +1,22 @@
-//! What can happen in a story.
+//! The steps of a simulation plan, and the faults that they inject.
 
 use std::time::Duration;
 
 use crate::mistake::Mistake;
 
-/// What a process is.
+/// The kind of a simulated process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ProcessKind {
     Ingester,
     Front,
     Compactor,
 }
 
-/// One thing that happens by plan. Processes are named by their member.
+/// One scheduled action of a run. Steps refer to processes by member name.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    Start(String, Kind),
-    /// The numbers of the frames, and their services.
+    Start(String, ProcessKind),
+    /// Pushes frames, each given by its number and its service.
     Push {
         front: String,
         tenant: &'static str,
@@ -26,7 +26,7 @@ pub(crate) enum Step {
         front: String,
         tenant: &'static str,
     },
-    /// An operator flushes all.
+    /// An operator flushes all ingesters.
     Flush {
         front: String,
     },
@@ -34,7 +34,7 @@ pub(crate) enum Step {
         name: String,
         back_after: Option<Duration>,
     },
-    /// Ends in order.
+    /// Shuts a process down cleanly.
     Stop {
         name: String,
         leaves: bool,
@@ -46,8 +46,8 @@ pub(crate) enum Step {
         suspended: bool,
     },
     Thaw(usize, bool, Duration),
-    /// It sleeps, and a second process takes its place.
-    Double {
+    /// Freezes an ingester and starts a second process with the same member name.
+    StartDuplicate {
         name: String,
         time: Duration,
     },
@@ -56,7 +56,7 @@ pub(crate) enum Step {
         b: String,
         time: Duration,
     },
-    Mend {
+    Reconnect {
         a: String,
         b: String,
     },
@@ -68,27 +68,27 @@ pub(crate) enum Step {
     },
     Mistake(Mistake),
     RestoreRetention,
-    /// All processes are killed, so that days can pass without their timers.
+    /// Kills all processes, so that days can pass without running their timers.
     PowerOff,
     PowerOn,
-    /// All that is planned has happened: everything is mended, then looked at.
+    /// Repairs all faults at the end of the plan, and starts the final check.
     Heal,
-    /// Is everything there?
-    Look(u32),
+    /// Runs one round of the final check.
+    FinalCheck(u32),
 }
 
-/// How the store behaves, in requests of a thousand.
+/// The fault rates of the object store, per thousand requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Weather {
-    /// Refused with 503, nothing done.
+    /// The request is refused with 503 and has no effect.
     pub(crate) refuse: u32,
-    /// Done, but the answer is 500.
+    /// The write takes effect, but the response is 500.
     pub(crate) lose: u32,
-    /// A create that is answered with 409 though nobody won.
+    /// A create gets 409, although no other writer has created the object.
     pub(crate) conflict: u32,
-    /// Done long after its caller gave up.
+    /// The request takes effect long after its caller has timed out.
     pub(crate) late: u32,
-    /// Done, and done once more later: a proxy sent the request twice.
+    /// A create is executed again later, as if a proxy had sent the request twice.
     pub(crate) twice: u32,
 }
 
@@ -99,7 +99,7 @@ impl Weather {
     pub(crate) const OUTAGE: Self = Self { refuse: 1000, ..Self::CALM };
 }
 
-/// What can happen to all of etcd.
+/// A fault that affects the whole etcd cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EtcdFault {
     Down,

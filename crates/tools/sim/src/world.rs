@@ -1,4 +1,4 @@
-//! What lies between processes: the true time, the queue of what is to happen, the generator, who can reach whom, and the trace.
+//! The state that all processes share: the true time, the event queue, the random number generator, the network links and the trace.
 
 pub(crate) mod etcd;
 pub(crate) mod store;
@@ -19,52 +19,52 @@ use tokio::sync::oneshot;
 
 use self::etcd::Etcd;
 use self::store::Objects;
-use crate::face::Service;
+use crate::endpoints::Service;
 use crate::mistake::RETENTION;
-use crate::plant::Plant;
+use crate::plant::PlantedBug;
 use crate::step::{Step, Weather};
 
-/// 2026-11-22T15:00:00Z: when every simulation begins.
+/// The start time of every simulation, 2026-11-22T15:00:00Z.
 pub(crate) const EPOCH_NS: i64 = 1_795_359_600_000_000_000;
 
-/// One start of a process; never used again.
+/// Identifies one incarnation of a member. Ids are never reused.
 pub(crate) type ProcessId = usize;
 
-/// Name of the object store where links are cut.
+/// The name of the object store as an endpoint of network links.
 pub(crate) const STORE: &str = "store";
-/// Name of etcd where links are cut.
+/// The name of etcd as an endpoint of network links.
 pub(crate) const ETCD: &str = "etcd";
 
-/// Work for a process that a message brings.
+/// A request that the receiving process runs as a task.
 pub(crate) type Job = Box<dyn FnOnce(Service) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
 
-/// What happens to the world, whatever becomes of processes.
-pub(crate) type Happening = Box<dyn FnOnce(&Arc<World>) + Send>;
+/// An action outside of all processes. It runs even if the process that caused it has died.
+pub(crate) type WorldAction = Box<dyn FnOnce(&Arc<World>) + Send>;
 
-/// Something that happens at its time.
+/// An entry of the event queue.
 pub(crate) enum Event {
-    /// Somebody in a process has waited long enough.
+    /// A sleep in a process has elapsed.
     Wake(ProcessId, oneshot::Sender<()>),
-    /// In the world.
-    Do(Happening),
-    /// A message reaches the process at an address, if there is one.
+    /// An action runs outside of all processes.
+    Do(WorldAction),
+    /// A request arrives at an address, on which a process may be listening.
     Deliver(String, Job),
-    /// Of the plan.
+    /// A step of the plan is due.
     Step(Step),
-    /// A process has come to its end.
+    /// A process has exited, for the given reason.
     Exited(ProcessId, String),
 }
 
-/// See the module.
+/// The environment of one simulation run.
 pub(crate) struct World {
     state: Mutex<State>,
     pub(crate) objects: Mutex<Objects>,
     pub(crate) etcd: Mutex<Etcd>,
-    pub(crate) plant: Plant,
-    /// Of all tenants, as the file of limits says at the moment.
+    pub(crate) plant: PlantedBug,
+    /// The retention of all tenants, as the limits file currently sets it.
     pub(crate) retention: Mutex<Duration>,
     seed: u64,
-    stood_in: AtomicU64,
+    stand_in_answers: AtomicU64,
 }
 
 struct State {
@@ -74,14 +74,14 @@ struct State {
     rng: StdRng,
     cut: BTreeSet<(String, String)>,
     weather: Weather,
-    /// Whose tasks may have something to do.
+    /// The processes that may have tasks ready to run.
     woken: BTreeSet<ProcessId>,
     all_woken: bool,
     trace: Trace,
     failures: Vec<String>,
 }
 
-/// What happened, as lines if anybody reads them, and always as a number that two equal stories share.
+/// The record of a run. The hash is always computed, but the lines are kept only if the run is traced.
 #[derive(Default)]
 struct Trace {
     lines: Option<Vec<String>>,
@@ -90,7 +90,7 @@ struct Trace {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, plant: Plant, traced: bool) -> Arc<Self> {
+    pub(crate) fn new(seed: u64, plant: PlantedBug, traced: bool) -> Arc<Self> {
         let state = State {
             now: Duration::ZERO,
             count: 0,
@@ -111,33 +111,33 @@ impl World {
             plant,
             retention: Mutex::new(RETENTION),
             seed,
-            stood_in: AtomicU64::new(0),
+            stand_in_answers: AtomicU64::new(0),
         })
     }
 
-    /// Is a member of a version before ingesters answered for each other?
-    pub(crate) fn is_old(&self, name: &str) -> bool {
+    /// Returns true if the member simulates an older version, in which ingesters cannot answer for each other.
+    pub(crate) fn is_old_version(&self, name: &str) -> bool {
         let sum: u64 = name.bytes().map(u64::from).sum();
         (self.seed / 2 + sum).is_multiple_of(6)
     }
 
-    /// An ingester has answered for another.
+    /// Records that the ingester `who` has answered for the ingester `missing`.
     pub(crate) fn count_stand_in(&self, who: &str, missing: &str) {
         self.trace(who, || format!("has answered for {missing}"));
-        self.stood_in.fetch_add(1, Ordering::Relaxed);
+        self.stand_in_answers.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How often one has.
-    pub(crate) fn stood_in(&self) -> u64 {
-        self.stood_in.load(Ordering::Relaxed)
+    /// Returns how often an ingester has answered for another one.
+    pub(crate) fn stand_in_answers(&self) -> u64 {
+        self.stand_in_answers.load(Ordering::Relaxed)
     }
 
-    /// True time since the beginning.
+    /// Returns the true time since the start of the run.
     pub(crate) fn now(&self) -> Duration {
         self.state.lock().now
     }
 
-    /// True Unix milliseconds: the clock of the store.
+    /// Returns the true Unix time in milliseconds. The object store uses it as its clock.
     pub(crate) fn unix_ms(&self) -> i64 {
         EPOCH_NS / 1_000_000 + i64::try_from(self.now().as_millis()).unwrap_or(i64::MAX)
     }
@@ -149,7 +149,7 @@ impl World {
         state.events.insert(at, event);
     }
 
-    /// Goes to the next event.
+    /// Removes the next event from the queue and advances the time to it.
     pub(crate) fn next(&self) -> Option<Event> {
         let mut state = self.state.lock();
         let ((at, _), event) = state.events.pop_first()?;
@@ -157,37 +157,39 @@ impl World {
         Some(event)
     }
 
-    /// Draws.
+    /// Runs `draw` with the random number generator. Changing the order of these calls changes the run of every seed.
     pub(crate) fn draw<T>(&self, draw: impl FnOnce(&mut StdRng) -> T) -> T {
         draw(&mut self.state.lock().rng)
     }
 
-    /// Between two times, mostly near the shorter one.
+    /// Returns a random duration between the two bounds, skewed towards the lower one.
     pub(crate) fn latency(&self, from_ms: u64, to_ms: u64) -> Duration {
         let (a, b) = self.draw(|rng| (rng.random_range(0.0..1.0_f64), rng.random_range(0.0..1.0_f64)));
         Duration::from_millis(from_ms) + Duration::from_millis(to_ms - from_ms).mul_f64(a * b)
     }
 
-    /// The tasks of a process may have something to do.
+    /// Marks a process as possibly having tasks ready to run.
     pub(crate) fn wake(&self, process: ProcessId) {
         self.state.lock().woken.insert(process);
     }
 
-    /// Any process may have something to do.
+    /// Marks all processes as possibly having tasks ready to run.
     pub(crate) fn wake_all(&self) {
         self.state.lock().all_woken = true;
     }
 
-    /// Who may have something to do; `None` = anybody.
+    /// Returns the marked processes and clears the marks. `None` means all processes.
     pub(crate) fn take_woken(&self) -> Option<BTreeSet<ProcessId>> {
         let mut state = self.state.lock();
         let woken = std::mem::take(&mut state.woken);
         if std::mem::take(&mut state.all_woken) { None } else { Some(woken) }
     }
 
-    /// Asks something outside of a process: `work` is done after some time whatever becomes of the process, and its outcome reaches the
-    /// process some time later. `None` = it never comes back.
-    pub(crate) fn ask<T: Send + 'static>(
+    /// Sends a request from a process to the object store or etcd.
+    ///
+    /// `work` runs after the delay `there`, even if the process has died. Its result reaches the process after the further delay `back`, or
+    /// never if `back` is `None`.
+    pub(crate) fn send_request<T: Send + 'static>(
         self: &Arc<Self>,
         process: ProcessId,
         there: Duration,
@@ -195,7 +197,7 @@ impl World {
         work: impl FnOnce(&Arc<Self>) -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
         let (reply, outcome) = oneshot::channel();
-        let ask = move |world: &Arc<Self>| {
+        let send_request = move |world: &Arc<Self>| {
             let result = work(world);
             let Some(back) = back else { return };
             let answer = move |world: &Arc<Self>| {
@@ -205,7 +207,7 @@ impl World {
             };
             world.schedule(back, Event::Do(Box::new(answer)));
         };
-        self.schedule(there, Event::Do(Box::new(ask)));
+        self.schedule(there, Event::Do(Box::new(send_request)));
         Box::pin(async move {
             match outcome.await {
                 Ok(result) => result,
@@ -214,7 +216,7 @@ impl World {
         })
     }
 
-    /// Can two parties reach each other?
+    /// Returns true unless the link between `a` and `b` is cut.
     pub(crate) fn reaches(&self, a: &str, b: &str) -> bool {
         !self.state.lock().cut.contains(&link(a, b))
     }
@@ -240,13 +242,13 @@ impl World {
         self.state.lock().weather = weather;
     }
 
-    /// Writes a line of the story: who, and what.
+    /// Adds a line to the trace and to its hash.
     pub(crate) fn trace(&self, who: &str, what: impl FnOnce() -> String) {
         let mut state = self.state.lock();
         let now = state.now;
         let trace = &mut state.trace;
         let mut line = format!("{:>11.6} {who:<6} ", now.as_secs_f64());
-        // A failure to write into a string cannot be.
+        // Writing to a `String` cannot fail.
         let _ = write!(line, "{}", what());
         for byte in line.bytes() {
             trace.hash = (trace.hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -257,7 +259,7 @@ impl World {
         }
     }
 
-    /// Writes a line that only readers see: what processes log.
+    /// Adds a log message of a process to the trace. It does not affect the hash.
     pub(crate) fn note(&self, who: &str, text: &str) {
         let mut state = self.state.lock();
         let now = state.now;
@@ -266,7 +268,7 @@ impl World {
         }
     }
 
-    /// A promise is broken.
+    /// Records a violated guarantee, which fails the run.
     pub(crate) fn fail(&self, what: String) {
         self.trace("!!!", || what.clone());
         self.state.lock().failures.push(what);
@@ -276,11 +278,11 @@ impl World {
         !self.state.lock().failures.is_empty()
     }
 
-    /// Failures, lines, their hash, their number.
+    /// Ends the run. Returns the failures, the lines of the trace, the hash of the trace and the number of hashed lines.
     pub(crate) fn finish(&self) -> (Vec<String>, Vec<String>, u64, u64) {
         let mut state = self.state.lock();
         let (failures, lines) = (std::mem::take(&mut state.failures), state.trace.lines.take());
-        // Events hold what holds the world.
+        // Pending events hold references to the world. Drop them to break the cycle.
         let events = std::mem::take(&mut state.events);
         let (hash, count) = (state.trace.hash, state.trace.count);
         drop(state);
@@ -299,7 +301,7 @@ fn link(a: &str, b: &str) -> (String, String) {
     if a < b { (a.to_owned(), b.to_owned()) } else { (b.to_owned(), a.to_owned()) }
 }
 
-/// The text of a panic.
+/// Extracts the message from the payload of a panic.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no text".to_owned())

@@ -1,4 +1,4 @@
-//! etcd: the crate's own store in memory behind a network, with leases that end by the true time.
+//! The simulated etcd: the ring's in-memory store behind a faulty network. Leases expire by the true simulated time.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,16 +16,16 @@ use rand::Rng;
 use crate::step::EtcdFault;
 use crate::world::{ETCD, Event, ProcessId, World};
 
-/// A call that is not answered ends after this.
+/// The timeout of a call to etcd.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A watch that hears nothing from etcd ends after so many looks.
-const SILENT_LOOKS: u32 = 6;
+/// A watch fails after finding the link to etcd cut in this number of consecutive checks.
+const LINK_CHECKS_MAX: u32 = 6;
 
-/// The true state.
+/// The state of the etcd cluster.
 #[derive(Default)]
 pub(crate) struct Etcd {
     keys: MemoryStore,
-    /// When each lease ends, and for how long it is renewed.
+    /// The expiry time and the TTL of each lease.
     leases: BTreeMap<LeaseId, (Duration, Duration)>,
 }
 
@@ -45,14 +45,14 @@ impl World {
 
     fn grant(self: &Arc<Self>, ttl: Duration) -> Result<LeaseId, StoreError> {
         let keys = self.etcd.lock().keys.clone();
-        let lease = at_once(keys.grant(ttl))?;
+        let lease = poll_to_completion(keys.grant(ttl))?;
         let ends = self.now() + ttl;
         self.etcd.lock().leases.insert(lease, (ends, ttl));
         self.schedule(ttl, Event::Do(Box::new(move |world| world.end_lease(lease))));
         Ok(lease)
     }
 
-    /// Ends a lease that was not renewed; else looks again when it would end.
+    /// Expires a lease. If it has been renewed, schedules another check for its new expiry time instead.
     fn end_lease(self: &Arc<Self>, lease: LeaseId) {
         let now = self.now();
         let (keys, ends) = {
@@ -64,8 +64,8 @@ impl World {
             self.schedule(ends - now, Event::Do(Box::new(move |world| world.end_lease(lease))));
             return;
         }
-        // Down, it keeps the lease: leases live on with etcd's own time, which begins anew when it is back.
-        if at_once(keys.revoke(lease)).is_err() {
+        // Leases do not expire while etcd is down, because its timers restart when it comes back. Try again later.
+        if poll_to_completion(keys.revoke(lease)).is_err() {
             self.schedule(Duration::from_secs(1), Event::Do(Box::new(move |world| world.end_lease(lease))));
             return;
         }
@@ -77,7 +77,7 @@ impl World {
     fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
         let now = self.now();
         let mut etcd = self.etcd.lock();
-        let renewed = at_once(etcd.keys.clone().renew(lease))?;
+        let renewed = poll_to_completion(etcd.keys.clone().renew(lease))?;
         if let Some((ends, ttl)) = etcd.leases.get_mut(&lease).filter(|_| renewed) {
             *ends = now + *ttl;
         }
@@ -85,8 +85,8 @@ impl World {
     }
 }
 
-/// The memory never makes anybody wait for others.
-fn at_once<T>(future: impl Future<Output = T>) -> T {
+/// Polls a future of the in-memory store to completion. Such a future never waits for another task, so the loop ends.
+fn poll_to_completion<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
     let mut context = Context::from_waker(Waker::noop());
     loop {
@@ -96,7 +96,7 @@ fn at_once<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-/// etcd as one process reaches it.
+/// The etcd client of one process.
 pub(crate) struct SimEtcd {
     pub(crate) world: Arc<World>,
     pub(crate) process: ProcessId,
@@ -123,16 +123,16 @@ impl SimEtcd {
         let world = &self.world;
         let (there, back) = (world.latency(1, 20), world.latency(1, 20));
         let (name, lost) = (self.name.clone(), world.draw(|rng| rng.random_range(0..1000) < 3));
-        let asked = world.ask(self.process, there, Some(back), move |world| {
+        let response = world.send_request(self.process, there, Some(back), move |world| {
             if !world.reaches(&name, ETCD) {
                 return None;
             }
             let outcome = work(world);
-            // An answer can be lost on its way back.
+            // The response can be lost even though the request took effect.
             (!lost && world.reaches(&name, ETCD)).then_some(outcome)
         });
         let answered = async {
-            match asked.await {
+            match response.await {
                 Some(outcome) => outcome,
                 None => std::future::pending().await,
             }
@@ -148,17 +148,18 @@ impl SimEtcd {
 #[async_trait]
 impl MemberStore for SimEtcd {
     async fn list(&self) -> Result<Listing, StoreError> {
-        self.call("list members", |world| at_once(world.etcd.lock().keys.clone().list())).await
+        self.call("list members", |world| poll_to_completion(world.etcd.lock().keys.clone().list())).await
     }
 
     async fn watch(&self, after: Revision) -> Result<Changes, StoreError> {
-        let changes = self.call("watch", move |world| at_once(world.etcd.lock().keys.clone().watch(after))).await?;
+        let changes =
+            self.call("watch", move |world| poll_to_completion(world.etcd.lock().keys.clone().watch(after))).await?;
         let link = Link { world: Arc::clone(&self.world), name: self.name.clone(), clock: Arc::clone(&self.clock) };
         let stream = futures::stream::unfold(Some((link, changes)), |state| async move {
             let (link, mut changes) = state?;
             let batch: Result<Batch, StoreError> = changes.next().await?;
             link.clock.sleep(link.world.latency(1, 30)).await;
-            if !link.is_heard().await {
+            if !link.wait_until_reachable().await {
                 return Some((Err(unavailable("watch", "the stream was reset")), None));
             }
             let rest = batch.is_ok().then_some((link, changes));
@@ -179,7 +180,7 @@ impl MemberStore for SimEtcd {
         self.call("revoke the lease", move |world| {
             world.wake_all();
             let keys = world.etcd.lock().keys.clone();
-            at_once(keys.revoke(lease))
+            poll_to_completion(keys.revoke(lease))
         })
         .await
     }
@@ -189,8 +190,8 @@ impl MemberStore for SimEtcd {
         self.call("commit", move |world| {
             let what = format!("{:?}", transaction.writes);
             let keys = world.etcd.lock().keys.clone();
-            let outcome = at_once(keys.commit(transaction));
-            world.trace(&name, || format!("etcd commit {}: {outcome:?}", brief(&what)));
+            let outcome = poll_to_completion(keys.commit(transaction));
+            world.trace(&name, || format!("etcd commit {}: {outcome:?}", without_tokens(&what)));
             world.wake_all();
             outcome
         })
@@ -198,7 +199,7 @@ impl MemberStore for SimEtcd {
     }
 }
 
-/// The way from etcd to a process.
+/// The connection that carries watch events from etcd to a process.
 struct Link {
     world: Arc<World>,
     name: String,
@@ -206,9 +207,9 @@ struct Link {
 }
 
 impl Link {
-    /// News wait while the link is cut; after a while the watch is given up.
-    async fn is_heard(&self) -> bool {
-        for _ in 0..SILENT_LOOKS {
+    /// Waits while the link is cut. Returns false if it stays cut for too long, which ends the watch.
+    async fn wait_until_reachable(&self) -> bool {
+        for _ in 0..LINK_CHECKS_MAX {
             if self.world.reaches(&self.name, ETCD) {
                 return true;
             }
@@ -218,8 +219,8 @@ impl Link {
     }
 }
 
-/// Tokens would drown the rest.
-fn brief(writes: &str) -> String {
+/// Removes the lists of ring tokens from the debug text of a transaction, to keep the trace readable.
+fn without_tokens(writes: &str) -> String {
     let mut text = String::new();
     let mut depth = 0;
     let mut rest = writes;

@@ -1,5 +1,5 @@
-//! The object store: strongly consistent, slow, and faulty as the weather says. A request that was sent happens or not whatever becomes of
-//! its sender.
+//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current [`Weather`]. A request that was sent can
+//! take effect even if its sender dies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,10 +18,10 @@ use rand::Rng;
 
 use crate::world::{Event, ProcessId, STORE, World};
 
-/// Longer than any timeout, far shorter than any keeping time.
+/// The delay of a late or repeated request. It exceeds the request timeout, but is far shorter than any grace period.
 const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 
-/// What lies in the store.
+/// The contents of the object store.
 #[derive(Default)]
 pub(crate) struct Objects {
     objects: BTreeMap<String, Object>,
@@ -45,7 +45,7 @@ impl Objects {
         }
     }
 
-    /// The objects of a tenant's catalog, by version.
+    /// Returns the keys of a tenant's catalog objects, ordered by version.
     pub(crate) fn catalog(&self, tenant: &str) -> Vec<String> {
         let mut keys: Vec<String> =
             self.below(&format!("tenants/{tenant}/catalog/")).map(|(key, _)| key.clone()).collect();
@@ -53,7 +53,7 @@ impl Objects {
         keys
     }
 
-    /// Deletes an object, or leaves its first bytes.
+    /// Deletes an object, or truncates it to its first bytes if `cuts` is set.
     pub(crate) fn lose(&mut self, key: &str, cuts: bool) {
         match self.objects.get_mut(key) {
             Some(object) if cuts => object.bytes.truncate(30),
@@ -61,23 +61,23 @@ impl Objects {
         }
     }
 
-    /// Everything below a folder.
+    /// Iterates over all objects under a folder, at any depth.
     fn below<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = (&'a String, &'a Object)> {
         let rest = self.objects.range(folder.to_owned()..);
         rest.take_while(move |(key, _)| key.starts_with(folder))
     }
 }
 
-/// The store as one process reaches it.
+/// The object store client of one process.
 pub(crate) struct SimStore {
     pub(crate) world: Arc<World>,
     pub(crate) process: ProcessId,
     pub(crate) name: String,
 }
 
-/// What becomes of a request.
+/// How the object store treats one request. The names of the variants appear in the trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum RequestFault {
     Done,
     Refused,
     AnswerLost,
@@ -99,29 +99,29 @@ fn broken(what: &'static str) -> Error {
 }
 
 impl SimStore {
-    fn fate(&self, is_create: bool, is_write: bool) -> Fate {
+    fn pick_fault(&self, is_create: bool, is_write: bool) -> RequestFault {
         if !self.world.reaches(&self.name, STORE) {
-            return Fate::Cut;
+            return RequestFault::Cut;
         }
         let weather = self.world.weather();
         let mut left = self.world.draw(|rng| rng.random_range(0..1000_u32));
         let faults = [
-            (weather.refuse, Fate::Refused),
-            (if is_write { weather.lose } else { 0 }, Fate::AnswerLost),
-            (if is_create { weather.conflict } else { 0 }, Fate::Conflict),
-            (weather.late, Fate::Late),
-            (if is_create { weather.twice } else { 0 }, Fate::Twice),
+            (weather.refuse, RequestFault::Refused),
+            (if is_write { weather.lose } else { 0 }, RequestFault::AnswerLost),
+            (if is_create { weather.conflict } else { 0 }, RequestFault::Conflict),
+            (weather.late, RequestFault::Late),
+            (if is_create { weather.twice } else { 0 }, RequestFault::Twice),
         ];
-        for (share, fate) in faults {
+        for (share, fault) in faults {
             if left < share {
-                return fate;
+                return fault;
             }
             left -= share;
         }
-        Fate::Done
+        RequestFault::Done
     }
 
-    /// Sends a request on its way.
+    /// Sends a request with random latency and faults. `work` applies the request to the store.
     async fn request<T: Send + 'static>(
         &self,
         operation: &'static str,
@@ -129,27 +129,29 @@ impl SimStore {
         work: impl Fn(&mut Objects, i64) -> Result<T> + Send + Sync + 'static,
     ) -> Result<T> {
         let (is_create, is_write) = (operation == "create", matches!(operation, "create" | "put" | "delete"));
-        let fate = self.fate(is_create, is_write);
+        let fault = self.pick_fault(is_create, is_write);
         let (world, key) = (Arc::clone(&self.world), key.to_owned());
         let mut there = world.latency(2, 60);
         let mut back = Some(world.latency(1, 30));
-        if fate == Fate::Late {
+        if fault == RequestFault::Late {
             there = Duration::from_millis(world.draw(|rng| rng.random_range(LATE_MS)));
-        } else if fate == Fate::Cut {
-            // A connection that is refused, or packets that vanish.
+        } else if fault == RequestFault::Cut {
+            // Either the connection is refused, or the packets are dropped and no response ever arrives.
             back = world.draw(|rng| rng.random_bool(0.5)).then(|| Duration::from_millis(300));
         }
         let name = self.name.clone();
         let work = Arc::new(work);
-        let again = (fate == Fate::Twice).then(|| {
+        let again = (fault == RequestFault::Twice).then(|| {
             let (work, after) = (Arc::clone(&work), world.draw(|rng| rng.random_range(LATE_MS)));
             (work, Duration::from_millis(after))
         });
-        let asked = world.ask(self.process, there, back, move |world| {
-            let outcome = match fate {
-                Fate::Refused => Err(broken("503 slow down")),
-                Fate::Cut => Err(broken("connection refused")),
-                Fate::Conflict => Err(Error::AlreadyExists { path: key.clone(), source: "409 conflict".into() }),
+        let response = world.send_request(self.process, there, back, move |world| {
+            let outcome = match fault {
+                RequestFault::Refused => Err(broken("503 slow down")),
+                RequestFault::Cut => Err(broken("connection refused")),
+                RequestFault::Conflict => {
+                    Err(Error::AlreadyExists { path: key.clone(), source: "409 conflict".into() })
+                }
                 _ => work(&mut world.objects.lock(), world.unix_ms()),
             };
             if let Some((work, after)) = again {
@@ -168,13 +170,13 @@ impl SimStore {
                 Err(Error::NotFound { .. }) => "absent",
                 Err(_) => "failed",
             };
-            world.trace(&name, || match fate {
-                Fate::Done => format!("{operation} {key}: {result}"),
-                fate => format!("{operation} {key}: {result} ({fate:?})"),
+            world.trace(&name, || match fault {
+                RequestFault::Done => format!("{operation} {key}: {result}"),
+                fault => format!("{operation} {key}: {result} ({fault:?})"),
             });
-            if fate == Fate::AnswerLost { Err(broken("500 internal error")) } else { outcome }
+            if fault == RequestFault::AnswerLost { Err(broken("500 internal error")) } else { outcome }
         });
-        asked.await
+        response.await
     }
 }
 
@@ -198,7 +200,7 @@ fn absent(key: &str) -> Error {
 impl ObjectStore for SimStore {
     async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
         let (key, is_create) = (location.to_string(), opts.mode == PutMode::Create);
-        let bytes = self.world.plant.written(&key, payload.into());
+        let bytes = self.world.plant.tamper_with_write(&key, payload.into());
         let (world, name) = (Arc::clone(&self.world), self.name.clone());
         self.request(if is_create { "create" } else { "put" }, location.as_ref(), move |objects, modified_ms| {
             if is_create && objects.objects.contains_key(&key) {
@@ -239,7 +241,7 @@ impl ObjectStore for SimStore {
         })
     }
 
-    /// One request for all names; where its answer is lost, a part of them may be left.
+    /// Deletes all keys in one request. If the request fails, some of the objects may remain.
     fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
         let store = Self { world: Arc::clone(&self.world), process: self.process, name: self.name.clone() };
         let deleted = async move {
@@ -248,7 +250,7 @@ impl ObjectStore for SimStore {
             let keys: Vec<String> = locations.iter().map(ToString::to_string).collect();
             let left = store.world.draw(|rng| if rng.random_bool(0.1) { rng.random_range(0..=keys.len()) } else { 0 });
             let work = move |objects: &mut Objects, _| {
-                // Not the last ones, but some in the middle.
+                // A partial failure skips every second key instead of the last ones, so that it leaves gaps.
                 let is_left = |at: usize| keys.len() > 1 && at.is_multiple_of(2) && at / 2 < left;
                 for key in keys.iter().enumerate().filter(|(at, _)| !is_left(*at)).map(|(_, key)| key) {
                     if objects.objects.remove(key).is_some() {

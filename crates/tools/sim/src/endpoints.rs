@@ -1,4 +1,4 @@
-//! What others see of a process.
+//! The endpoints that a simulated process exposes to its peers and to the driver.
 
 use std::sync::Arc;
 
@@ -12,16 +12,16 @@ use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
 use tower::ServiceExt as _;
 
-/// What a process answers to others, once it does.
+/// The APIs that a process serves to its peers. The fields are `None` while the process is starting.
 #[derive(Clone, Default)]
 pub(crate) struct Service {
     pub(crate) ingester: Option<Arc<dyn IngesterApi>>,
     pub(crate) ring: Option<(RingHandle, SharedClock)>,
 }
 
-/// What a process tells about itself as it comes up.
+/// A shared handle on which a process publishes its endpoints as it starts.
 #[derive(Clone, Default)]
-pub(crate) struct Face(Arc<Mutex<Inner>>);
+pub(crate) struct Endpoints(Arc<Mutex<Inner>>);
 
 #[derive(Default)]
 struct Inner {
@@ -29,7 +29,7 @@ struct Inner {
     front: Option<Front>,
 }
 
-impl Face {
+impl Endpoints {
     pub(crate) fn set_service(&self, service: Service) {
         self.0.lock().service = service;
     }
@@ -46,14 +46,14 @@ impl Face {
         self.0.lock().front.clone()
     }
 
-    /// A dead process holds nothing of a runtime that is gone.
+    /// Drops the endpoints of a killed process, so that they do not outlive its runtime.
     pub(crate) fn clear(&self) {
         let inner = std::mem::take(&mut *self.0.lock());
         drop(inner);
     }
 }
 
-/// The doors of a process that takes pushes and queries.
+/// The entry points of a front-end process, which accepts pushes and queries.
 #[derive(Clone)]
 pub(crate) struct Front {
     pub(crate) write: Arc<dyn IngesterAppendApi>,
@@ -62,7 +62,7 @@ pub(crate) struct Front {
 }
 
 impl Front {
-    /// A flame graph over everything as the legacy route answers it, and whether it says that something is left out.
+    /// Queries a flame graph of all the tenant's data through the legacy route. A partial answer is returned as an error with status 200.
     pub(crate) async fn query(&self, tenant: &str) -> Result<Vec<u8>, (StatusCode, String)> {
         const PATH: &str = "/pyroscope/render?query=process_cpu%3Acpu%3Ananoseconds%3Acpu%3Ananoseconds%7B%7D\
                             &from=1795359590000&until=1795360200000&max-nodes=4096&format=json";
@@ -80,11 +80,11 @@ impl Front {
     }
 }
 
-/// How a process is told to end in order.
+/// The kind of clean shutdown that a process is asked to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
-    /// It will not come back: commits all and leaves the ring.
+pub(crate) enum ShutdownMode {
+    /// The process commits all its data and leaves the ring.
     Leave,
-    /// It will come back: stays a member.
+    /// The process stays a member of the ring, because it will restart.
     Pause,
 }
