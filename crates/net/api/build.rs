@@ -1,4 +1,4 @@
-//! Turns `proto/` into messages, clients, JSON and the method table. It needs `protoc`, as the etcd client does.
+//! Generates messages, clients, JSON codecs and the method table from `proto/`. It requires `protoc`, as the etcd client does.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use prost_types::{FileDescriptorSet, method_options::IdempotencyLevel};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// Packages whose messages speak JSON.
+/// The packages whose messages also get a JSON encoding.
 const PACKAGES: &[&str] = &[
     ".adhocprofiles.v1",
     ".capabilities.v1",
@@ -24,7 +24,7 @@ const PACKAGES: &[&str] = &[
 ];
 
 fn main() -> Result<()> {
-    // Asked at run time: a shared target folder hands this program from one checkout to the next.
+    // Read at run time, not with `env!`, because checkouts that share a target folder also share this compiled script.
     let root = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../../../proto");
     println!("cargo:rerun-if-changed={}", root.display());
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
@@ -44,7 +44,7 @@ fn compile(root: &Path, files: &[PathBuf], descriptors: &Path) -> Result<FileDes
     Ok(tonic_prost_build::Config::new().file_descriptor_set_path(descriptors).load_fds(files, &[root])?)
 }
 
-/// What Flamelake processes say to each other: tonic on both sides, no JSON.
+/// Generates the services between Flamelake processes, with tonic clients and servers but without JSON.
 fn internal_services(descriptors: FileDescriptorSet) -> Result<()> {
     let mut config = tonic_prost_build::Config::new();
     config.bytes(["."]);
@@ -53,7 +53,7 @@ fn internal_services(descriptors: FileDescriptorSet) -> Result<()> {
 }
 
 fn messages(descriptors: FileDescriptorSet) -> Result<()> {
-    // `bytes` fields are slices of the request body: a pushed profile is never copied on its way in.
+    // `bytes` fields become slices of the request body, so decoding never copies a pushed profile.
     let mut config = tonic_prost_build::Config::new();
     config.bytes(["."]);
     tonic_prost_build::configure()

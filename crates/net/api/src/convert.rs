@@ -1,16 +1,16 @@
-//! Wire messages to and from values of `model`.
+//! Conversions between protobuf messages and the types of `model`.
 
 mod answer;
 mod flamegraph;
 mod heatmap;
 mod function_series;
 mod function_index;
-mod question;
+mod query;
 
 use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{AnswerAssembler, answer_chunks};
-pub use question::tenant;
+pub use query::tenant;
 
 use crate::types::v1;
 
@@ -26,12 +26,12 @@ impl From<&v1::Labels> for Labels {
     }
 }
 
-/// A label set as the wire lists it, in order of names.
+/// Converts a label set to protobuf pairs, sorted by name.
 pub fn label_pairs(labels: &Labels) -> Vec<v1::LabelPair> {
     labels.iter().map(|label| v1::LabelPair { name: label.name.to_string(), value: label.value.to_string() }).collect()
 }
 
-/// A set from pairs in any order; of equal names the last wins, empty values are left out.
+/// Builds a label set from pairs in any order. If a name repeats, the last pair wins. Empty values are dropped.
 pub fn labels_from_pairs(pairs: &[v1::LabelPair]) -> Labels {
     Labels::from_pairs(pairs.iter().map(|pair| (pair.name.as_str(), pair.value.as_str())))
 }
@@ -49,7 +49,7 @@ impl From<&ProfileType> for v1::ProfileType {
     }
 }
 
-/// An id of 16 bytes.
+/// Checks that an id has exactly 16 bytes.
 fn bytes16(bytes: &[u8]) -> Result<[u8; 16], StatusError> {
     bytes.try_into().map_err(|_| StatusError::invalid_argument("an id must have 16 bytes"))
 }

@@ -7,19 +7,19 @@ use serde::Serialize;
 
 use crate::querier::v1;
 
-/// Version of the document.
+/// The version of the document format.
 const VERSION: u32 = 1;
-/// Samples a second where the type does not tell another rate.
+/// The default sample rate, in samples per second.
 const RATE: u64 = 100;
-/// Values of type `cpu` are nanoseconds, which the drawing divides by this.
+/// The sample rate of the type `cpu`. Its values are nanoseconds, and clients divide them by the rate to get seconds.
 const RATE_CPU: u64 = 1_000_000_000;
 
-/// See the module.
+/// A flame graph or a diff in the "flamebearer" JSON format.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Document {
     version: u32,
-    flamebearer: Bars,
+    flamebearer: Flamebearer,
     metadata: Metadata,
     timeline: Option<Timeline>,
     groups: Option<BTreeMap<String, Timeline>>,
@@ -47,7 +47,7 @@ pub struct Timeline {
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Bars {
+struct Flamebearer {
     names: Vec<String>,
     levels: Vec<Vec<i64>>,
     num_ticks: i64,
@@ -65,7 +65,7 @@ struct Metadata {
 }
 
 impl Document {
-    /// One flame graph.
+    /// Builds the document of one flame graph with its timelines.
     pub fn single(
         graph: v1::FlameGraph,
         profile_type: &ProfileType,
@@ -75,7 +75,7 @@ impl Document {
         let v1::FlameGraph { names, levels, total, max_self } = graph;
         Self {
             version: VERSION,
-            flamebearer: Bars { names, levels: numbers(levels), num_ticks: total, max_self },
+            flamebearer: Flamebearer { names, levels: level_values(levels), num_ticks: total, max_self },
             metadata: Metadata::of("single", profile_type),
             timeline: Some(timeline),
             groups,
@@ -85,12 +85,12 @@ impl Document {
         }
     }
 
-    /// One flame graph of no time.
+    /// Builds the document of one flame graph without a timeline.
     pub fn still(graph: v1::FlameGraph, profile_type: &ProfileType) -> Self {
         let v1::FlameGraph { names, levels, total, max_self } = graph;
         Self {
             version: VERSION,
-            flamebearer: Bars { names, levels: numbers(levels), num_ticks: total, max_self },
+            flamebearer: Flamebearer { names, levels: level_values(levels), num_ticks: total, max_self },
             metadata: Metadata::of("single", profile_type),
             timeline: None,
             groups: None,
@@ -100,12 +100,12 @@ impl Document {
         }
     }
 
-    /// Two flame graphs side by side.
+    /// Builds the document of a diff between two flame graphs.
     pub fn double(graph: v1::FlameGraphDiff, profile_type: &ProfileType) -> Self {
         let v1::FlameGraphDiff { names, levels, total, max_self, left_ticks, right_ticks } = graph;
         Self {
             version: VERSION,
-            flamebearer: Bars { names, levels: numbers(levels), num_ticks: total, max_self },
+            flamebearer: Flamebearer { names, levels: level_values(levels), num_ticks: total, max_self },
             metadata: Metadata::of("double", profile_type),
             timeline: None,
             groups: None,
@@ -128,7 +128,7 @@ impl Metadata {
     }
 }
 
-fn numbers(levels: Vec<v1::Level>) -> Vec<Vec<i64>> {
+fn level_values(levels: Vec<v1::Level>) -> Vec<Vec<i64>> {
     levels.into_iter().map(|level| level.values).collect()
 }
 

@@ -1,4 +1,4 @@
-//! Where build.rs puts its output: one module a proto package, nested so that generated `super::super` paths resolve.
+//! Includes the output of `build.rs`, with one module per protobuf package. The nesting makes the generated `super::super` paths resolve.
 #![allow(
     missing_docs,
     missing_debug_implementations,
@@ -37,7 +37,7 @@ pub mod debuginfo {
     }
 }
 
-/// Packages `flamelake.*`: what Flamelake processes say to each other.
+/// Packages `flamelake.*`: the internal protocols between Flamelake processes.
 pub mod flamelake {
     /// Packages `flamelake.compactor.*`.
     pub mod compactor {
@@ -60,7 +60,7 @@ pub mod flamelake {
             include!(concat!(env!("OUT_DIR"), "/flamelake.member.v1.rs"));
         }
     }
-    /// Packages `flamelake.prometheus.*`: what we send to a Prometheus.
+    /// Packages `flamelake.prometheus.*`: the messages that Flamelake sends to Prometheus.
     pub mod prometheus {
         /// Package `flamelake.prometheus.v1`.
         pub mod v1 {

@@ -1,8 +1,8 @@
-//! What the Go compiler accepts for profile-guided optimisation: the server and the command line refuse the same files.
+//! Checks whether the Go compiler accepts a profile for profile-guided optimisation. The server and the command line share this check.
 
 use crate::google::v1::Profile;
 
-/// Why `go build -pgo` would refuse a profile with samples; `None` if it takes it.
+/// Returns why `go build -pgo` would reject a non-empty profile, or `None` if it would accept it.
 pub fn go_pgo_refusal(profile: &Profile) -> Option<&'static str> {
     let text = |at: i64| {
         usize::try_from(at).ok().and_then(|at| profile.string_table.get(at)).map(String::as_str).unwrap_or_default()

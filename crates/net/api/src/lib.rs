@@ -1,7 +1,11 @@
-//! The wire: code generated from `proto/`, its conversions to and from `model`, the JSON document of flame graphs, what other programs accept
-//! of its messages, and the traits that roles meet through.
+//! The wire formats, and the interfaces between roles:
 //!
-//! Nothing else: no sockets, no logic of the server. Modules are named as proto packages are: `push.v1` is [`push::v1`].
+//! - the code generated from `proto/`, and its conversions to and from `model`
+//! - the JSON document of flame graphs
+//! - the check whether the Go compiler accepts a profile
+//! - the traits through which roles call each other
+//!
+//! The crate contains no networking and no server logic. Modules are named after protobuf packages: `push.v1` is [`push::v1`].
 
 mod generated;
 mod method;
@@ -20,5 +24,5 @@ pub use method::{METHODS, Method};
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// The same of the internal services, `proto/flamelake`.
+/// Like [`FILE_DESCRIPTOR_SET`], but for the internal services in `proto/flamelake`.
 pub const INTERNAL_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/internal_descriptors.bin"));

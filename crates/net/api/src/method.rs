@@ -1,15 +1,15 @@
-//! The methods of the public API, as data: `rpc` serves from this table what no role has built.
+//! A table of all methods of the public API. `rpc` uses it to respond to the methods that no role has registered.
 
 /// One RPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Method {
-    /// `querier.v1.QuerierService`.
+    /// The full name of the service, such as `querier.v1.QuerierService`.
     pub service: &'static str,
-    /// `LabelNames`.
+    /// The name of the method, such as `LabelNames`.
     pub name: &'static str,
-    /// `/querier.v1.QuerierService/LabelNames`.
+    /// The HTTP path, such as `/querier.v1.QuerierService/LabelNames`.
     pub path: &'static str,
-    /// Marked `NO_SIDE_EFFECTS` in its proto: Connect may call it by GET.
+    /// True if the method is marked `NO_SIDE_EFFECTS`, which lets Connect clients call it with GET.
     pub no_side_effects: bool,
 }
 

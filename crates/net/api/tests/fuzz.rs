@@ -1,4 +1,4 @@
-//! Mutated requests: an error or a message, and the message survives both of its forms.
+//! Fuzzes the decoding of requests. Every input must fail cleanly, or give a message that survives a round trip as protobuf and as JSON.
 
 use flamelake_api::push::v1::{PushRequest, RawProfileSeries, RawSample};
 use flamelake_api::querier::v1::{
@@ -14,7 +14,7 @@ use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Fuzzes a request in both of its forms, starting from these.
+/// Fuzzes the JSON and protobuf decoders of one request type, with `good` as the seed corpus.
 fn check<M: Message + Default + Clone + Serialize + DeserializeOwned>(name: &str, good: &[M]) {
     let mut json: Vec<Vec<u8>> = good.iter().map(|message| serde_json::to_vec(message).unwrap()).collect();
     json.push(br#"{"unknown":[{"a":null},1e3,"x"],"start":"1","end":2,"step":"NaN"}"#.to_vec());
@@ -32,15 +32,17 @@ fn check<M: Message + Default + Clone + Serialize + DeserializeOwned>(name: &str
     });
 }
 
-/// Compared by bytes. What has no JSON is left out: we write no requests. That is an enum's unknown number, which is an error, and a
-/// double that is no number, which becomes a null that nobody reads.
+/// Checks that a round trip through JSON preserves the protobuf encoding of a message.
+///
+/// Two cases have no valid JSON and are skipped, because the server never writes requests. An unknown enum number fails to serialise, and a
+/// non-finite double becomes a `null` that cannot be read back.
 fn same_as_json<M: Message + Default + Serialize + DeserializeOwned>(message: &M, binary: &[u8]) {
     let Ok(json) = serde_json::to_string(message) else { return };
     if json.contains(":null") {
         return;
     }
     let again: M = serde_json::from_str(&json).unwrap_or_else(|error| panic!("{error}: {json}"));
-    // The one double may lose its last bit, as serde_json reads it.
+    // `step` is the only double, and serde_json may change its last bit when parsing it.
     if !json.contains("\"step\":") {
         assert_eq!(again.encode_to_vec(), binary, "{json}");
     }

@@ -1,4 +1,4 @@
-//! What roles say to each other survives the wire, whole or in pieces.
+//! Queries and answers between roles survive encoding and decoding, also when an answer is split into chunks.
 #![allow(missing_docs)]
 
 use std::collections::BTreeSet;
@@ -48,7 +48,7 @@ fn functions(functions: FunctionMatch) -> PartialQuery {
     })
 }
 
-fn questions() -> Vec<PartialQuery> {
+fn queries() -> Vec<PartialQuery> {
     vec![
         PartialQuery::LabelNames(Selection { profile_type: None, ..selection() }),
         PartialQuery::LabelValues { selection: selection(), name: "pod".to_owned() },
@@ -89,7 +89,7 @@ fn questions() -> Vec<PartialQuery> {
 
 #[test]
 fn questions_survive() {
-    for query in questions() {
+    for query in queries() {
         let request = IngesterQuery {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
@@ -217,7 +217,7 @@ fn answer(result: PartialResult) -> PartialAnswer {
     }
 }
 
-/// For comparison: trees by their nodes, everything else as it is.
+/// Formats an answer for comparison. Trees are compared by their encoded nodes.
 fn text(answer: &PartialAnswer) -> String {
     match &answer.result {
         PartialResult::Tree(tree) => format!("{:?} {:?}", tree.encode(), answer.stats),
@@ -256,7 +256,7 @@ fn an_answer_counts_only_whole() {
 
 #[test]
 fn malformed_questions_are_refused() {
-    let good = query::v1::PartialQuery::from(&questions()[3]);
+    let good = query::v1::PartialQuery::from(&queries()[3]);
     let refused = |change: fn(&mut query::v1::PartialQuery)| {
         let mut bad = good.clone();
         change(&mut bad);

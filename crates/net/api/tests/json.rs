@@ -1,4 +1,4 @@
-//! The generated JSON against the rules of proto3 JSON (docs/compatibility/wire.md#json).
+//! Checks the generated JSON codecs against the rules of proto3 JSON (docs/compatibility/wire.md#json).
 
 use bytes::Bytes;
 use flamelake_api::push::v1::{PushRequest, PushResponse, RawProfileSeries, RawSample};

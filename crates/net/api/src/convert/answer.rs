@@ -1,4 +1,4 @@
-//! Partial answers between roles, to and from `flamelake.query.v1`, whole and in pieces.
+//! Converts partial answers to and from `flamelake.query.v1`, and splits them into chunks for streaming between roles.
 
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDots;
@@ -13,10 +13,10 @@ use super::bytes16;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_result as kind;
 
-/// Length of a piece.
+/// The maximum size of the data in one chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// An answer as the pieces that travel. The last one bears the end mark.
+/// Encodes an answer as a sequence of chunks. The last chunk carries the end marker.
 pub fn answer_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerChunk> {
     let mut rest = Bytes::from(v1::PartialResult::from(answer.result).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
@@ -29,7 +29,7 @@ pub fn answer_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerCh
     })
 }
 
-/// Puts the pieces together again. Nothing counts before the end mark has come.
+/// Reassembles an answer from its chunks. The answer is valid only once the end marker has arrived.
 #[derive(Debug)]
 pub struct AnswerAssembler {
     data: Vec<u8>,
@@ -38,15 +38,15 @@ pub struct AnswerAssembler {
 }
 
 impl AnswerAssembler {
-    /// Takes answers of at most `bytes_max`.
+    /// Creates an assembler for answers of at most `bytes_max` encoded bytes.
     pub fn new(bytes_max: usize) -> Self {
         Self { data: Vec::new(), bytes_max, end: None }
     }
 
-    /// The next piece; `resource_exhausted` beyond the bound.
+    /// Appends the next chunk. Fails with `resource_exhausted` if the answer exceeds the size limit.
     pub fn push(&mut self, chunk: v1::AnswerChunk) -> Result<(), StatusError> {
         if self.end.is_some() {
-            return Err(torn("a piece came after the end"));
+            return Err(incomplete_answer("a piece came after the end"));
         }
         if self.data.len() + chunk.data.len() > self.bytes_max {
             return Err(StatusError::resource_exhausted(format!(
@@ -59,16 +59,16 @@ impl AnswerAssembler {
         Ok(())
     }
 
-    /// The memory that the pieces so far need while they are decoded. A node of a tree has about six bytes here, and thirty there.
+    /// Estimates the memory needed to decode the chunks received so far. A tree node takes about six bytes encoded and thirty decoded.
     pub fn decoded_bytes_estimate(&self) -> usize {
         self.data.len() * 6
     }
 
-    /// The answer, if all of it has come; `unavailable` if not.
+    /// Decodes the answer. Fails with `unavailable` if it is incomplete.
     pub fn finish(self) -> Result<PartialAnswer, StatusError> {
-        let end = self.end.ok_or_else(|| torn("it ended without an end mark"))?;
+        let end = self.end.ok_or_else(|| incomplete_answer("it ended without an end mark"))?;
         if end.bytes != self.data.len() as u64 {
-            return Err(torn("pieces are missing"));
+            return Err(incomplete_answer("pieces are missing"));
         }
         let result = v1::PartialResult::decode(Bytes::from(self.data))
             .map_err(|error| StatusError::internal(format!("a partial answer does not decode: {error}")))?;
@@ -76,7 +76,7 @@ impl AnswerAssembler {
     }
 }
 
-fn torn(what: &str) -> StatusError {
+fn incomplete_answer(what: &str) -> StatusError {
     StatusError::new(ErrorCode::Unavailable, format!("a partial answer was cut off: {what}"))
 }
 

@@ -1,4 +1,4 @@
-//! Flame graphs as clients draw them.
+//! Converts flame graphs to their messages in the public API.
 
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;

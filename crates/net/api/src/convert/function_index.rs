@@ -1,4 +1,4 @@
-//! Functions by name, to and from `flamelake.query.v1`.
+//! Converts function searches and their results to and from `flamelake.query.v1`.
 
 use flamelake_model::TimestampNs;
 use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionPlace};

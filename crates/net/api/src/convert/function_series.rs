@@ -1,4 +1,6 @@
-//! Functions over time, to and from `flamelake.query.v1`. Points travel in columns, times as distances: there may be millions.
+//! Converts time series of functions to and from `flamelake.query.v1`.
+//!
+//! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
 use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
@@ -21,7 +23,7 @@ impl From<&FunctionSeriesQuery> for partial_query::FunctionSeries {
     }
 }
 
-/// Which functions a question names.
+/// Decodes which functions a query selects. `None` selects all of them.
 pub(super) fn function_match(functions: Option<Functions>) -> Result<FunctionMatch, StatusError> {
     Ok(match functions {
         None => FunctionMatch::All,
@@ -55,7 +57,7 @@ impl From<PartialFunctionSeries> for v1::FunctionPoints {
         Self {
             group: values(group),
             function,
-            timestamps_ms: distances(points.iter().map(|point| point.timestamp)),
+            timestamps_ms: delta_encode(points.iter().map(|point| point.timestamp)),
             self_values: points.iter().map(|point| point.self_value).collect(),
             totals: points.iter().map(|point| point.total).collect(),
         }
@@ -68,7 +70,7 @@ impl TryFrom<v1::FunctionPoints> for PartialFunctionSeries {
     fn try_from(columns: v1::FunctionPoints) -> Result<Self, StatusError> {
         let times = timestamps(&columns)?;
         if columns.self_values.len() != times.len() {
-            return Err(torn());
+            return Err(malformed_columns());
         }
         let values = columns.self_values.into_iter().zip(columns.totals);
         let point = |(timestamp, (self_value, total))| FunctionPoint { timestamp, self_value, total };
@@ -85,7 +87,7 @@ impl From<FunctionTotals> for v1::FunctionPoints {
         Self {
             group: values(group),
             function: String::new(),
-            timestamps_ms: distances(points.iter().map(|point| point.timestamp)),
+            timestamps_ms: delta_encode(points.iter().map(|point| point.timestamp)),
             self_values: Vec::new(),
             totals: points.iter().map(|point| point.value).collect(),
         }
@@ -111,27 +113,27 @@ fn group(values: Vec<Value>) -> Vec<Option<String>> {
     values.into_iter().map(|value| value.value).collect()
 }
 
-/// Wrapping: the distance of the ends of time is no `i64`.
-fn distances(times: impl Iterator<Item = TimestampMs>) -> Vec<i64> {
+/// Delta-encodes timestamps. The subtraction wraps, because the difference of two extreme timestamps does not fit in an `i64`.
+fn delta_encode(times: impl Iterator<Item = TimestampMs>) -> Vec<i64> {
     times.scan(0_i64, |before, at| Some(at.0.wrapping_sub(std::mem::replace(before, at.0)))).collect()
 }
 
-/// The times of a series, which merging needs to rise.
+/// Decodes the timestamps of a series. They must be strictly increasing, because merging relies on that.
 fn timestamps(columns: &v1::FunctionPoints) -> Result<Vec<TimestampMs>, StatusError> {
     let mut at = 0_i64;
     let times: Vec<TimestampMs> = columns
         .timestamps_ms
         .iter()
-        .map(|distance| {
-            at = at.wrapping_add(*distance);
+        .map(|delta| {
+            at = at.wrapping_add(*delta);
             TimestampMs(at)
         })
         .collect();
     let fits =
         !times.is_empty() && columns.totals.len() == times.len() && times.is_sorted_by(|left, right| left < right);
-    if fits { Ok(times) } else { Err(torn()) }
+    if fits { Ok(times) } else { Err(malformed_columns()) }
 }
 
-fn torn() -> StatusError {
+fn malformed_columns() -> StatusError {
     StatusError::internal("functions of a partial answer have columns that do not fit each other")
 }

@@ -1,4 +1,4 @@
-//! Dots of heatmaps, to and from columns of `flamelake.query.v1`.
+//! Converts the dots of heatmaps to and from their columnar form in `flamelake.query.v1`.
 
 use std::collections::HashMap;
 
@@ -30,7 +30,7 @@ impl From<HeatmapDots> for v1::HeatmapDots {
     }
 }
 
-/// Each dot's number into the distinct label sets.
+/// Dictionary-encodes the labels. Returns one index per dot, and the distinct label sets that the indexes refer to.
 fn label_columns(dots: &[Dot]) -> (Vec<u32>, Vec<v1::LabelSet>) {
     let (mut numbers, mut sets) = (HashMap::<&Labels, u32>::new(), Vec::new());
     let labels = dots.iter().map(|dot| {
@@ -54,12 +54,12 @@ impl TryFrom<v1::HeatmapDots> for HeatmapDots {
             && fits(columns.trace_ids.len(), 16)
             && fits(columns.labels.len(), 1);
         if !lengths_fit || count == 0 {
-            return Err(torn("columns of unequal length"));
+            return Err(malformed_columns("columns of unequal length"));
         }
         let sets: Vec<Labels> = columns.label_sets.iter().map(Labels::from).collect();
         let labels_at = |at: usize| match columns.labels.get(at) {
             None => Ok(Labels::default()),
-            Some(&set) => sets.get(set as usize).cloned().ok_or_else(|| torn("labels that are not there")),
+            Some(&set) => sets.get(set as usize).cloned().ok_or_else(|| malformed_columns("labels that are not there")),
         };
         let dot = |at: usize| {
             let key = DotKey {
@@ -75,11 +75,11 @@ impl TryFrom<v1::HeatmapDots> for HeatmapDots {
     }
 }
 
-/// An id of a column, all zero where the column is left out.
+/// Returns the id at index `at` of a column, or all zeros if the column was omitted.
 fn id_at(column: &[u8], at: usize) -> [u8; 16] {
     column.as_chunks().0.get(at).copied().unwrap_or_default()
 }
 
-fn torn(what: &str) -> StatusError {
+fn malformed_columns(what: &str) -> StatusError {
     StatusError::internal(format!("a partial heatmap has {what}"))
 }

@@ -1,4 +1,4 @@
-//! What other roles can ask of an ingester, and how they find the ingesters to ask.
+//! The APIs of an ingester, and the traits through which other roles find ingesters.
 //!
 //! Each caller sees only its own part: the distributor appends, the querier queries, and the compactor and operators flush.
 
@@ -40,25 +40,25 @@ impl AppendRequest {
     }
 }
 
-/// How far a tenant's committed blocks cover one log: rows with `seq <= through` lie in blocks.
+/// How far a tenant's committed blocks cover one log: all rows with `seq <= through` are in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Watermark {
-    /// `<ingester>/<epoch>`.
+    /// The id of the log, as `<ingester>/<epoch>`.
     pub log: String,
-    /// Last covered segment.
+    /// The sequence number of the last covered segment.
     pub through: u64,
 }
 
-/// A question to an ingester: answered from exactly the rows above the watermarks.
+/// A query to an ingester, which answers it from exactly the rows above the watermarks.
 #[derive(Clone, Debug)]
 pub struct IngesterQuery {
-    /// Whose data.
+    /// The tenant whose data is read.
     pub tenant: TenantId,
-    /// The catalog version V that the watermarks are from.
+    /// The catalog version from which the watermarks were taken.
     pub catalog_version: u64,
-    /// V's watermarks; logs that V does not name are uncovered.
+    /// The watermarks of that version. A log without a watermark has no rows in blocks.
     pub watermarks: Vec<Watermark>,
-    /// The question.
+    /// What to compute from the rows.
     pub query: PartialQuery,
 }
 
@@ -105,35 +105,36 @@ pub trait AppendTargets: Send + Sync {
     async fn until_writable(&self) {}
 }
 
-/// Everyone who may hold rows that no block holds, alive or not, at one epoch of the ring.
+/// All ingesters that may hold rows that are not in blocks yet, at one epoch of the ring. This includes dead ingesters.
 #[derive(Clone, Debug)]
 pub struct IngesterSet {
-    /// Counts the changes of membership; 0 without a ring.
+    /// Increases with every change of membership. It is 0 if the server runs without a ring.
     pub epoch: u64,
-    /// A query must hear from all of them.
+    /// A complete answer requires a response from each of them.
     pub members: Vec<Member<dyn IngesterQueryApi>>,
 }
 
-/// The ingesters of a cluster, as the ring has them at this moment.
+/// The ingesters that a query must read from, according to the ring at this moment.
 #[async_trait]
 pub trait QueryTargets: Send + Sync {
-    /// Whom a query asks.
+    /// Returns the current set of ingesters.
     fn all(&self) -> IngesterSet;
-    /// Returns once the ring of this process is as new as `epoch`, which somebody else has noted; `unavailable` if it does not come.
+    /// Waits until this process's view of the ring has reached `epoch`, which another process has reported. Fails with `unavailable` if
+    /// that does not happen in time.
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError>;
-    /// Returns once the ring is newer than `epoch`; never where there is none.
+    /// Waits until the ring is newer than `epoch`. Never returns if the server runs without a ring.
     async fn changed(&self, _epoch: u64) {
         std::future::pending().await
     }
-    /// Who can answer for an ingester that does not, best first; nobody where its log is out of reach.
+    /// Returns the ingesters that can answer in place of an unresponsive one, in order of preference. Empty if they cannot read its log.
     fn stand_ins(&self, _missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
         Vec::new()
     }
-    /// Does an ingester answer at all, however busy it is? Told within about a second.
+    /// Checks whether an ingester is reachable, however busy it is. Returns within about a second.
     async fn is_there(&self, _name: &str) -> bool {
         true
     }
-    /// Will others bring back the rows of this ingester, should it be lost? Then a query waits for that.
+    /// Returns true if other ingesters would recover this ingester's rows after its loss. A query then waits for the recovery.
     fn is_recoverable(&self, _name: &str) -> bool {
         false
     }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 /// One process of a role, under the name it has in the ring.
 pub struct Member<T: ?Sized> {
-    /// Its instance id.
+    /// The instance id of the process.
     pub name: String,
-    /// How to call it.
+    /// The handle through which the process is called.
     pub api: Arc<T>,
 }
 

@@ -21,7 +21,7 @@ pub trait MergeStacktraces: Send + Sync {
 /// A query for the sum of all profile values in one time window.
 #[derive(Clone, Debug)]
 pub struct WindowQuery {
-    /// Whose profiles to read.
+    /// The tenant whose profiles are read.
     pub tenant: TenantId,
     /// Type of the profiles to add up.
     pub profile_type: ProfileType,

@@ -1,4 +1,4 @@
-//! What the querier can ask of a store-gateway, and how it finds the one to ask.
+//! The API of a store-gateway, and the trait through which the querier finds store-gateways.
 
 use async_trait::async_trait;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
@@ -6,32 +6,33 @@ use flamelake_model::{StatusError, TenantId};
 
 use super::member::Member;
 
-/// A question to a store-gateway: answered from exactly these blocks, or failed.
+/// A query to a store-gateway, which either answers it from exactly the given blocks or fails.
 #[derive(Clone, Debug)]
 pub struct StoreGatewayQuery {
-    /// Whose data.
+    /// The tenant whose data is read.
     pub tenant: TenantId,
-    /// ULIDs of live blocks, as text.
+    /// The ULIDs of the blocks to read, as text. They are live in the catalog version of the plan.
     pub blocks: Vec<String>,
-    /// A missing file is damage: its block is set aside. Else the question is refused, because the file may have been moved.
+    /// If true, a block with a missing file counts as damaged and is excluded from the answer. If false, the query fails, because the rows
+    /// may have moved to another block.
     pub set_missing_aside: bool,
-    /// The question.
+    /// What to compute from the rows.
     pub query: PartialQuery,
 }
 
-/// The committed-read side.
+/// Reads the rows of committed blocks.
 #[async_trait]
 pub trait StoreGatewayApi: Send + Sync {
-    /// `not_found` naming the block when a file is missing (plan again), unless it is to be set aside; damaged blocks are set aside in
-    /// the stats.
+    /// Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing and `set_missing_aside` is false, the
+    /// query fails with `not_found` and names the block. The caller then plans again.
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError>;
 }
 
-/// The store-gateways of a cluster, as the ring has them at this moment.
+/// The store-gateways of a cluster, according to the ring at this moment.
 #[async_trait]
 pub trait StoreGateways: Send + Sync {
-    /// Who answers for a block, the owner first. Empty if there is none.
+    /// Returns the store-gateways that can serve a block, starting with its owner. Empty if the ring has no store-gateway.
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>>;
-    /// Returns once some store-gateway answers for blocks, or after a few seconds without one.
+    /// Returns once some store-gateway is available, or after a few seconds without one.
     async fn until_readable(&self) {}
 }

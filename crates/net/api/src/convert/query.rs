@@ -1,4 +1,4 @@
-//! Questions between roles, to and from `flamelake.query.v1`.
+//! Converts the queries that roles send to each other to and from `flamelake.query.v1`.
 
 use flamelake_model::function_index::FunctionIndexQuery;
 use flamelake_model::function_series::FunctionRegex;
@@ -238,7 +238,7 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
     }
 }
 
-/// A tenant as another role names it.
+/// Parses the tenant id in a request from another role.
 pub fn tenant(text: &str) -> Result<TenantId, StatusError> {
     TenantId::parse(text).map_err(|error| StatusError::from_coded(&error))
 }
