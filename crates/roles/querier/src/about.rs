@@ -1,4 +1,4 @@
-//! What the service says of itself: feature flags, the version of its API, a tenant's limits.
+//! Information about the service itself: its feature flags, its API version and a tenant's limits.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use flamelake_rpc::{Idempotent, RpcRouter};
 /// Version of the query API (docs/compatibility/wire.md#version-and-feature-flags).
 const QUERIER_API: u64 = 1;
 
-/// Name, whether it is on, what it is: all that clients know, sorted (docs/compatibility/wire.md#version-and-feature-flags).
+/// Returns the name, state and description of every flag that clients know, sorted by name
+/// (docs/compatibility/wire.md#version-and-feature-flags).
 fn flags(has_rules: bool) -> [(&'static str, bool, &'static str); 4] {
     [
         ("pyroscopeRuler", has_rules, "Recording rules are kept and evaluated"),
@@ -20,7 +21,7 @@ fn flags(has_rules: bool) -> [(&'static str, bool, &'static str); 4] {
     ]
 }
 
-/// The methods on the public port.
+/// Registers the methods for feature flags and the version on the public port.
 pub(crate) fn rpc(has_rules: bool) -> RpcRouter {
     RpcRouter::new()
         .unary(
@@ -43,7 +44,7 @@ fn feature_flags(has_rules: bool) -> capabilities::GetFeatureFlagsResponse {
     capabilities::GetFeatureFlagsResponse { feature_flags: flags(has_rules).map(flag).to_vec() }
 }
 
-/// Every limit by the name that it has under `overrides:`, as one would write it there.
+/// Formats every limit with the key and the syntax that it has under `overrides:`.
 pub(crate) fn limits(limits: &Limits) -> BTreeMap<&'static str, String> {
     Limits::keys().into_iter().map(|spec| spec.field).zip(limits.texts()).collect()
 }

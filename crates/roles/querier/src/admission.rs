@@ -1,5 +1,6 @@
-//! At most so many queries run, at most so many wait; the rest is told to come back (promise P5). Tenants take turns, and one alone can
-//! fill no more than half of the line.
+//! Limits how many queries run and how many wait. Further queries are rejected and can be retried later (guarantee P5).
+//!
+//! Tenants take turns, and one tenant can fill at most half of the queue.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,49 +12,49 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::error::QuerierError;
 
-/// Whose query it is.
+/// The tenants of a query. Queries with the same list of tenants share their turns and limits.
 type Key = Vec<TenantId>;
 
-/// The line in front of the querier.
+/// The queue that every query passes before it runs.
 #[derive(Debug)]
 pub(crate) struct Admission {
     running: FairTurns<Key>,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<WaitCounts>,
     waiting_max: usize,
-    /// Of tenants with a limit of their own who have queries now: what is left of it.
-    own: Mutex<HashMap<Key, OwnTurns>>,
+    /// The free slots of tenants that have their own concurrency limit. Idle entries are removed when the map grows.
+    own: Mutex<HashMap<Key, TenantSlots>>,
 }
 
 #[derive(Debug)]
-struct OwnTurns {
+struct TenantSlots {
     max: usize,
     free: Arc<Semaphore>,
 }
 
-/// A query's place among those that run.
+/// Allows one query to run. Dropping it frees the slot.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct QueryPermit {
     _turn: Turn<Key>,
     _own: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct WaitCounts {
     all: usize,
-    of: HashMap<Key, usize>,
+    by_tenant: HashMap<Key, usize>,
 }
 
-/// One that waits; leaving the line by any way counts.
-struct Waits<'a>(&'a Admission, &'a Key);
+/// Counts a query as waiting until the guard is dropped, so cancelled queries leave the queue too.
+struct WaitGuard<'a>(&'a Admission, &'a Key);
 
-impl Drop for Waits<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         let mut waiting = self.0.waiting.lock();
         waiting.all -= 1;
-        if let Some(own) = waiting.of.get_mut(self.1) {
+        if let Some(own) = waiting.by_tenant.get_mut(self.1) {
             *own -= 1;
             if *own == 0 {
-                waiting.of.remove(self.1);
+                waiting.by_tenant.remove(self.1);
             }
         }
     }
@@ -64,34 +65,34 @@ impl Admission {
         Self { running: FairTurns::new(running_max), waiting: Mutex::default(), waiting_max, own: Mutex::default() }
     }
 
-    /// Waits for a place, which lasts until it is dropped. `own_max`: these tenants' queries that may run at a time, 0 = any number.
-    pub(crate) async fn enter(&self, tenants: &Key, own_max: usize) -> Result<Place, StatusError> {
-        let own = self.own_turns(tenants, own_max);
-        let mut waits = None;
+    /// Waits until the query may run. `own_max` is the concurrency limit of these tenants, where 0 means no limit.
+    pub(crate) async fn enter(&self, tenants: &Key, own_max: usize) -> Result<QueryPermit, StatusError> {
+        let own = self.tenant_semaphore(tenants, own_max);
+        let mut wait_guard = None;
         let own = match own {
             None => None,
             Some(own) => match Arc::clone(&own).try_acquire_owned() {
                 Ok(permit) => Some(permit),
                 Err(_) => {
-                    waits = Some(self.wait(tenants)?);
-                    // It is never closed.
+                    wait_guard = Some(self.join_queue(tenants)?);
+                    // Acquiring cannot fail, because the semaphore is never closed.
                     own.acquire_owned().await.ok()
                 }
             },
         };
         if let Some(turn) = self.running.try_acquire() {
-            return Ok(Place { _turn: turn, _own: own });
+            return Ok(QueryPermit { _turn: turn, _own: own });
         }
-        if waits.is_none() {
-            waits = Some(self.wait(tenants)?);
+        if wait_guard.is_none() {
+            wait_guard = Some(self.join_queue(tenants)?);
         }
-        let place = Place { _turn: self.running.acquire(tenants).await, _own: own };
-        drop(waits);
-        Ok(place)
+        let permit = QueryPermit { _turn: self.running.acquire(tenants).await, _own: own };
+        drop(wait_guard);
+        Ok(permit)
     }
 
-    /// A changed limit holds for queries that come after it.
-    fn own_turns(&self, tenants: &Key, max: usize) -> Option<Arc<Semaphore>> {
+    /// Returns the semaphore for the tenants' concurrency limit, if they have one. A changed limit applies only to later queries.
+    fn tenant_semaphore(&self, tenants: &Key, max: usize) -> Option<Arc<Semaphore>> {
         if max == 0 {
             return None;
         }
@@ -99,7 +100,7 @@ impl Admission {
         if own.len() > self.waiting_max && !own.contains_key(tenants) {
             own.retain(|_, turns| turns.free.available_permits() < turns.max);
         }
-        let fresh = || OwnTurns { max, free: Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS))) };
+        let fresh = || TenantSlots { max, free: Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS))) };
         let turns = own.entry(tenants.clone()).or_insert_with(fresh);
         if turns.max != max {
             *turns = fresh();
@@ -107,16 +108,16 @@ impl Admission {
         Some(Arc::clone(&turns.free))
     }
 
-    fn wait<'a>(&'a self, tenants: &'a Key) -> Result<Waits<'a>, StatusError> {
+    fn join_queue<'a>(&'a self, tenants: &'a Key) -> Result<WaitGuard<'a>, StatusError> {
         let mut waiting = self.waiting.lock();
-        let own = waiting.of.get(tenants).copied().unwrap_or_default();
+        let own = waiting.by_tenant.get(tenants).copied().unwrap_or_default();
         if waiting.all >= self.waiting_max || own >= self.waiting_max.div_ceil(2) {
             let error = QuerierError::TooManyQueries { waiting: own, waiting_max: self.waiting_max };
             return Err(StatusError::from_coded(&error));
         }
         waiting.all += 1;
-        *waiting.of.entry(tenants.clone()).or_default() += 1;
-        Ok(Waits(self, tenants))
+        *waiting.by_tenant.entry(tenants.clone()).or_default() += 1;
+        Ok(WaitGuard(self, tenants))
     }
 }
 
@@ -133,49 +134,49 @@ mod tests {
 
     #[tokio::test]
     async fn one_runs_one_waits_the_third_is_refused() {
-        let line = Admission::new(1, 1);
+        let queue = Admission::new(1, 1);
         let a = tenant("a");
-        let running = line.enter(&a, 0).await.unwrap();
-        let mut waiting = Box::pin(line.enter(&a, 0));
+        let running = queue.enter(&a, 0).await.unwrap();
+        let mut waiting = Box::pin(queue.enter(&a, 0));
         assert!(waiting.as_mut().now_or_never().is_none());
-        assert_eq!(line.enter(&a, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
+        assert_eq!(queue.enter(&a, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
         drop(running);
         let _second = waiting.await.unwrap();
-        assert_eq!(line.waiting.lock().all, 0);
+        assert_eq!(queue.waiting.lock().all, 0);
     }
 
     #[tokio::test]
     async fn who_leaves_the_line_makes_room() {
-        let line = Admission::new(1, 1);
+        let queue = Admission::new(1, 1);
         let a = tenant("a");
-        let _running = line.enter(&a, 0).await.unwrap();
-        drop(Box::pin(line.enter(&a, 0)).as_mut().now_or_never());
-        assert!(Box::pin(line.enter(&a, 0)).as_mut().now_or_never().is_none(), "waits, is not refused");
+        let _running = queue.enter(&a, 0).await.unwrap();
+        drop(Box::pin(queue.enter(&a, 0)).as_mut().now_or_never());
+        assert!(Box::pin(queue.enter(&a, 0)).as_mut().now_or_never().is_none(), "waits, is not refused");
     }
 
     #[tokio::test]
     async fn a_tenant_runs_no_more_than_his_own_limit() {
-        let line = Admission::new(10, 10);
+        let queue = Admission::new(10, 10);
         let (a, b) = (tenant("a"), tenant("b"));
-        let running = line.enter(&a, 1).await.unwrap();
-        let mut second = Box::pin(line.enter(&a, 1));
+        let running = queue.enter(&a, 1).await.unwrap();
+        let mut second = Box::pin(queue.enter(&a, 1));
         assert!(second.as_mut().now_or_never().is_none());
-        assert!(Box::pin(line.enter(&b, 1)).as_mut().now_or_never().is_some());
+        assert!(Box::pin(queue.enter(&b, 1)).as_mut().now_or_never().is_some());
         drop(running);
         assert!(second.as_mut().now_or_never().is_some());
     }
 
     #[tokio::test]
     async fn a_flood_leaves_room_in_the_line_and_every_other_turn() {
-        let line = Admission::new(1, 10);
+        let queue = Admission::new(1, 10);
         let (flood, other) = (tenant("flood"), tenant("other"));
-        let running = line.enter(&flood, 0).await.unwrap();
-        let mut of_flood: Vec<_> = (0..5).map(|_| Box::pin(line.enter(&flood, 0))).collect();
+        let running = queue.enter(&flood, 0).await.unwrap();
+        let mut of_flood: Vec<_> = (0..5).map(|_| Box::pin(queue.enter(&flood, 0))).collect();
         for waiting in &mut of_flood {
             assert!(waiting.as_mut().now_or_never().is_none());
         }
-        assert_eq!(line.enter(&flood, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
-        let mut of_other = Box::pin(line.enter(&other, 0));
+        assert_eq!(queue.enter(&flood, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
+        let mut of_other = Box::pin(queue.enter(&other, 0));
         assert!(of_other.as_mut().now_or_never().is_none());
         drop(running);
         let first = of_flood[0].as_mut().now_or_never().expect("the flood came first").unwrap();

@@ -1,6 +1,6 @@
-//! Requests to questions that cannot be wrong: every check of the public API, in its order (docs/compatibility/query.md).
+//! Turns requests into validated queries. It runs every check of the public API in the documented order (docs/compatibility/query.md).
 //!
-//! `Ok(None)` means that the range lies before the look-back: the answer is empty, and nothing after the range is looked at.
+//! `Ok(None)` means that the whole range is older than the look-back limit. The answer is then empty, and the remaining checks are skipped.
 
 mod range;
 mod filter;
@@ -14,24 +14,24 @@ use flamelake_model::{ErrorCode, ProfileType, StatusError, TimeRange, TimestampM
 
 pub(crate) use self::filter::SampleFilterInput;
 pub(crate) use self::functions::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput};
-pub(crate) use self::heatmap::{HeatmapInput, HeatmapQuestion};
+pub(crate) use self::heatmap::{CheckedHeatmap, HeatmapInput};
 pub(crate) use self::range::Now;
 use crate::limits::QueryLimits;
 
-/// Most names in `group_by`.
+/// The maximum number of distinct names in `group_by`.
 const GROUP_BY_MAX: usize = 64;
 
-/// Most entries of `matchers` in a label question.
+/// The maximum number of entries in `matchers` of a label query.
 const MATCHERS_MAX: usize = 1024;
 
-/// What is common to checks of one request.
+/// Validates one request against the limits of its tenants and the current time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checker<'a> {
     pub(crate) limits: &'a QueryLimits,
     pub(crate) now: Now,
 }
 
-/// Stack traces as a request names them.
+/// A request for merged stack traces, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StacktracesInput {
     pub(crate) profile_type: String,
@@ -42,7 +42,7 @@ pub(crate) struct StacktracesInput {
     pub(crate) filter: SampleFilterInput,
 }
 
-/// A time series as a request names it.
+/// A request for time series, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SeriesInput {
     pub(crate) profile_type: String,
@@ -50,9 +50,9 @@ pub(crate) struct SeriesInput {
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) group_by: Vec<String>,
-    /// Seconds.
+    /// The step in seconds.
     pub(crate) step: f64,
-    /// Divide by the number of profiles.
+    /// If true, each sum is divided by its number of profiles.
     pub(crate) average: bool,
     pub(crate) call_site: Vec<String>,
     pub(crate) limit: i64,
@@ -60,17 +60,17 @@ pub(crate) struct SeriesInput {
     pub(crate) exemplar_type: i32,
 }
 
-/// A checked flame graph.
+/// A validated request for a flame graph or a tree.
 #[derive(Clone, Debug)]
-pub(crate) struct TreeQuestion {
+pub(crate) struct CheckedTree {
     pub(crate) selection: Selection,
     pub(crate) filter: SampleFilter,
     pub(crate) max_nodes: MaxNodes,
 }
 
-/// A checked pprof.
+/// A validated request for a merged pprof profile.
 #[derive(Clone, Debug)]
-pub(crate) struct PprofQuestion {
+pub(crate) struct CheckedPprof {
     pub(crate) selection: Selection,
     pub(crate) profile_type: ProfileType,
     pub(crate) filter: SampleFilter,
@@ -78,17 +78,17 @@ pub(crate) struct PprofQuestion {
     pub(crate) max_nodes: MaxNodes,
 }
 
-/// A checked time series.
+/// A validated request for time series.
 #[derive(Clone, Debug)]
-pub(crate) struct SeriesQuestion {
+pub(crate) struct CheckedSeries {
     pub(crate) query: TimeSeriesQuery,
     pub(crate) average: bool,
-    /// Series kept; `None` keeps all.
+    /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
 }
 
 impl Checker<'_> {
-    /// Label calls: the range, then `before_matchers`, then the matchers.
+    /// Validates a label query. It checks the range, then calls `before_matchers`, then parses the matchers.
     pub(crate) fn labels(
         &self,
         start: i64,
@@ -111,24 +111,24 @@ impl Checker<'_> {
         Ok(Some(Selection { profile_type: None, selector, range }))
     }
 
-    /// Profile types: without a range, the last hour.
+    /// Validates a request for profile types. The range defaults to the last hour.
     pub(crate) fn profile_types(&self, start: i64, end: i64) -> Result<Option<Selection>, StatusError> {
         let (start, end) = if (start, end) == (0, 0) { self.now.last_hour() } else { (start, end) };
         self.labels(start, end, &[], || Ok(()))
     }
 
-    /// Flame graphs and trees.
-    pub(crate) fn tree(&self, input: &StacktracesInput) -> Result<Option<TreeQuestion>, StatusError> {
+    /// Validates a request for a flame graph or a tree.
+    pub(crate) fn tree(&self, input: &StacktracesInput) -> Result<Option<CheckedTree>, StatusError> {
         input.filter.check_combination()?;
         let Some(range) = self.range(input.start, input.end)? else { return Ok(None) };
         let max_nodes = self.limits.max_nodes(input.max_nodes)?;
         let selection = select(parse_type(&input.profile_type)?, &input.label_selector, range)?;
         let filter = input.filter.check()?;
-        Ok(Some(TreeQuestion { selection, filter, max_nodes }))
+        Ok(Some(CheckedTree { selection, filter, max_nodes }))
     }
 
-    /// Profiles in pprof. Their nodes are neither defaulted nor capped unless the tenant's limits say so.
-    pub(crate) fn pprof(&self, input: &StacktracesInput) -> Result<Option<PprofQuestion>, StatusError> {
+    /// Validates a request for a pprof profile. The default and the cap of `max_nodes` apply only if the tenant's limits enable them.
+    pub(crate) fn pprof(&self, input: &StacktracesInput) -> Result<Option<CheckedPprof>, StatusError> {
         input.filter.check_combination()?;
         let Some(range) = self.range(input.start, input.end)? else { return Ok(None) };
         let profile_type = parse_type(&input.profile_type)?;
@@ -140,11 +140,11 @@ impl Checker<'_> {
         let selection = select(profile_type.clone(), &input.label_selector, range)?;
         let go_pgo = input.filter.go_pgo;
         let filter = input.filter.check()?;
-        Ok(Some(PprofQuestion { selection, profile_type, filter, go_pgo, max_nodes }))
+        Ok(Some(CheckedPprof { selection, profile_type, filter, go_pgo, max_nodes }))
     }
 
-    /// Time series.
-    pub(crate) fn series(&self, input: &SeriesInput) -> Result<Option<SeriesQuestion>, StatusError> {
+    /// Validates a request for time series.
+    pub(crate) fn series(&self, input: &SeriesInput) -> Result<Option<CheckedSeries>, StatusError> {
         let Some(range) = self.range(input.start, input.end)? else { return Ok(None) };
         let profile_type = parse_type(&input.profile_type)?;
         let step_ms = step_ms(input.step)?;
@@ -154,17 +154,17 @@ impl Checker<'_> {
         let filter = SampleFilter { call_site: input.call_site.clone(), ..SampleFilter::default() };
         let query = TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars };
         let limit = usize::try_from(input.limit).ok().filter(|limit| *limit > 0);
-        Ok(Some(SeriesQuestion { query, average: input.average, limit }))
+        Ok(Some(CheckedSeries { query, average: input.average, limit }))
     }
 
-    /// Both types of a diff, which are looked at before anything else.
+    /// Validates the profile types of both sides of a diff. This check comes before all others.
     pub(crate) fn diff_types(left: &StacktracesInput, right: &StacktracesInput) -> Result<(), StatusError> {
         parse_type(&left.profile_type)?;
         parse_type(&right.profile_type)?;
         Ok(())
     }
 
-    /// Most nodes of a diff: one number for both sides and for the result.
+    /// Returns the node limit of a diff, which applies to both sides and to the result.
     pub(crate) fn diff_nodes(
         &self,
         left: &StacktracesInput,
@@ -173,7 +173,7 @@ impl Checker<'_> {
         self.limits.max_nodes(left.max_nodes.max(right.max_nodes))
     }
 
-    /// The range alone.
+    /// Validates only the time range.
     pub(crate) fn range(&self, start: i64, end: i64) -> Result<Option<TimeRange>, StatusError> {
         range::check(TimestampMs(start), TimestampMs(end), self.now, self.limits)
     }
@@ -197,7 +197,7 @@ fn step_ms(seconds: f64) -> Result<i64, StatusError> {
     if seconds.is_nan() || seconds < 0.001 {
         return Err(StatusError::invalid_argument("step must be >= 1ms"));
     }
-    // Truncates and saturates: a step longer than time itself is one bucket.
+    // The cast truncates and saturates, so a huge step simply gives one bucket.
     Ok(((seconds * 1000.0) as i64).max(1))
 }
 

@@ -1,8 +1,10 @@
-//! Which functions changed between two sets of profiles: three questions a side, and the test over their answers.
+//! Finds the functions that changed between two sets of profiles. Each side is queried in three stages before the statistical test runs:
 //!
-//! First which functions cost something at all; then how many profiles there are, which gives a step so fine that a bucket holds one of
-//! them or as few as may be; then these functions over time. Buckets lie whole in the range: what was before it, say before a deployment,
-//! is in none.
+//! 1. The total of each function, to find the functions that have any cost.
+//! 2. The number of profiles, to choose a step at which each bucket holds one profile, or as few as possible.
+//! 3. The time series of those functions at that step.
+//!
+//! Every bucket lies entirely within the range, so earlier data, such as that from before a deployment, is never included.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,25 +18,25 @@ use flamelake_model::query::{ExemplarKind, TimeSeriesQuery};
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
 use crate::merge::off_reactor;
-use crate::service::{Answer, Caller, joined};
+use crate::service::{Answer, Caller, merge_set_aside};
 
-/// Most buckets of a side.
+/// The maximum number of time buckets per side.
 const BUCKETS_MAX: usize = 2_000;
-/// Functions that are tested, the costliest: their points and the totals are within the bound of one answer.
+/// Only this number of the costliest functions is tested, so that their points and the totals fit within the limit of one answer.
 const FUNCTIONS_MAX: usize = FUNCTION_POINTS_MAX / BUCKETS_MAX - 1;
-/// Steps that are tried on the way to the right one.
+/// The maximum number of step sizes that are tried in the search for the finest one.
 const STEPS_MAX: usize = 8;
 
-/// The questions of a side, one for each of its ranges.
+/// The queries of one side, with one query per range.
 type Side = Vec<FunctionSeriesQuery>;
 
-/// With buckets of this step, each whole in its range.
+/// Returns the queries with the given step, and with buckets that lie entirely within their ranges.
 fn in_range(side: &[FunctionSeriesQuery], step_ms: i64) -> Side {
     side.iter().map(|query| query.in_range(step_ms)).collect()
 }
 
 impl Querier {
-    /// Compares two sides, before and after, each over ranges that do not overlap. What lies before the look-back counts nowhere.
+    /// Compares the sides before and after. The ranges of a side must not overlap. Data older than the look-back limit is ignored.
     pub(crate) async fn compare(
         &self,
         caller: &Caller,
@@ -47,28 +49,29 @@ impl Querier {
             };
             Ok((checked(sides[0])?, checked(sides[1])?))
         })?;
-        let wholes = futures::try_join!(self.sums_of(caller, &before), self.sums_of(caller, &after))?;
-        let (names, left_out) = costliest([&wholes.0.value, &wholes.1.value], options.by, FUNCTIONS_MAX);
-        let (before, after) = futures::try_join!(self.stepped(caller, &before), self.stepped(caller, &after))?;
+        let sums = futures::try_join!(self.sum_per_range(caller, &before), self.sum_per_range(caller, &after))?;
+        let (names, left_out) = costliest([&sums.0.value, &sums.1.value], options.by, FUNCTIONS_MAX);
+        let (before, after) =
+            futures::try_join!(self.with_finest_step(caller, &before), self.with_finest_step(caller, &after))?;
         let named = |side: Side| -> Side {
             let functions = FunctionMatch::Names(names.clone());
             side.into_iter().map(|query| FunctionSeriesQuery { functions: functions.clone(), ..query }).collect()
         };
         let (before, after) =
-            futures::try_join!(self.functions_of(caller, named(before)), self.functions_of(caller, named(after)))?;
-        let gaps = [wholes.0.set_aside, wholes.1.set_aside, before.set_aside, after.set_aside];
-        let set_aside = gaps.into_iter().reduce(joined).unwrap_or_default();
+            futures::try_join!(self.query_side(caller, named(before)), self.query_side(caller, named(after)))?;
+        let gaps = [sums.0.set_aside, sums.1.set_aside, before.set_aside, after.set_aside];
+        let set_aside = gaps.into_iter().reduce(merge_set_aside).unwrap_or_default();
         let value = off_reactor(move || compare(&before.value, &after.value, &options)).await?;
         Ok(Answer { value: Comparison { left_out, ..value }, set_aside })
     }
 
-    /// One range after the other, so that a long side needs no more memory for its work than a short one.
-    async fn functions_of(&self, caller: &Caller, side: Side) -> Result<Answer<FunctionSeries>, StatusError> {
+    /// Queries the ranges one at a time, so that a long side needs no more working memory than a short one.
+    async fn query_side(&self, caller: &Caller, side: Side) -> Result<Answer<FunctionSeries>, StatusError> {
         let mut all = Answer::<FunctionSeries>::default();
         for query in side {
-            let Answer { value, set_aside } = self.ask_functions(caller, query).await?;
+            let Answer { value, set_aside } = self.execute_function_series(caller, query).await?;
             all.value.merge(value);
-            all.set_aside = joined(all.set_aside, set_aside);
+            all.set_aside = merge_set_aside(all.set_aside, set_aside);
             if all.value.count_points() > FUNCTION_POINTS_MAX {
                 return Err(StatusError::resource_exhausted(format!(
                     "the comparison has more than {FUNCTION_POINTS_MAX} values: use a shorter range"
@@ -78,25 +81,26 @@ impl Querier {
         Ok(all)
     }
 
-    /// Every function with one value for each range.
-    async fn sums_of(
+    /// Queries every function with a single bucket per range.
+    async fn sum_per_range(
         &self,
         caller: &Caller,
         side: &[FunctionSeriesQuery],
     ) -> Result<Answer<FunctionSeries>, StatusError> {
-        self.functions_of(caller, in_range(side, i64::MAX)).await
+        self.query_side(caller, in_range(side, i64::MAX)).await
     }
 
-    /// The questions with the finest step that has at most [`BUCKETS_MAX`] buckets, or one so fine that each holds one profile.
-    async fn stepped(&self, caller: &Caller, side: &[FunctionSeriesQuery]) -> Result<Side, StatusError> {
+    /// Returns the queries with the finest step that gives at most [`BUCKETS_MAX`] non-empty buckets. The search stops early once each
+    /// bucket holds a single profile.
+    async fn with_finest_step(&self, caller: &Caller, side: &[FunctionSeriesQuery]) -> Result<Side, StatusError> {
         let length = |query: &FunctionSeriesQuery| {
             let range = query.selection.range;
             range.end().0.saturating_sub(range.start().0)
         };
-        let whole = side.iter().map(length).fold(0, i64::saturating_add);
-        // The last bucket of each range may be a short one.
+        let total_ms = side.iter().map(length).fold(0, i64::saturating_add);
+        // Reserve one bucket per range, because the last bucket of a range may be shorter than the step.
         let buckets_min = BUCKETS_MAX.saturating_sub(side.len()).max(1) as i64;
-        let mut best_ms = whole / buckets_min + 1;
+        let mut best_ms = total_ms / buckets_min + 1;
         let mut tried_ms = best_ms;
         for _ in 0..STEPS_MAX {
             let (mut buckets, mut profiles) = (0, 0);
@@ -117,22 +121,22 @@ impl Querier {
         Ok(in_range(side, best_ms))
     }
 
-    /// Buckets with profiles, and profiles.
+    /// Returns the number of non-empty buckets and the number of profiles.
     async fn count_buckets(&self, caller: &Caller, query: &FunctionSeriesQuery) -> Result<(usize, u64), StatusError> {
-        let question = TimeSeriesQuery {
+        let series_query = TimeSeriesQuery {
             selection: query.selection.clone(),
             filter: query.filter.clone(),
             group_by: Vec::new(),
             step_ms: query.step_ms,
             exemplars: ExemplarKind::None,
         };
-        let series = self.time_series(caller, question).await?.value;
+        let series = self.time_series(caller, series_query).await?.value;
         let points = || series.iter().flat_map(|series| &series.points);
         Ok((points().count(), points().map(|point| point.profiles).sum()))
     }
 }
 
-/// Names of the functions with the highest share on either side, and how many are left out.
+/// Returns the `max` functions with the highest share on either side, and the number of functions that were left out.
 fn costliest(sides: [&FunctionSeries; 2], by: FunctionValue, max: usize) -> (BTreeSet<String>, usize) {
     let mut shares: BTreeMap<&str, f64> = BTreeMap::new();
     for side in sides {
@@ -146,7 +150,7 @@ fn costliest(sides: [&FunctionSeries; 2], by: FunctionValue, max: usize) -> (BTr
         }
     }
     let mut ranked: Vec<(&str, f64)> = shares.into_iter().collect();
-    // Ties stay in order of names.
+    // The sort is stable, so ties stay ordered by name.
     ranked.sort_by(|(_, left), (_, right)| right.total_cmp(left));
     let left_out = ranked.len().saturating_sub(max);
     (ranked.into_iter().take(max).map(|(name, _)| name.to_owned()).collect(), left_out)

@@ -1,4 +1,4 @@
-//! Keys of the querier. Limits on range and size of queries are per tenant: `flamelake_config::Limits`.
+//! The configuration of the querier. Limits on the range and size of queries are set per tenant, in `flamelake_config::Limits`.
 
 use std::time::Duration;
 

@@ -1,43 +1,43 @@
-//! Failures of the querier itself; those of its parts pass through with their own codes.
+//! The errors of the querier itself. Errors from ingesters, store-gateways and the catalog pass through with their own codes.
 
 use std::time::Duration;
 
 use flamelake_model::{Coded, ErrorCode};
 
-/// See the module.
+/// An error that originates in the querier.
 #[derive(Debug, thiserror::Error)]
 pub enum QuerierError {
-    /// The line is full.
+    /// The queue is full, or the tenant has used up its half of it.
     #[error(
         "{waiting} queries of this tenant wait already, and at most {waiting_max} of all may (one tenant half of them): try again \
          later, or raise querier.max-concurrent or querier.max-queued"
     )]
     TooManyQueries {
-        /// Of the same tenant.
+        /// The number of waiting queries of the same tenant.
         waiting: usize,
-        /// `querier.max-queued`.
+        /// The value of `querier.max-queued`.
         waiting_max: usize,
     },
     /// The query took too long.
     #[error("the query took longer than {timeout:?}: shorten the range, add matchers or raise querier.timeout")]
     Timeout {
-        /// `querier.timeout`.
+        /// The value of `querier.timeout`.
         timeout: Duration,
     },
-    /// Blocks moved under the query again and again.
+    /// The tenant's blocks or the ring changed during every attempt of the query.
     #[error("tenant {tenant} changed under the query {attempts} times: try again; the last cause was: {last}")]
-    Moving {
-        /// Whose data.
+    TooManyReplans {
+        /// The tenant that was queried.
         tenant: String,
-        /// How often it was planned.
+        /// The number of times that the query was planned.
         attempts: usize,
-        /// What the last attempt met.
+        /// Why the last attempt failed.
         last: String,
     },
-    /// A part answered another question: a bug of ours.
+    /// A partial result does not match its query. This is a bug in Flamelake.
     #[error("internal error: a partial result does not match the query; please report this")]
     Mismatch,
-    /// A merge or a rendering ended without a result: a bug of ours.
+    /// A task that merges or renders ended without a result. This is a bug in Flamelake.
     #[error("a worker of the query ended early")]
     Worker(#[source] tokio::task::JoinError),
 }
@@ -47,7 +47,7 @@ impl Coded for QuerierError {
         match self {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,
             Self::Timeout { .. } => ErrorCode::DeadlineExceeded,
-            Self::Moving { .. } => ErrorCode::Unavailable,
+            Self::TooManyReplans { .. } => ErrorCode::Unavailable,
             Self::Mismatch | Self::Worker(_) => ErrorCode::Internal,
         }
     }

@@ -1,4 +1,5 @@
-//! Asks both sides on one catalog version, and again on a newer one when data moved meanwhile (docs/design/catalog.md#each-row-once).
+//! Queries ingesters and store-gateways at one catalog version, and retries at a newer version if data has moved in the meantime
+//! (docs/design/catalog.md#each-row-once).
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,15 +15,15 @@ use futures::future::{Either, select};
 use tracing::Instrument as _;
 
 use crate::error::QuerierError;
+use crate::failover::FailoverDeadline;
 use crate::members::AllIngesters;
 use crate::merge::{charged, gather, merge};
 use crate::metrics::Metrics;
-use crate::missing::Patience;
 use crate::plan::{Catalog, Plan};
 
-/// How often a question is asked again on a newer catalog version.
+/// The maximum number of times that a query is planned again.
 const REPLANS_MAX: usize = 3;
-/// Tenants of one request that are asked side by side.
+/// The maximum number of tenants of one request that are queried concurrently.
 const TENANTS_CONCURRENT_MAX: usize = 8;
 
 /// Why a query is planned again.
@@ -47,31 +48,31 @@ impl ReplanCause {
     }
 }
 
-/// Whom to ask.
+/// Distributes queries over ingesters and store-gateways, and merges their answers.
 #[derive(Clone)]
 pub(crate) struct FanOut {
     pub(crate) catalog: Arc<dyn Catalog>,
     pub(crate) ingesters: Arc<dyn QueryTargets>,
     pub(crate) gateways: Arc<dyn StoreGatewayApi>,
-    /// `querier.partial-results`.
+    /// The value of `querier.partial-results`.
     pub(crate) partial: bool,
     pub(crate) clock: SharedClock,
-    /// How long a question waits for an ingester that is missing.
-    pub(crate) patience: Duration,
+    /// How long a query waits for an unreachable ingester.
+    pub(crate) failover_timeout: Duration,
     pub(crate) metrics: Metrics,
 }
 
-/// A span of own traces (`flamelake_telemetry::SPAN`).
+/// Creates a span for the server's own traces (`flamelake_telemetry::SPAN`).
 macro_rules! span {
     ($($parts:tt)*) => { tracing::trace_span!(target: "flamelake::span", $($parts)*) };
 }
 
 impl FanOut {
-    /// The union over tenants, which keep no mark of whose they are.
-    pub(crate) async fn ask(&self, tenants: &[TenantId], query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
+    /// Runs the query for each tenant and merges the results. The merged result does not record which tenant a row came from.
+    pub(crate) async fn query(&self, tenants: &[TenantId], query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
         for some in tenants.chunks(TENANTS_CONCURRENT_MAX) {
-            parts.extend(gather(some.iter().map(|tenant| self.ask_tenant(tenant, query))).await?);
+            parts.extend(gather(some.iter().map(|tenant| self.query_tenant(tenant, query))).await?);
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         Bounds::of_process().check_whole(&answer.result)?;
@@ -83,21 +84,21 @@ impl FanOut {
         Ok(answer)
     }
 
-    async fn ask_tenant(&self, tenant: &TenantId, query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_tenant(&self, tenant: &TenantId, query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
         let mut replans = 0;
         let mut missed = None;
-        let until = self.clock.monotonic() + self.patience;
+        let until = self.clock.monotonic() + self.failover_timeout;
         loop {
-            // Before the catalog: whoever leaves in between has committed its rows by then, and V shows them.
+            // Read the ring before the catalog. An ingester that leaves in between has committed its rows, so the catalog includes them.
             let IngesterSet { epoch, members } = self.ingesters.all();
             let (ring, clock) = (Arc::clone(&self.ingesters), Arc::clone(&self.clock));
-            // With partial results nobody is waited for, but a stand-in may answer.
+            // With partial results, the query does not wait for an unreachable ingester, but a stand-in may still answer.
             let until = if self.partial { Duration::ZERO } else { until };
-            let patience = Some(Patience { ring, epoch, clock, until });
-            let ingesters = AllIngesters { members, partial: self.partial, patience };
-            // What was missing on this very version, which has been confirmed since, was not moved.
+            let failover = Some(FailoverDeadline { ring, epoch, clock, until });
+            let ingesters = AllIngesters { members, partial: self.partial, failover };
+            // If a file was missing at this same version, and the version is still the newest, the block is damaged rather than moved.
             let plan = |state: &CatalogState| Plan::new(tenant, state, query, missed == Some(state.version));
-            let (state, answer) = self.ask_newest(tenant, &ingesters, plan).await?;
+            let (state, answer) = self.query_newest_version(tenant, &ingesters, plan).await?;
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
                     // An ingester may have joined that this process has not heard of, and so has not queried.
@@ -118,14 +119,15 @@ impl FanOut {
                 ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }
             if replans == REPLANS_MAX {
-                let moving = QuerierError::Moving { tenant: tenant.to_string(), attempts: replans + 1, last: message };
+                let moving =
+                    QuerierError::TooManyReplans { tenant: tenant.to_string(), attempts: replans + 1, last: message };
                 return Err(StatusError::from_coded(&moving));
             }
             replans += 1;
         }
     }
 
-    /// Whether a new plan can cure an error. `epoch` is that of the ring when the query was planned.
+    /// Returns the cause if a new plan can fix the error. `epoch` is the ring's epoch when the query was planned.
     fn replan_cause(&self, error: &StatusError, epoch: u64) -> Option<ReplanCause> {
         match error.code {
             ErrorCode::FailedPrecondition => Some(ReplanCause::RowsFlushed),
@@ -136,9 +138,11 @@ impl FanOut {
         }
     }
 
-    /// Asks on the newest state, and tells which that was. The state seen last mostly is the newest, so the question goes out on it while the
-    /// catalog is asked; if there is a newer one, that answer does not count. So a query waits for the bucket no longer than for the answer.
-    async fn ask_newest(
+    /// Runs the query at the newest catalog state, and returns that state with the result.
+    ///
+    /// The cached state is usually the newest, so the query starts on it while the catalog is being loaded. This hides the latency of the
+    /// bucket. If there is a newer state, the early result is discarded and the query runs again.
+    async fn query_newest_version(
         &self,
         tenant: &TenantId,
         ingesters: &AllIngesters,
@@ -146,7 +150,7 @@ impl FanOut {
     ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
         let newest = self.catalog.load(tenant).instrument(span!("plan", %tenant));
         let newest = if let Some(known) = self.catalog.known(tenant) {
-            let early = pin!(self.ask_once(ingesters, plan(&known)));
+            let early = pin!(self.run_plan(ingesters, plan(&known)));
             let (newest, early) = match select(newest, early).await {
                 Either::Left((newest, early)) => (newest?, Either::Left(early)),
                 Either::Right((answer, newest)) => (newest.await?, Either::Right(answer)),
@@ -162,12 +166,12 @@ impl FanOut {
         } else {
             newest.await?
         };
-        let answer = self.ask_once(ingesters, plan(&newest)).await;
+        let answer = self.run_plan(ingesters, plan(&newest)).await;
         Ok((newest, answer))
     }
 
-    /// Both sides at once. The first error ends the other side.
-    async fn ask_once(&self, ingesters: &AllIngesters, plan: Plan) -> Result<PartialAnswer, StatusError> {
+    /// Queries ingesters and store-gateways concurrently. The first error cancels the other side.
+    async fn run_plan(&self, ingesters: &AllIngesters, plan: Plan) -> Result<PartialAnswer, StatusError> {
         let query = plan.ingesters.query.clone();
         let recent = ingesters.query(&plan.ingesters).instrument(span!("ask ingesters"));
         if let Some(known) = plan.known {
@@ -182,7 +186,7 @@ impl FanOut {
     }
 }
 
-/// Rows that the catalog knows to be lost are named like a damaged block.
+/// Reports the rows that the catalog records as lost, in the same way as damaged blocks.
 fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
     let note = |LogRange { log, from, to }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
     answer.stats.set_aside.extend(state.lost.iter().map(note));

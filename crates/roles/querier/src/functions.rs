@@ -1,4 +1,4 @@
-//! Functions over time.
+//! Queries about functions: their time series, the costliest functions, and the search by name.
 
 mod grid;
 mod top;
@@ -15,17 +15,17 @@ use crate::check::FunctionSeriesInput;
 use crate::service::{Answer, Caller};
 
 impl Querier {
-    /// Totals of functions over time, exact; nothing when the range lies before the look-back.
+    /// Returns the exact time series of functions. Empty if the range is older than the look-back limit.
     pub(crate) async fn function_series(
         &self,
         caller: &Caller,
         input: &FunctionSeriesInput,
     ) -> Result<Answer<FunctionSeries>, StatusError> {
         let Some(query) = self.check_functions(caller, input)? else { return Ok(Answer::default()) };
-        self.ask_functions(caller, query).await
+        self.execute_function_series(caller, query).await
     }
 
-    /// The checked question; `None` when its range lies before the look-back.
+    /// Validates the request. Returns `None` if its range is older than the look-back limit.
     pub(crate) fn check_functions(
         &self,
         caller: &Caller,
@@ -34,12 +34,12 @@ impl Querier {
         self.check(caller, |checker| checker.function_series(input))
     }
 
-    /// The same of a checked question.
-    pub(crate) async fn ask_functions(
+    /// Like [`Self::function_series`], but for a query that is already validated.
+    pub(crate) async fn execute_function_series(
         &self,
         caller: &Caller,
         query: FunctionSeriesQuery,
     ) -> Result<Answer<FunctionSeries>, StatusError> {
-        self.whole(caller, PartialQuery::FunctionSeries(query)).await
+        self.execute(caller, PartialQuery::FunctionSeries(query)).await
     }
 }

@@ -1,7 +1,7 @@
-//! Dots to cells and to the public form (docs/compatibility/query.md#heatmaps).
+//! Counts dots into the cells of a heatmap, and builds the public response (docs/compatibility/query.md#heatmaps).
 //!
-//! Time is cut into slots `(t - step, t]` counted from the start; values into 20 rows between the least and the greatest dot of all
-//! series. It takes CPU: call it off the async threads.
+//! Time is divided into slots `(t - step, t]`, counted from the start. Values are divided into 20 rows between the smallest and the largest
+//! dot of all series. The work is CPU-bound, so do not run it on the async threads.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,30 +10,27 @@ use flamelake_api::types::v1;
 use flamelake_model::heatmap::{Dot, DotKind, HeatmapDots, HeatmapQuery};
 use flamelake_model::{StatusError, TimestampMs};
 
-use crate::check::HeatmapQuestion;
+use crate::check::CheckedHeatmap;
 
-/// Rows of a heatmap.
+/// The number of rows in a heatmap.
 const ROWS: usize = 20;
-/// Most slots of one answer: each costs 20 counts and 20 floors.
+/// The maximum number of slots in one response. Each slot holds 20 counts and 20 lower bounds.
 const SLOTS_MAX: usize = 200_000;
 
-/// Series in order of their labels, or the `limit` of them with the most dots.
-pub(crate) fn render(
-    groups: &[HeatmapDots],
-    question: &HeatmapQuestion,
-) -> Result<Vec<v1::HeatmapSeries>, StatusError> {
+/// Returns the series ordered by their labels. If there are more than `limit`, it returns those with the most dots.
+pub(crate) fn render(groups: &[HeatmapDots], checked: &CheckedHeatmap) -> Result<Vec<v1::HeatmapSeries>, StatusError> {
     let Some(rows) = Rows::over(groups) else { return Ok(Vec::new()) };
     let mut all: Vec<(Vec<v1::LabelPair>, &HeatmapDots)> =
-        groups.iter().map(|group| (labels(group, &question.query), group)).collect();
+        groups.iter().map(|group| (labels(group, &checked.query), group)).collect();
     all.sort_by(|(left, _), (right, _)| order(left).cmp(order(right)));
-    if let Some(limit) = question.limit.filter(|limit| *limit < all.len()) {
-        // Stable: among equals the labels decide.
+    if let Some(limit) = checked.limit.filter(|limit| *limit < all.len()) {
+        // The sort is stable, so ties stay ordered by their labels.
         all.sort_by_key(|(_, group)| Reverse(group.dots.len()));
         all.truncate(limit);
     }
     let mut slots_left = SLOTS_MAX;
     let series = all.into_iter().map(|(labels, group)| {
-        let slots = slots(group, question, &rows);
+        let slots = slots(group, checked, &rows);
         slots_left = slots_left.checked_sub(slots.len()).ok_or_else(too_many_slots)?;
         Ok(v1::HeatmapSeries { labels, slots })
     });
@@ -55,23 +52,23 @@ fn order(labels: &[v1::LabelPair]) -> impl Iterator<Item = (&str, &str)> {
     labels.iter().map(|pair| (pair.name.as_str(), pair.value.as_str()))
 }
 
-/// The rows: 20 floors at equal distances.
+/// The evenly spaced lower bounds of the rows.
 struct Rows {
     floors: [i64; ROWS],
 }
 
 impl Rows {
-    /// Between the least and the greatest dot; `None` without dots.
+    /// Spreads the rows between the smallest and the largest dot. Returns `None` if there are no dots.
     fn over(groups: &[HeatmapDots]) -> Option<Self> {
         let values = || groups.iter().flat_map(|group| &group.dots).map(|dot| dot.value);
         let (min, max) = (i128::from(values().min()?), i128::from(values().max()?));
         let height = (max - min).max(1);
-        // A floor lies between two values of 64 bits.
+        // Each bound lies between two `i64` values, so the conversion cannot fail.
         let floor = |row: usize| i64::try_from(min + row as i128 * height / ROWS as i128).unwrap_or(i64::MAX);
         Some(Self { floors: std::array::from_fn(floor) })
     }
 
-    /// Among rows with the same floor the last takes the dot.
+    /// Returns the row of a value. If several rows have the same lower bound, it returns the last of them.
     fn of(&self, value: i64) -> usize {
         self.floors.partition_point(|floor| *floor <= value).saturating_sub(1)
     }
@@ -81,18 +78,18 @@ impl Rows {
 #[derive(Default)]
 struct Slot<'a> {
     counts: [i32; ROWS],
-    /// The greatest dot of each cell.
+    /// The dot with the largest value in each cell, which becomes its exemplar.
     best: [Option<&'a Dot>; ROWS],
 }
 
-fn slots(group: &HeatmapDots, question: &HeatmapQuestion, rows: &Rows) -> Vec<v1::HeatmapSlot> {
-    let query = &question.query;
+fn slots(group: &HeatmapDots, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::HeatmapSlot> {
+    let query = &checked.query;
     let mut slots: BTreeMap<i64, Slot<'_>> = BTreeMap::new();
     for dot in &group.dots {
         let (slot, row) = (slots.entry(right_edge(dot, query).0).or_default(), rows.of(dot.value));
         slot.counts[row] = slot.counts[row].saturating_add(1);
         let best = &mut slot.best[row];
-        // Dots ascend by key: of equal values the first stays, whatever the layout.
+        // Dots are sorted by key and the first one wins a tie, so the exemplar does not depend on how the data is stored.
         if best.is_none_or(|best| dot.value > best.value) {
             *best = Some(dot);
         }
@@ -111,12 +108,12 @@ fn slots(group: &HeatmapDots, question: &HeatmapQuestion, rows: &Rows) -> Vec<v1
     slots.into_iter().map(slot).collect()
 }
 
-/// The slot that a dot lies in; what is read before the start lies in the first.
+/// Returns the end of the slot that contains a dot. Dots before the start of the range belong to the first slot.
 fn right_edge(dot: &Dot, query: &HeatmapQuery) -> TimestampMs {
     let start_ms = i128::from(query.selection.range.start().0);
     let step = i128::from(query.step_ms.max(1));
     let after_start = i128::from(dot.key.time.to_ms().0) - start_ms;
-    // Rounded up: `(t - step, t]` belongs to `t`.
+    // Round up, because `(t - step, t]` belongs to `t`.
     let slot = if after_start <= 0 { 0 } else { (after_start - 1) / step + 1 };
     TimestampMs(i64::try_from(start_ms + slot * i128::from(query.step_ms)).unwrap_or(i64::MAX))
 }

@@ -1,8 +1,10 @@
-//! Plain routes. The legacy ones: GETs for flame graphs as one JSON document or as Graphviz text, and for labels (docs/compatibility/query.md#plain-routes),
-//! which ask what the RPC methods ask; and our own, in files of their own. Here are only parameters and documents.
+//! The plain HTTP routes. This module only parses parameters and builds response documents.
+//!
+//! The legacy routes are in this file (docs/compatibility/query.md#plain-routes). They return flame graphs as JSON or Graphviz text, and
+//! labels, by running the same queries as the RPC methods. Flamelake's own routes each have a submodule.
 
 mod time;
-mod question;
+mod selector;
 mod timeline;
 mod pgo;
 mod functions;
@@ -23,16 +25,16 @@ use http::{HeaderMap, header};
 use serde::Serialize;
 use tower_http::compression::CompressionLayer;
 
-use self::question::TypedSelector;
+use self::selector::TypedSelector;
 use self::timeline::{Axis, BARS, step_seconds};
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
 use crate::merge::off_reactor;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{Answer, Caller, joined};
+use crate::service::{Answer, Caller, merge_set_aside};
 use crate::{Querier, about};
 
-/// Most `groupBy` parameters that are looked at; the question itself refuses more than it can take.
+/// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
 const GROUP_BY_MAX: usize = 256;
 const HOUR_MS: i64 = 3_600_000;
 
@@ -43,10 +45,10 @@ struct Routes {
 }
 
 impl Querier {
-    /// The plain routes of the public port.
+    /// Returns the plain HTTP routes of the public port.
     pub fn http(&self, tenancy: Tenancy) -> Router {
         let routes = Arc::new(Routes { querier: self.clone(), tenancy });
-        // Packed by itself.
+        // This route compresses its response itself, so it bypasses the compression layer.
         let packed = Router::new().route("/api/v1/pgo/go", get(pgo::go)).with_state(Arc::clone(&routes));
         Router::new()
             .route("/pyroscope/render", get(render))
@@ -67,12 +69,12 @@ impl Querier {
 impl Routes {
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, StatusError> {
         let tenants = self.tenancy.tenants(headers)?.as_slice().to_vec();
-        // These routes are older than label names of any UTF-8.
+        // These routes predate UTF-8 label names, so their clients may not support them.
         Ok(Caller { tenants, utf8_label_names: false })
     }
 }
 
-/// The query string. Of parameters given twice the first counts; what does not decode is read as far as it does.
+/// The parameters of a query string. If a parameter is repeated, `get` returns the first. Invalid escapes are decoded leniently.
 struct Params(Vec<(String, String)>);
 
 impl Params {
@@ -89,19 +91,19 @@ impl Params {
         self.0.iter().filter(move |(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
-    /// What does not parse is 0: the default.
+    /// Returns 0, which selects the default, if the parameter is missing or invalid.
     fn max_nodes(&self) -> i64 {
         let given = ["maxNodes", "max-nodes"].map(|name| self.get(name)).into_iter().find(|text| !text.is_empty());
         given.and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    /// A moment, `default` if it is not given.
+    /// Parses the time parameter `name`, or `default` if the parameter is missing.
     fn time(&self, name: &str, default: &str, now: TimestampMs) -> Result<TimestampMs, StatusError> {
         let given = self.get(name);
         time::parse(name, if given.trim().is_empty() { default } else { given }, now)
     }
 
-    /// Both ends of a range: one without an end ends now, one without a start is as long as `length_ms`.
+    /// Parses both ends of a range. The end defaults to now, and the start defaults to `length_ms` before the end.
     fn range(
         &self,
         [from, until]: [&str; 2],
@@ -116,7 +118,7 @@ impl Params {
     }
 }
 
-/// One side's question.
+/// Builds the input for a flame graph, or for one side of a diff.
 fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs), max_nodes: i64) -> StacktracesInput {
     StacktracesInput {
         profile_type: query.profile_type.to_string(),
@@ -162,7 +164,7 @@ async fn render(
     let both =
         async { futures::try_join!(querier.flamegraph(&caller, &stacktraces), querier.series(&caller, &series)) };
     let (graph, points) = Box::pin(querier.run(&caller, "render", both)).await?;
-    let set_aside = joined(graph.set_aside, points.set_aside);
+    let set_aside = merge_set_aside(graph.set_aside, points.set_aside);
     let (graph, points) = (graph.value, points.value);
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
@@ -189,7 +191,7 @@ async fn render_diff(
     json(graph.map(|graph| move || Ok(Document::double(graph, &left.profile_type)))).await
 }
 
-/// Values of a label; of `__name__`, the ids of profile types. Without a range, of the last hour.
+/// Lists the values of a label. For `__name__`, it lists the profile type ids. The range defaults to the last hour.
 async fn label_values(
     State(routes): State<Arc<Routes>>,
     headers: HeaderMap,
@@ -201,33 +203,33 @@ async fn label_values(
         label_name::NAME => label_name::PROFILE_TYPE.to_owned(),
         name => name.to_owned(),
     };
-    let (start, end, matchers) = label_question(&params, querier)?;
+    let (start, end, matchers) = label_query_params(&params, querier)?;
     let request = types::LabelValuesRequest { name, start, end, matchers };
     let values = querier.run(&caller, "label-values", querier.label_values(&caller, request)).await?;
     json(values.map(|values| move || Ok(values))).await
 }
 
-/// Names of labels. Without a range, of the last hour.
+/// Lists the label names. The range defaults to the last hour.
 async fn label_names(
     State(routes): State<Arc<Routes>>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
-    let (start, end, matchers) = label_question(&params, querier)?;
+    let (start, end, matchers) = label_query_params(&params, querier)?;
     let request = types::LabelNamesRequest { start, end, matchers };
     let names = querier.run(&caller, "label-names", querier.label_names(&caller, request)).await?;
     json(names.map(|names| move || Ok(names))).await
 }
 
-/// Range and matchers of a question about labels.
-fn label_question(params: &Params, querier: &Querier) -> Result<(i64, i64, Vec<String>), StatusError> {
+/// Reads the start, the end and the matchers of a label query.
+fn label_query_params(params: &Params, querier: &Querier) -> Result<(i64, i64, Vec<String>), StatusError> {
     let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
-    let matchers = params.all("query").filter(|text| !text.is_empty()).map(question::matcher).collect();
+    let matchers = params.all("query").filter(|text| !text.is_empty()).map(selector::matcher).collect();
     Ok((from.0, until.0, matchers))
 }
 
-/// Builds and writes a document where it holds up no socket.
+/// Builds and serialises a document on a blocking thread, so that it does not delay other connections.
 async fn json<T, F>(document: Answer<F>) -> Result<Response, HttpError>
 where
     T: Serialize,
@@ -244,7 +246,7 @@ where
     }))
 }
 
-/// A response that names what it leaves out.
+/// Builds a response, and adds a header that lists the excluded data if the answer is partial.
 fn answer<T>(answer: Answer<T>, respond: impl FnOnce(T) -> Response) -> Response {
     let mut response = respond(answer.value);
     if let Some(value) = partial_header(&answer.set_aside) {

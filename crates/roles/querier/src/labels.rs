@@ -1,22 +1,22 @@
-//! Answers about labels: what clients without the UTF-8 capability see, and types from their ids.
+//! Prepares the results of label queries. It hides UTF-8 label names from clients that do not support them, and parses profile type ids.
 
 use std::collections::BTreeSet;
 
 use flamelake_model::{Labels, ProfileType};
 
-/// `[a-zA-Z_][a-zA-Z0-9_]*`: what every client can read.
+/// Returns true if the name matches `[a-zA-Z_][a-zA-Z0-9_]*`, which every client supports.
 pub(crate) fn is_legacy_name(name: &str) -> bool {
     let mut bytes = name.bytes();
     bytes.next().is_some_and(|first| first.is_ascii_alphabetic() || first == b'_')
         && bytes.all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// Names for a client, sorted.
+/// Returns the sorted names that the client supports.
 pub(crate) fn names_for_client(names: BTreeSet<String>, utf8: bool) -> Vec<String> {
     names.into_iter().filter(|name| utf8 || is_legacy_name(name)).collect()
 }
 
-/// Label sets for a client, sorted and distinct; sets that become empty are left out.
+/// Removes the labels whose names the client does not support. Sets that become equal are merged, and empty ones are dropped.
 pub(crate) fn sets_for_client(sets: BTreeSet<Labels>, utf8: bool) -> BTreeSet<Labels> {
     if utf8 || sets.iter().flatten().all(|label| is_legacy_name(&label.name)) {
         return sets;
@@ -29,7 +29,7 @@ fn without_utf8(labels: &Labels) -> Labels {
     Labels::from_pairs(legacy.map(|label| (&label.name, &label.value)))
 }
 
-/// Types by id, bytewise; values that are no type ids are skipped.
+/// Parses profile type ids in their bytewise order. Invalid ids are skipped.
 pub(crate) fn profile_types(ids: &BTreeSet<String>) -> Vec<ProfileType> {
     ids.iter().filter_map(|id| ProfileType::parse(id).ok()).collect()
 }

@@ -1,9 +1,13 @@
-//! The querier: the public query API. Checks a request, plans it on one catalog version, asks ingesters and store-gateways, merges
-//! their exact parts, cuts once, and renders.
+//! The querier serves the public query API. It validates a request, plans it at one catalog version, and queries ingesters and
+//! store-gateways. It then merges their exact partial results, truncates the merged result once, and renders it.
 //!
-//! Promises: a row is answered by exactly one side, whatever is flushed or compacted meanwhile (P2); an answer never depends on how
-//! rows are spread (P8); queries, queues and time are bounded (P5). The querier reads the catalog, but knows no
-//! block format, query engine or bucket.
+//! Guarantees:
+//!
+//! - Each row comes from either an ingester or a store-gateway, never both, even during flushes and compactions (P2).
+//! - An answer never depends on how the rows are distributed (P8).
+//! - The number of queries, their queue and their duration are bounded (P5).
+//!
+//! The querier reads the catalog, but does not depend on the block format, the query engine or the bucket.
 
 mod config;
 mod service;
@@ -15,7 +19,7 @@ mod admission;
 mod plan;
 mod fan_out;
 mod members;
-mod missing;
+mod failover;
 mod merge;
 mod budget;
 mod render;

@@ -1,29 +1,29 @@
-//! The limits of a query over all of its tenants: the smallest positive value wins (docs/compatibility/wire.md#tenants).
+//! Combines the limits of all tenants of a query. The smallest positive value wins (docs/compatibility/wire.md#tenants).
 
 use std::time::Duration;
 
 use flamelake_config::{Limits, MaxNodes};
 use flamelake_model::StatusError;
 
-/// What checks need of the tenants' limits. 0 switches a limit off.
+/// The tenant limits that apply to a query. A value of 0 disables a limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QueryLimits {
-    /// How far back data is looked at: the look-back or the retention, whichever is shorter.
+    /// The maximum age of data that is read: the look-back limit or the retention, whichever is shorter.
     pub(crate) lookback: Duration,
-    /// Longest range.
+    /// The maximum length of the time range.
     pub(crate) length: Duration,
-    /// Nodes of a flame graph when the request does not say.
+    /// The node limit of a flame graph if the request sets none.
     pub(crate) nodes_default: i64,
-    /// Most nodes of a flame graph.
+    /// The largest node limit that a request may set.
     pub(crate) nodes_max: i64,
-    /// Default and cap hold for merged pprof too.
+    /// If true, `nodes_default` and `nodes_max` also apply to merged pprof profiles.
     pub(crate) nodes_on_merge_profile: bool,
-    /// Queries that run at a time.
+    /// The maximum number of the tenants' queries that run at the same time.
     pub(crate) concurrency: usize,
 }
 
 impl QueryLimits {
-    /// No limits.
+    /// Returns limits that restrict nothing.
     pub(crate) fn none() -> Self {
         Self {
             lookback: Duration::ZERO,
@@ -35,10 +35,10 @@ impl QueryLimits {
         }
     }
 
-    /// One tenant's.
+    /// Extracts the query limits of one tenant.
     pub(crate) fn of(limits: &Limits) -> Self {
         Self {
-            // Data past its retention may or may not be gone yet: answers must not depend on that (P8).
+            // Expired data may or may not have been deleted yet, and answers must not depend on that (P8).
             lookback: least(limits.max_query_lookback, limits.retention_period),
             length: limits.max_query_length,
             nodes_default: limits.max_flamegraph_nodes_default,
@@ -53,7 +53,7 @@ impl QueryLimits {
         MaxNodes::check(asked, self.nodes_default, self.nodes_max)
     }
 
-    /// Both tenants'.
+    /// Combines two sets of limits into the stricter of each.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             lookback: least(self.lookback, other.lookback),
@@ -66,7 +66,7 @@ impl QueryLimits {
     }
 }
 
-/// The smaller of two limits where the default value means none.
+/// Returns the smaller of two limits, where the default value (zero) means no limit.
 fn least<T: Ord + Default>(left: T, right: T) -> T {
     match (left > T::default(), right > T::default()) {
         (true, true) => left.min(right),

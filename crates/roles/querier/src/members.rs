@@ -1,4 +1,4 @@
-//! Whom a question goes to in a cluster: all ingesters, and the store-gateways that own the blocks at hand.
+//! Routes a query within a cluster: to all ingesters, and to the store-gateways that own the planned blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QuerySt
 use flamelake_model::{ErrorCode, StatusError};
 use futures::future::join_all;
 
+use crate::failover::{FailoverDeadline, query_with_retry};
 use crate::merge::{charged, gather, merge};
-use crate::missing::{Patience, ask_twice};
 
-/// Store-gateways that are asked for a block before the question fails.
+/// The maximum number of store-gateways that are tried for one block.
 const GATEWAYS_MAX: usize = 3;
 
-/// The ingesters of a moment. Any of them may hold rows of any series, so a question must hear from all.
+/// A snapshot of the ingesters. Any of them may hold rows of any series, so a query needs an answer from each.
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
     pub(crate) members: Vec<Member<dyn IngesterQueryApi>>,
-    /// Who cannot be reached is named in the answer instead of failing it.
+    /// If true, an unreachable ingester is reported in the answer instead of failing the query.
     pub(crate) partial: bool,
-    /// For members that do not answer; `None`: the question fails at once, naming them.
-    pub(crate) patience: Option<Patience>,
+    /// How to handle ingesters that do not answer. With `None`, the query fails after one retry and names the ingester.
+    pub(crate) failover: Option<FailoverDeadline>,
 }
 
 impl AllIngesters {
@@ -33,13 +33,13 @@ impl AllIngesters {
             return Err(StatusError::unavailable("no ingester is known: the answer would be incomplete"));
         }
         let parts = gather(self.members.iter().map(|member| async move {
-            let answer = match &self.patience {
-                Some(patience) => patience.ask(member, request).await,
-                None => ask_twice(member, request).await,
+            let answer = match &self.failover {
+                Some(failover) => failover.query(member, request).await,
+                None => query_with_retry(member, request).await,
             };
             match answer {
                 Err(error) if self.partial && error.code == ErrorCode::Unavailable => {
-                    Ok(left_out(&request.query, error.message))
+                    Ok(excluded_part(&request.query, error.message))
                 }
                 answer => answer,
             }
@@ -49,25 +49,26 @@ impl AllIngesters {
     }
 }
 
-/// An empty part that says what is missing.
-fn left_out(query: &PartialQuery, note: String) -> PartialAnswer {
+/// Builds an empty partial answer that reports what is missing.
+fn excluded_part(query: &PartialQuery, note: String) -> PartialAnswer {
     let stats = QueryStats { set_aside: vec![note], ..QueryStats::default() };
     PartialAnswer { result: PartialResult::empty(query), stats }
 }
 
-/// Asks each block's owner; the next one if that cannot be reached.
+/// Sends the query for each block to the store-gateway that owns it. If the owner is unreachable, it tries the next one.
 pub struct ShardedGateways {
     members: Arc<dyn StoreGateways>,
     partial: bool,
 }
 
 impl ShardedGateways {
-    /// Over the members of a ring. `partial`: blocks that nobody answers for are named in the answer instead of failing it.
+    /// Routes over the store-gateways of a ring. If `partial` is true, unreachable blocks are reported in the answer instead of failing the
+    /// query.
     pub fn new(members: Arc<dyn StoreGateways>, partial: bool) -> Self {
         Self { members, partial }
     }
 
-    /// Who is asked next for which blocks, and the blocks that are left without anybody.
+    /// Groups blocks by the store-gateway to try after `tried` failed attempts. Also returns the blocks that have no store-gateway left.
     fn groups(&self, blocks: Vec<String>, tried: usize) -> (Vec<Group>, Vec<String>) {
         let mut groups: BTreeMap<String, Group> = BTreeMap::new();
         let mut left = Vec::new();
@@ -82,10 +83,10 @@ impl ShardedGateways {
         (groups.into_values().collect(), left)
     }
 
-    /// What becomes of blocks that nobody answers for.
+    /// Handles blocks that no store-gateway has served: an empty partial answer if partial results are enabled, otherwise an error.
     fn unanswered(&self, query: &PartialQuery, blocks: &[String], why: &str) -> Result<PartialAnswer, StatusError> {
         let note = format!("no store-gateway answers for block {}: {why}", blocks.join(", "));
-        if self.partial { Ok(left_out(query, note)) } else { Err(StatusError::unavailable(note)) }
+        if self.partial { Ok(excluded_part(query, note)) } else { Err(StatusError::unavailable(note)) }
     }
 }
 
@@ -95,7 +96,7 @@ impl std::fmt::Debug for ShardedGateways {
     }
 }
 
-/// Blocks that one gateway is asked for.
+/// The blocks that are requested from one store-gateway.
 struct Group {
     member: Member<dyn StoreGatewayApi>,
     blocks: Vec<String>,
@@ -126,7 +127,7 @@ impl StoreGatewayApi for ShardedGateways {
             for (group, answer) in groups.into_iter().zip(answers) {
                 match answer {
                     Ok((part, _)) => parts.push(part),
-                    // A part counts only whole, so nothing of this one is in the sum.
+                    // A failed call contributes no rows, so retrying all its blocks cannot count anything twice.
                     Err(error) if error.code == ErrorCode::Unavailable => {
                         tracing::warn!(gateway = group.member.name, %error, "a store-gateway is passed over");
                         why = error.message;

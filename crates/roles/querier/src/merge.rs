@@ -1,4 +1,4 @@
-//! Parts of an answer to the whole; and the way off the async threads for what takes milliseconds.
+//! Merges partial answers, and moves CPU-bound work off the async threads.
 
 use flamelake_model::StatusError;
 use flamelake_model::merge::Merger;
@@ -8,7 +8,7 @@ use flamelake_runtime::query_memory::Charge;
 
 use crate::error::QuerierError;
 
-/// The answer over the rows of all parts.
+/// Merges partial answers into one answer over all their rows.
 pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -> Result<PartialAnswer, StatusError> {
     if parts.len() == 1 {
         return Ok(parts.remove(0));
@@ -25,7 +25,7 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
     if is_quick { merge() } else { off_reactor(merge).await? }
 }
 
-/// The parts of all calls. Each one is charged while it waits for the others.
+/// Runs the calls concurrently. Each result is charged to the memory budget while it waits for the others.
 pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>>>(
     calls: impl IntoIterator<Item = F>,
 ) -> Result<Vec<PartialAnswer>, StatusError> {
@@ -33,7 +33,7 @@ pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>
     Ok(charged.into_iter().map(|(part, _)| part).collect())
 }
 
-/// The part that a call returns, with a charge of its size.
+/// Awaits a call and charges the size of its result to the memory budget.
 pub(crate) async fn charged(
     call: impl Future<Output = Result<PartialAnswer, StatusError>>,
 ) -> Result<(PartialAnswer, Charge), StatusError> {
@@ -42,7 +42,7 @@ pub(crate) async fn charged(
     Ok((part, charge))
 }
 
-/// Runs what may take longer than a millisecond where it holds up no socket.
+/// Runs work that may take longer than a millisecond on a blocking thread, so that it does not delay other connections.
 pub(crate) async fn off_reactor<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {

@@ -1,8 +1,8 @@
-//! Numbers of the querier.
+//! The Prometheus metrics of the querier.
 
 use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry};
 
-/// Registered once a process.
+/// The querier's metrics, which are registered once per process.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     /// By method and outcome (an error code, or `ok`).

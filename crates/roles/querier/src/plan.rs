@@ -1,5 +1,5 @@
-//! What to ask whom, from one version of a tenant's catalog: the blocks that may hold matching rows, and the watermarks that divide
-//! rows in blocks from rows in heads.
+//! Plans a query at one version of a tenant's catalog. The plan has the blocks that may hold matching rows, and the watermarks that
+//! separate the rows in blocks from the rows in ingesters' heads.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
 
-/// Where the querier learns which blocks are live. A trait, so that tests hold the versions in their hands.
+/// The querier's view of the catalog. It is a trait so that tests can control the versions.
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
-    /// A tenant's newest state, confirmed after this call began; of one that was never written, the empty state.
+    /// Returns the tenant's newest state, as confirmed after this call began. A tenant without any data has the empty state.
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError>;
 
-    /// The state seen last, which may be old. [`load`](Self::load) answers with the very same one if it still is the newest.
+    /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
     fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
 }
 
@@ -30,26 +30,26 @@ impl Catalog for CatalogStore {
     }
 }
 
-/// Both halves of a question.
+/// The requests to send to ingesters and store-gateways for one query.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) ingesters: IngesterQuery,
     /// `None` when no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
-    /// What the catalog itself knows of the blocks; then no store-gateway is asked.
+    /// The answer for the blocks, if the catalog alone provides it. No store-gateway is queried then.
     pub(crate) known: Option<PartialAnswer>,
 }
 
 impl Plan {
-    /// `set_missing_aside`: blocks that are live in this state and have lost a file are damaged, not moved.
+    /// If `set_missing_aside` is true, a live block with a missing file is treated as damaged rather than moved.
     pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, set_missing_aside: bool) -> Self {
-        let wanted = Wanted::new(query);
+        let filter = BlockFilter::new(query);
         let may_match = state.blocks.iter().filter(|(_, block)| {
-            wanted.overlaps(block.min_time_ns, block.max_time_ns)
+            filter.overlaps(block.min_time_ns, block.max_time_ns)
                 && block.partitions.iter().any(|partition| {
-                    wanted.overlaps(partition.min_time_ns, partition.max_time_ns)
-                        && wanted.has_type(&partition.profile_types)
-                        && wanted.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
+                    filter.overlaps(partition.min_time_ns, partition.max_time_ns)
+                        && filter.has_type(&partition.profile_types)
+                        && filter.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
                 })
         });
         let (mut blocks, mut known) = (Vec::new(), None);
@@ -79,15 +79,15 @@ impl Plan {
     }
 }
 
-/// What a block must have to be worth a question.
-struct Wanted<'a> {
+/// The conditions under which a block may hold rows that match the query.
+struct BlockFilter<'a> {
     from: TimestampNs,
     to: TimestampNs,
     type_id: Option<String>,
     selection: &'a Selection,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
         let ((from, to), selection) = (query.rows(), query.selection());
         Self { from, to, type_id: selection.profile_type.as_ref().map(ToString::to_string), selection }

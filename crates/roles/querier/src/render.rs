@@ -1,4 +1,5 @@
-//! Exact answers to what clients draw: cut once, laid out, encoded. All of it takes CPU: call it off the async threads.
+//! Truncates exact answers and converts them to the formats that clients draw. The work is CPU-bound, so do not run it on the async
+//! threads.
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1;
@@ -11,45 +12,46 @@ use prost::Message as _;
 
 use crate::error::QuerierError;
 
-/// A flame graph of at most `max_nodes` nodes (ties stay).
+/// Builds a flame graph of at most `max_nodes` nodes. Nodes that tie at the threshold are all kept.
 pub(crate) fn flamegraph(tree: &Tree, max_nodes: Option<usize>) -> v1::FlameGraph {
     FlameGraph::new(&tree.view(max_nodes)).into()
 }
 
-/// Tree bytes of at most `max_nodes` nodes (ties stay).
+/// Encodes a tree of at most `max_nodes` nodes. Nodes that tie at the threshold are all kept.
 pub(crate) fn tree_bytes(tree: &Tree, max_nodes: Option<usize>) -> Vec<u8> {
     tree.view(max_nodes).to_bytes()
 }
 
-/// Two exact trees, cut as one.
+/// Builds the diff of two exact trees, which are truncated together.
 pub(crate) fn diff(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Result<v1::FlameGraphDiff, StatusError> {
     Ok(FlameGraphDiff::new(left, right, max_nodes)?.into())
 }
 
-/// Who reads a merged profile.
+/// The consumer of a merged profile, which determines its metadata and how unnamed locations are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
-    /// Clients of `SelectMergeProfile`: time and period are what the API has always said, and locations without functions have no line.
+pub(crate) enum ProfileConsumer {
+    /// Clients of `SelectMergeProfile`. Time and period keep their established values in that API, and locations without a function have no
+    /// line.
     Program,
-    /// `go tool pprof` and others that open files.
+    /// Tools that open pprof files, such as `go tool pprof`.
     File,
 }
 
-/// A merged profile of the answered type, encoded; no bytes when there are no samples.
+/// Adds metadata to a merged profile, truncates it and encodes it. The result is empty if there are no samples.
 pub(crate) fn profile(
     bytes: Vec<u8>,
     profile_type: &ProfileType,
     end: TimestampMs,
     max_nodes: Option<usize>,
-    reader: Reader,
+    reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
     let mut builder = read(bytes)?;
     if builder.is_empty() {
         return Ok(Vec::new());
     }
     let meta = match reader {
-        Reader::Program => PprofMeta::of(profile_type, end),
-        Reader::File => {
+        ProfileConsumer::Program => PprofMeta::of(profile_type, end),
+        ProfileConsumer::File => {
             builder.name_addresses();
             PprofMeta::of_file(profile_type, end, builder.coverage())
         }
@@ -60,12 +62,12 @@ pub(crate) fn profile(
     Ok(builder.encode(Some(&meta)))
 }
 
-/// The message of what [`profile`] has encoded.
+/// Decodes the output of [`profile`] into its protobuf message.
 pub(crate) fn message(encoded: &[u8]) -> Result<pprof::Profile, StatusError> {
     pprof::Profile::decode(encoded).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
 }
 
-/// Graphviz text; empty when there are no samples.
+/// Renders a merged profile as Graphviz text, which is empty if there are no samples.
 pub(crate) fn dot(bytes: Vec<u8>, profile_type: &ProfileType, max_nodes: Option<usize>) -> Result<String, StatusError> {
     let mut builder = read(bytes)?;
     builder.name_addresses();
@@ -74,7 +76,7 @@ pub(crate) fn dot(bytes: Vec<u8>, profile_type: &ProfileType, max_nodes: Option<
     Ok(flamelake_pprof::dot(&builder, &profile_type.to_string(), &profile_type.sample_unit, max_nodes))
 }
 
-/// Takes the bytes, so that they are freed before the profile is cut.
+/// Takes ownership of the bytes, so that they are freed before the profile is truncated.
 fn read(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
     let mut builder = PprofBuilder::new();
     builder.merge_encoded(&bytes).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;

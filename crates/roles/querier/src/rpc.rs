@@ -1,4 +1,4 @@
-//! `querier.v1.QuerierService` on the public port: messages to inputs, answers to messages, no logic.
+//! Serves `querier.v1.QuerierService` on the public port. This module only converts requests to inputs and answers to responses.
 
 use std::sync::Arc;
 
@@ -13,16 +13,16 @@ use flamelake_rpc::{Idempotent, Reply, RequestContext, RpcRouter};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
-use crate::render::Reader;
+use crate::render::ProfileConsumer;
 use crate::service::{Answer, Caller};
 use crate::{Querier, about};
 
-/// Names the blocks that an answer had to leave out.
+/// The response header that lists the data that an answer had to exclude.
 pub(crate) const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-flamelake-partial");
-/// Most bytes of that header.
+/// The maximum length of the value of [`PARTIAL_HEADER`].
 const PARTIAL_HEADER_BYTES_MAX: usize = 2048;
 
-/// Registers a method: the handler runs in its turn, within the time limit, and its gaps become a header.
+/// Registers a method. Its handler is queued and runs within the timeout, and excluded data is reported in a header.
 macro_rules! method {
     ($router:expr, $querier:expr, $name:literal, $request:ty, $response:ty, $handler:expr) => {{
         let querier = $querier.clone();
@@ -42,9 +42,11 @@ macro_rules! method {
 }
 
 impl Querier {
-    /// The methods of the public query service. `later` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_rules`: the
-    /// server also offers recording rules.
-    pub fn rpc(&self, later: Option<impl MergeStacktraces + 'static>, has_rules: bool) -> RpcRouter {
+    /// Returns the methods of the public query service.
+    ///
+    /// `async_queries` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_rules` is true if the server also offers
+    /// recording rules.
+    pub fn rpc(&self, async_queries: Option<impl MergeStacktraces + 'static>, has_rules: bool) -> RpcRouter {
         let router = about::rpc(has_rules);
         let router =
             method!(router, self, "ProfileTypes", v1::ProfileTypesRequest, v1::ProfileTypesResponse, profile_types);
@@ -53,8 +55,8 @@ impl Querier {
         let router =
             method!(router, self, "LabelValues", types::LabelValuesRequest, types::LabelValuesResponse, label_values);
         let router = method!(router, self, "Series", v1::SeriesRequest, v1::SeriesResponse, series_labels);
-        let router = match later {
-            Some(later) => stacktraces(router, Arc::new(later)),
+        let router = match async_queries {
+            Some(async_queries) => stacktraces(router, Arc::new(async_queries)),
             None => stacktraces(router, Arc::new(self.clone())),
         };
         let router = method!(
@@ -192,7 +194,7 @@ async fn merge_stacktraces(
         ProfileFormat::Dot => {
             querier.dot(caller, &input).await?.map(|dot| v1::SelectMergeStacktracesResponse { dot, ..empty() })
         }
-        ProfileFormat::Pprof => querier.pprof(caller, &input, Reader::File).await?.map(|profile| {
+        ProfileFormat::Pprof => querier.pprof(caller, &input, ProfileConsumer::File).await?.map(|profile| {
             let pprof = Some(v1::PprofProfile { profile: Some(profile) });
             v1::SelectMergeStacktracesResponse { pprof, ..empty() }
         }),
@@ -243,7 +245,7 @@ async fn merge_profile(
         max_nodes: request.max_nodes.unwrap_or_default(),
         filter,
     };
-    querier.pprof(caller, &input, Reader::Program).await
+    querier.pprof(caller, &input, ProfileConsumer::Program).await
 }
 
 async fn select_series(
@@ -298,7 +300,7 @@ async fn profile_stats(
     Ok(querier.time_span(caller).await?.map(|span| span.map(stats).unwrap_or_default()))
 }
 
-/// Always empty, as clients expect of one tier of storage: there is no second one to weigh it against.
+/// Always returns an empty response. Clients expect that from a server with a single storage tier, as there are no tiers to compare.
 async fn analyze_query(
     _querier: &Querier,
     _caller: &Caller,

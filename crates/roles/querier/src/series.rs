@@ -1,4 +1,5 @@
-//! Partial series to the public form: values as doubles, names of groups, order, limit (docs/compatibility/query.md#time-series).
+//! Converts merged time series to the public response: it converts values to doubles, labels the groups, sorts them and applies the limit
+//! (docs/compatibility/query.md#time-series).
 
 use std::cmp::Ordering;
 
@@ -6,21 +7,21 @@ use flamelake_api::types::v1;
 use flamelake_model::Label;
 use flamelake_model::query::{PartialExemplar, PartialPoint, PartialTimeSeries};
 
-use crate::check::SeriesQuestion;
+use crate::check::CheckedSeries;
 
-/// Series by the sum of their values, highest first, then by labels; the first `limit` of them.
-pub(crate) fn render(parts: Vec<PartialTimeSeries>, question: &SeriesQuestion) -> Vec<v1::Series> {
+/// Returns the first `limit` series, ordered by the sum of their values (highest first) and then by their labels.
+pub(crate) fn render(parts: Vec<PartialTimeSeries>, checked: &CheckedSeries) -> Vec<v1::Series> {
     let mut series: Vec<(f64, v1::Series)> = parts
         .into_iter()
         .map(|part| {
-            let series = one(part, question);
+            let series = to_series(part, checked);
             (series.points.iter().map(|point| point.value).sum(), series)
         })
         .collect();
     series.sort_by(|(left_sum, left), (right_sum, right)| {
         right_sum.total_cmp(left_sum).then_with(|| compare_labels(&left.labels, &right.labels))
     });
-    series.truncate(question.limit.unwrap_or(usize::MAX));
+    series.truncate(checked.limit.unwrap_or(usize::MAX));
     series.into_iter().map(|(_, series)| series).collect()
 }
 
@@ -29,13 +30,13 @@ fn compare_labels(left: &[v1::LabelPair], right: &[v1::LabelPair]) -> Ordering {
     left.iter().map(pair).cmp(right.iter().map(pair))
 }
 
-fn one(part: PartialTimeSeries, question: &SeriesQuestion) -> v1::Series {
-    let labels = question.query.group_by.iter().zip(part.group);
+fn to_series(part: PartialTimeSeries, checked: &CheckedSeries) -> v1::Series {
+    let labels = checked.query.group_by.iter().zip(part.group);
     v1::Series {
         labels: labels
             .filter_map(|(name, value)| value.map(|value| v1::LabelPair { name: name.clone(), value }))
             .collect(),
-        points: part.points.into_iter().map(|at| point(at, question.average)).collect(),
+        points: part.points.into_iter().map(|at| point(at, checked.average)).collect(),
     }
 }
 

@@ -1,13 +1,14 @@
-//! The way out. Every query goes the same way, step by step, each step in a file of its name:
+//! The read path. Every query takes the same steps, and each step has its own module:
 //!
-//! 1. **check** (`check`): the request becomes a question that cannot be wrong, within the tenant's limits.
-//! 2. **plan** (`plan`): from one version of the catalog, which blocks and which recent rows to ask.
-//! 3. **fan out** (`fan_out`): both sides are asked, again on a newer version if data moved meanwhile.
-//! 4. **merge** (`merge`): parts to the whole, exact and within bounds.
-//! 5. **cut** and 6. **render** (`render`, `series`, `heatmap`, `labels`): what the client draws, off the async threads.
+//! 1. **Check** (`check`): validate the request against the tenant's limits.
+//! 2. **Plan** (`plan`): choose the blocks and the recent rows to read, at one version of the catalog.
+//! 3. **Fan out** (`fan_out`): query ingesters and store-gateways. Retry at a newer version if data has moved in the meantime.
+//! 4. **Merge** (`merge`): combine the partial results exactly, within the size limits.
+//! 5. **Truncate** (`render`, `series`, `heatmap`): apply the limit on nodes or series.
+//! 6. **Render** (the same modules, and `labels`): build what the client draws, off the async threads.
 //!
-//! `answers` has one method with these steps for each kind of query. `functions` and `compare` hold the queries that run the steps more than
-//! once. This file adds what all queries share: the queue, the time limit and the metrics.
+//! `answers` has one method with these steps for each kind of query. `functions` and `compare` hold the queries that run the steps more
+//! than once. This file adds what all queries share: the queue, the timeout and the metrics.
 
 mod answers;
 
@@ -25,30 +26,30 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tracing::Instrument as _;
 
-use self::answers::Whole;
+use self::answers::ResultPayload;
 use crate::admission::Admission;
 use crate::budget::in_budget;
 use crate::check::{Checker, Now};
 use crate::config::QuerierConfig;
 use crate::error::QuerierError;
+use crate::failover::failover_timeout;
 use crate::fan_out::FanOut;
 use crate::limits::QueryLimits;
 use crate::metrics::Metrics;
-use crate::missing::patience_of;
 use crate::plan::Catalog;
 
-/// What a querier works with.
+/// The dependencies of a [`Querier`].
 #[derive(Clone)]
 pub struct QuerierDeps {
-    /// The recent side.
+    /// The source of recent rows, which are not in blocks yet.
     pub ingesters: Arc<dyn QueryTargets>,
-    /// The committed side.
+    /// The source of the rows in committed blocks.
     pub gateways: Arc<dyn StoreGatewayApi>,
-    /// Which blocks are live.
+    /// Lists the live blocks and the watermarks of each tenant.
     pub catalog: Arc<CatalogStore>,
-    /// Limits of tenants.
+    /// The limits of each tenant.
     pub limits: Arc<dyn LimitsSource>,
-    /// Time.
+    /// The clock for timeouts, relative times and the look-back limit.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -81,7 +82,7 @@ impl std::fmt::Debug for Querier {
     }
 }
 
-/// Whose query it is and what the client can take.
+/// The tenants of a request, and the capabilities of its client.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) tenants: Vec<TenantId>,
@@ -89,7 +90,7 @@ pub(crate) struct Caller {
 }
 
 impl Querier {
-    /// A querier over both sides. Registers its metrics.
+    /// Creates a querier and registers its metrics.
     pub fn new(config: QuerierConfig, deps: QuerierDeps) -> Self {
         let QuerierDeps { ingesters, gateways, catalog, limits, clock, registry } = deps;
         Self::with_catalog(config, ingesters, gateways, catalog, limits, clock, &registry)
@@ -107,18 +108,26 @@ impl Querier {
         let metrics = Metrics::register(registry);
         let admission = Admission::new(config.max_concurrent, config.max_queued);
         let partial = config.partial_results;
-        let (patience, own_clock) = (patience_of(config.timeout), Arc::clone(&clock));
-        let fan_out =
-            FanOut { catalog, ingesters, gateways, partial, clock: own_clock, patience, metrics: metrics.clone() };
+        let (failover_timeout, own_clock) = (failover_timeout(config.timeout), Arc::clone(&clock));
+        let fan_out = FanOut {
+            catalog,
+            ingesters,
+            gateways,
+            partial,
+            clock: own_clock,
+            failover_timeout,
+            metrics: metrics.clone(),
+        };
         Self { shared: Arc::new(Shared { config, admission, fan_out, limits, clock, metrics }) }
     }
 
-    /// All limits of a tenant.
+    /// Returns all limits of a tenant.
     pub(crate) fn limits_of(&self, tenant: &TenantId) -> Arc<Limits> {
         self.shared.limits.for_tenant(tenant)
     }
 
-    /// Runs one call in its turn and within `querier.timeout`; dropping the future ends it. Measured by method and outcome.
+    /// Queues a call and runs it within `querier.timeout`. Records its duration by method and outcome. Dropping the future cancels the
+    /// call.
     pub(crate) async fn run<T>(
         &self,
         caller: &Caller,
@@ -160,20 +169,24 @@ impl Querier {
     }
 
     /// Steps 2 to 4: plan, fan out, merge.
-    pub(crate) async fn whole<T: Whole>(&self, caller: &Caller, query: PartialQuery) -> Result<Answer<T>, StatusError> {
-        // Large: boxed here once and not in each future that asks.
-        let answer = in_budget(|| Box::pin(self.shared.fan_out.ask(&caller.tenants, &query))).await?;
-        let value = T::of(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))?;
+    pub(crate) async fn execute<T: ResultPayload>(
+        &self,
+        caller: &Caller,
+        query: PartialQuery,
+    ) -> Result<Answer<T>, StatusError> {
+        // This future is large. Boxing it here keeps the futures of all callers small.
+        let answer = in_budget(|| Box::pin(self.shared.fan_out.query(&caller.tenants, &query))).await?;
+        let value = T::from_result(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))?;
         Ok(Answer { value, set_aside: answer.stats.set_aside })
     }
 
-    /// The limits of all tenants of a request together.
+    /// Returns the combined limits of all tenants of a request.
     pub(crate) fn limits(&self, caller: &Caller) -> QueryLimits {
         let of = |tenant| QueryLimits::of(&self.shared.limits.for_tenant(tenant));
         caller.tenants.iter().map(of).fold(QueryLimits::none(), QueryLimits::and)
     }
 
-    /// The range of a question about labels; `None` where it lies before the look-back.
+    /// Validates the range of a label query. Returns `None` if it is older than the look-back limit.
     pub(crate) fn checked_range(
         &self,
         caller: &Caller,
@@ -183,24 +196,24 @@ impl Querier {
         self.check(caller, |checker| checker.range(start, end))
     }
 
-    /// `querier.promql-samples-max`.
+    /// Returns the value of `querier.promql-samples-max`.
     pub(crate) fn promql_samples_max(&self) -> usize {
         self.shared.config.promql_samples_max
     }
 
-    /// By the querier's clock.
+    /// Sleeps on the querier's clock.
     pub(crate) async fn sleep(&self, duration: Duration) {
         self.shared.clock.sleep(duration).await;
     }
 
-    /// The moment that requests are checked at.
+    /// Returns the current time, against which requests are validated.
     pub(crate) fn now(&self) -> Now {
         Now(TimestampNs(self.shared.clock.unix_nanos()).to_ms())
     }
 }
 
-/// The gaps of both, each named once.
-pub(crate) fn joined(left: Vec<String>, right: Vec<String>) -> Vec<String> {
+/// Merges two lists of excluded data into one sorted list without duplicates.
+pub(crate) fn merge_set_aside(left: Vec<String>, right: Vec<String>) -> Vec<String> {
     let mut all: Vec<String> = left.into_iter().chain(right).collect();
     all.sort();
     all.dedup();

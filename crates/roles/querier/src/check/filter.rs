@@ -1,14 +1,14 @@
-//! Selectors of samples: ids as text and call sites. A bad text is the caller's mistake, whether or not there is data.
+//! Parses the sample filters of a request: ids and call sites. An invalid filter is a client error even if no data would match.
 
 use flamelake_model::query::{GoPgo, SampleFilter};
 use flamelake_model::{ProfileId, StatusError};
 
-/// Most ids in one selector.
+/// The maximum number of ids in one selector.
 const IDS_MAX: usize = 10_000;
-/// Most frames of a call site.
+/// The maximum number of stack frames in a call site.
 const CALL_SITE_MAX: usize = 4096;
 
-/// Which samples count, as a request says it.
+/// The sample filter of a request, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SampleFilterInput {
     /// UUIDs.
@@ -17,13 +17,13 @@ pub(crate) struct SampleFilterInput {
     pub(crate) span_ids: Vec<String>,
     /// 32 hex characters each.
     pub(crate) trace_ids: Vec<String>,
-    /// Root first.
+    /// Function names, starting at the root of the stack.
     pub(crate) call_site: Vec<String>,
     pub(crate) go_pgo: Option<GoPgo>,
 }
 
 impl SampleFilterInput {
-    /// Spans and traces exclude each other.
+    /// Rejects a filter that has both span ids and trace ids.
     pub(crate) fn check_combination(&self) -> Result<(), StatusError> {
         if self.span_ids.is_empty() || self.trace_ids.is_empty() {
             return Ok(());
@@ -31,7 +31,7 @@ impl SampleFilterInput {
         Err(StatusError::invalid_argument("span_selector and trace_id_selector cannot be combined: set one of them"))
     }
 
-    /// The filter with its texts read.
+    /// Validates the filter and parses its ids.
     pub(crate) fn check(&self) -> Result<SampleFilter, StatusError> {
         if self.call_site.len() > CALL_SITE_MAX {
             return Err(StatusError::invalid_argument(format!("the call site has more than {CALL_SITE_MAX} frames")));

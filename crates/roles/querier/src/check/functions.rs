@@ -1,4 +1,4 @@
-//! Questions about functions as requests name them.
+//! Validates queries about functions.
 
 use flamelake_model::StatusError;
 use flamelake_model::function_index::FunctionIndexQuery;
@@ -7,22 +7,22 @@ use flamelake_model::query::Selection;
 
 use super::{Checker, SampleFilterInput, parse_type, select, step_ms, unique};
 
-/// Most functions that one question names.
+/// The maximum number of function names in one query.
 const NAMES_MAX: usize = 10_000;
 
-/// Which functions.
+/// The functions that a request selects, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum FunctionsInput {
     /// Every function.
     #[default]
     All,
-    /// Exactly these.
+    /// The functions with exactly these names.
     Names(Vec<String>),
-    /// Those whose whole name matches, RE2.
+    /// The functions whose whole name matches this RE2 expression.
     Regex(String),
 }
 
-/// Functions over time.
+/// A request for time series of functions, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FunctionSeriesInput {
     pub(crate) profile_type: String,
@@ -30,14 +30,14 @@ pub(crate) struct FunctionSeriesInput {
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) group_by: Vec<String>,
-    /// Seconds.
+    /// The step in seconds.
     pub(crate) step: f64,
     pub(crate) filter: SampleFilterInput,
     pub(crate) functions: FunctionsInput,
 }
 
 impl Checker<'_> {
-    /// Functions over time: what is checked of time series, and the functions last.
+    /// Validates a request for time series of functions. The checks are those of a time series, followed by the check of the functions.
     pub(crate) fn function_series(
         &self,
         input: &FunctionSeriesInput,
@@ -54,19 +54,19 @@ impl Checker<'_> {
     }
 }
 
-/// A name as somebody looks for it.
+/// The search term of a function search.
 #[derive(Clone, Debug)]
 pub(crate) enum NameInput {
-    /// Has this text somewhere, in any case.
+    /// The name contains this text, ignoring case.
     Containing(String),
-    /// Matches as a whole, RE2.
+    /// The whole name matches this RE2 expression.
     Regex(String),
 }
 
-/// Functions by name.
+/// A request to search for functions by name, before validation.
 #[derive(Clone, Debug)]
 pub(crate) struct FunctionIndexInput {
-    /// Empty: any.
+    /// Empty matches every profile type.
     pub(crate) profile_type: String,
     pub(crate) label_selector: String,
     pub(crate) start: i64,
@@ -76,7 +76,7 @@ pub(crate) struct FunctionIndexInput {
 }
 
 impl Checker<'_> {
-    /// Functions by name: what is checked of labels, then the type and the name.
+    /// Validates a function search. The checks are those of a label query, followed by the profile type and the search term.
     pub(crate) fn function_index(&self, input: &FunctionIndexInput) -> Result<Option<FunctionIndexQuery>, StatusError> {
         let matchers = std::slice::from_ref(&input.label_selector);
         let Some(selection) = self.labels(input.start, input.end, matchers, || Ok(()))? else { return Ok(None) };

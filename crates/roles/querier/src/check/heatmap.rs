@@ -1,18 +1,18 @@
-//! A heatmap as a request names it, and its checks in their order (docs/compatibility/query.md#heatmaps).
+//! Validates heatmap requests, with the checks in the documented order (docs/compatibility/query.md#heatmaps).
 
 use flamelake_model::StatusError;
 use flamelake_model::heatmap::{DotKind, HeatmapQuery};
 
 use super::{Checker, parse_type, select, step_ms, unique};
 
-/// See the module.
+/// A heatmap request, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeatmapInput {
     pub(crate) profile_type: String,
     pub(crate) label_selector: String,
     pub(crate) start: i64,
     pub(crate) end: i64,
-    /// Seconds.
+    /// The step in seconds.
     pub(crate) step: f64,
     pub(crate) group_by: Vec<String>,
     /// As numbered in `querier.v1.HeatmapQueryType`.
@@ -22,18 +22,18 @@ pub(crate) struct HeatmapInput {
     pub(crate) limit: i64,
 }
 
-/// A checked heatmap.
+/// A validated heatmap request.
 #[derive(Clone, Debug)]
-pub(crate) struct HeatmapQuestion {
-    /// It wants labels exactly if it wants exemplars.
+pub(crate) struct CheckedHeatmap {
+    /// Its field `labels` is true exactly if the request asks for exemplars.
     pub(crate) query: HeatmapQuery,
-    /// Series kept; `None` keeps all.
+    /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
 }
 
 impl Checker<'_> {
-    /// Heatmaps.
-    pub(crate) fn heatmap(&self, input: &HeatmapInput) -> Result<Option<HeatmapQuestion>, StatusError> {
+    /// Validates a heatmap request.
+    pub(crate) fn heatmap(&self, input: &HeatmapInput) -> Result<Option<CheckedHeatmap>, StatusError> {
         let step_ms = step_ms(input.step)?;
         if input.limit < 0 {
             return Err(StatusError::invalid_argument("limit must not be negative"));
@@ -47,7 +47,7 @@ impl Checker<'_> {
         let labels = wants_exemplars(input.exemplar_type, kind)?;
         let group_by = unique(&input.group_by)?;
         let query = HeatmapQuery { selection, group_by, step_ms, kind, labels };
-        Ok(Some(HeatmapQuestion { query, limit: usize::try_from(input.limit).ok().filter(|limit| *limit > 0) }))
+        Ok(Some(CheckedHeatmap { query, limit: usize::try_from(input.limit).ok().filter(|limit| *limit > 0) }))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The range check (docs/compatibility/query.md#time-ranges, the table in its order).
+//! Validates the time range of a request, in the order of the table in docs/compatibility/query.md#time-ranges.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use flamelake_model::{StatusError, TimeRange, TimestampMs};
 
 use crate::limits::QueryLimits;
 
-/// The moment that a request is checked at.
+/// The current time, read once for all checks of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Now(pub(crate) TimestampMs);
 
@@ -17,18 +17,18 @@ impl Now {
         (self.0.0.saturating_sub(3_600_000), self.0.0)
     }
 
-    /// All time that a retention leaves; 0 leaves all.
-    pub(crate) fn kept(self, retention: Duration) -> TimeRange {
+    /// Returns the range that is still within the retention. A retention of 0 keeps everything.
+    pub(crate) fn retained_range(self, retention: Duration) -> TimeRange {
         TimeRange::since(if retention.is_zero() { TimestampMs(i64::MIN) } else { self.before(retention) })
     }
 
-    /// So long ago.
+    /// Returns the time that is `ago` before now.
     pub(crate) fn before(self, ago: Duration) -> TimestampMs {
         TimestampMs(self.0.0.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)))
     }
 }
 
-/// The range to read; `None` when it lies wholly before the look-back.
+/// Returns the range to read, clamped to the look-back limit. Returns `None` if the whole range is older than that limit.
 pub(crate) fn check(
     start: TimestampMs,
     end: TimestampMs,
@@ -64,7 +64,7 @@ fn check_length(range: TimeRange, limit: Duration) -> Result<(), StatusError> {
     )))
 }
 
-/// `25h0m1s`.
+/// Displays a duration in the form `25h0m1s`.
 struct Hours(Duration);
 
 impl fmt::Display for Hours {

@@ -1,4 +1,4 @@
-//! Each row of the tables of docs/compatibility/query.md: request → question or error.
+//! Tests each row of the tables in docs/compatibility/query.md: a request gives either a validated query or an error.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ fn check<T>(call: impl FnOnce(Checker<'_>) -> T) -> T {
     with_limits(&limits(), call)
 }
 
-/// The range of a label call as text, or the error's.
+/// Returns the validated range of a label query as text, or the error message.
 fn range(start: i64, end: i64) -> Result<String, String> {
     range_within(&limits(), start, end)
 }
@@ -187,7 +187,7 @@ fn profile_types_have_five_parts_or_six() {
 fn nodes(asked: i64, limits: &QueryLimits) -> Result<Option<usize>, String> {
     let input = StacktracesInput { max_nodes: asked, ..stacktraces("bad type", "{}") };
     match with_limits(limits, |checker| checker.tree(&StacktracesInput { profile_type: CPU.to_owned(), ..input })) {
-        Ok(question) => Ok(question.unwrap().max_nodes.0),
+        Ok(checked) => Ok(checked.unwrap().max_nodes.0),
         Err(error) => Err(error.message),
     }
 }
@@ -223,7 +223,7 @@ fn max_nodes_come_before_the_type() {
 fn merged_profiles_are_cut_only_when_asked() {
     let pprof = |asked, limits: &QueryLimits| {
         let input = StacktracesInput { max_nodes: asked, ..stacktraces(CPU, "{}") };
-        with_limits(limits, |checker| checker.pprof(&input)).map(|question| question.unwrap().max_nodes.0)
+        with_limits(limits, |checker| checker.pprof(&input)).map(|checked| checked.unwrap().max_nodes.0)
     };
     assert_eq!(pprof(0, &limits()), Ok(None));
     assert_eq!(pprof(-1, &limits()), Ok(None));
@@ -249,7 +249,7 @@ fn steps_are_at_least_a_millisecond() {
 fn exemplar_types() {
     let kind = |number| {
         let input = SeriesInput { exemplar_type: number, ..series_input(1.0) };
-        check(|checker| checker.series(&input)).map(|question| question.unwrap().query.exemplars)
+        check(|checker| checker.series(&input)).map(|checked| checked.unwrap().query.exemplars)
     };
     assert_eq!(kind(0), Ok(ExemplarKind::None));
     assert_eq!(kind(1), Ok(ExemplarKind::None));
@@ -262,16 +262,16 @@ fn exemplar_types() {
 fn groups_are_unique_and_limits_positive() {
     let group_by = ["b", "a", "b"].map(str::to_owned).to_vec();
     let input = SeriesInput { group_by, limit: -3, ..series_input(1.0) };
-    let question = check(|checker| checker.series(&input)).unwrap().unwrap();
-    assert_eq!(question.query.group_by, ["b", "a"]);
-    assert_eq!(question.limit, None);
+    let checked = check(|checker| checker.series(&input)).unwrap().unwrap();
+    assert_eq!(checked.query.group_by, ["b", "a"]);
+    assert_eq!(checked.limit, None);
     let input = SeriesInput { limit: 3, ..series_input(1.0) };
     assert_eq!(check(|checker| checker.series(&input)).unwrap().unwrap().limit, Some(3));
 }
 
 fn filtered(filter: SampleFilterInput) -> Result<SampleFilter, StatusError> {
     let input = StacktracesInput { filter, ..stacktraces(CPU, "{}") };
-    check(|checker| checker.tree(&input)).map(|question| question.unwrap().filter)
+    check(|checker| checker.tree(&input)).map(|checked| checked.unwrap().filter)
 }
 
 fn texts(texts: &[&str]) -> Vec<String> {
@@ -374,9 +374,9 @@ fn heatmaps_know_what_a_dot_is_and_what_it_carries() {
         (2, 3, DotKind::Span, true),
     ] {
         let input = HeatmapInput { query_type, exemplar_type, limit: 3, ..heatmap_input() };
-        let question = check(|checker| checker.heatmap(&input)).unwrap().unwrap();
-        assert_eq!((question.query.kind, question.query.labels, question.query.step_ms), (kind, labels, 15_000));
-        assert_eq!(question.limit, Some(3));
+        let checked = check(|checker| checker.heatmap(&input)).unwrap().unwrap();
+        assert_eq!((checked.query.kind, checked.query.labels, checked.query.step_ms), (kind, labels, 15_000));
+        assert_eq!(checked.limit, Some(3));
     }
     let old = HeatmapInput { start: 1, end: 2, profile_type: "x".to_owned(), ..heatmap_input() };
     assert!(check(|checker| checker.heatmap(&old)).unwrap().is_none(), "before the look-back");

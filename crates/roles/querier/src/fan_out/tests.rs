@@ -1,4 +1,4 @@
-//! Which versions are asked, what makes the querier ask again, and when it gives up.
+//! Tests which catalog versions are queried, what makes the querier plan again, and when it gives up.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,14 +19,14 @@ use prometheus::Registry;
 
 use super::*;
 
-/// Gives version 1 first, and one more at each call until the last.
-struct Versions {
+/// A catalog that returns version 1 first, and the next version on each further call, up to `last`.
+struct AdvancingCatalog {
     given: AtomicUsize,
     last: u64,
 }
 
 #[async_trait]
-impl Catalog for Versions {
+impl Catalog for AdvancingCatalog {
     async fn load(&self, _tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
         Ok(Arc::new(state((self.given.fetch_add(1, Ordering::Relaxed) as u64 + 1).min(self.last))))
     }
@@ -36,14 +36,14 @@ impl Catalog for Versions {
     }
 }
 
-/// The state seen last and the newest one, which may be the same.
-struct Seen {
+/// A catalog with a cached state and a newest state, which may be the same.
+struct CachedCatalog {
     known: Arc<CatalogState>,
     newest: Arc<CatalogState>,
 }
 
 #[async_trait]
-impl Catalog for Seen {
+impl Catalog for CachedCatalog {
     async fn load(&self, _tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
         Ok(Arc::clone(&self.newest))
     }
@@ -71,15 +71,15 @@ fn ulid(version: u64) -> String {
     format!("0000000000000000000000000{version}")
 }
 
-/// Answers with the blocks or versions it was asked for, after failing `failures` times.
-struct Side {
+/// A fake ingester or store-gateway. It records each request, fails the first `failures` of them, and then answers with its name.
+struct FakeSource {
     name: &'static str,
     failures: AtomicUsize,
     code: ErrorCode,
     asked: Mutex<Vec<String>>,
 }
 
-impl Side {
+impl FakeSource {
     fn new(name: &'static str, failures: usize, code: ErrorCode) -> Arc<Self> {
         Arc::new(Self { name, failures: AtomicUsize::new(failures), code, asked: Mutex::default() })
     }
@@ -108,7 +108,7 @@ impl Side {
 }
 
 #[async_trait]
-impl IngesterQueryApi for Side {
+impl IngesterQueryApi for FakeSource {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let marks = request.watermarks.iter().map(|mark| format!("{}={}", mark.log, mark.through)).collect::<Vec<_>>();
         self.answer(format!("{} v{} {}", request.tenant, request.catalog_version, marks.join(",")))
@@ -120,7 +120,7 @@ impl IngesterQueryApi for Side {
 }
 
 #[async_trait]
-impl StoreGatewayApi for Side {
+impl StoreGatewayApi for FakeSource {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         let mode = if request.set_missing_aside { " or aside" } else { "" };
         self.answer(format!("{} {}{mode}", request.tenant, request.blocks.join(",")))
@@ -141,18 +141,18 @@ fn everything() -> PartialQuery {
 
 async fn ask(
     tenants: &str,
-    ingesters: &Arc<Side>,
-    gateways: &Arc<Side>,
+    ingesters: &Arc<FakeSource>,
+    gateways: &Arc<FakeSource>,
     query: &PartialQuery,
 ) -> Result<Vec<String>, StatusError> {
-    ask_on(Versions { given: AtomicUsize::new(0), last: u64::MAX }, tenants, ingesters, gateways, query).await
+    ask_on(AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX }, tenants, ingesters, gateways, query).await
 }
 
 async fn ask_on(
     catalog: impl Catalog + 'static,
     tenants: &str,
-    ingesters: &Arc<Side>,
-    gateways: &Arc<Side>,
+    ingesters: &Arc<FakeSource>,
+    gateways: &Arc<FakeSource>,
     query: &PartialQuery,
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
@@ -164,10 +164,10 @@ async fn ask_on(
         gateways: Arc::clone(gateways) as Arc<dyn StoreGatewayApi>,
         partial: false,
         clock: SystemClock::shared(),
-        patience: Duration::from_secs(60),
+        failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    let answer = fan_out.ask(&TenantId::parse_list(tenants).unwrap(), query).await?;
+    let answer = fan_out.query(&TenantId::parse_list(tenants).unwrap(), query).await?;
     match answer.result {
         PartialResult::Strings(found) => Ok(found.into_iter().collect()),
         other => panic!("unexpected {other:?}"),
@@ -176,7 +176,7 @@ async fn ask_on(
 
 #[tokio::test]
 async fn both_sides_are_asked_on_one_version() {
-    let (ingesters, gateways) = (Side::steady("head"), Side::steady("block"));
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
     let found = ask("t", &ingesters, &gateways, &everything()).await.unwrap();
     assert_eq!(found, ["block", "head"]);
     assert_eq!(ingesters.asked(), ["t v1 ingester-0/e=10"]);
@@ -185,19 +185,20 @@ async fn both_sides_are_asked_on_one_version() {
 
 #[tokio::test]
 async fn the_state_seen_last_is_asked_on_while_the_catalog_confirms_it() {
-    let (ingesters, gateways) = (Side::steady("head"), Side::steady("block"));
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
     let state = Arc::new(state(1));
-    let seen = Seen { known: Arc::clone(&state), newest: state };
+    let seen = CachedCatalog { known: Arc::clone(&state), newest: state };
     assert_eq!(ask_on(seen, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
     assert_eq!((ingesters.asked().len(), gateways.asked().len()), (1, 1));
 }
 
-/// On the older state the head has dropped the rows already, and its answer counts as little as its error.
+/// The result for the outdated state is discarded, whether it is an answer or an error because the head has already dropped the rows.
 #[tokio::test]
 async fn an_older_state_answers_nothing() {
     for failures in [0, 1] {
-        let (ingesters, gateways) = (Side::new("head", failures, ErrorCode::FailedPrecondition), Side::steady("block"));
-        let seen = Seen { known: Arc::new(state(1)), newest: Arc::new(state(2)) };
+        let (ingesters, gateways) =
+            (FakeSource::new("head", failures, ErrorCode::FailedPrecondition), FakeSource::steady("block"));
+        let seen = CachedCatalog { known: Arc::new(state(1)), newest: Arc::new(state(2)) };
         assert_eq!(ask_on(seen, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
         assert_eq!(ingesters.asked().last().unwrap(), "t v2 ingester-0/e=20", "{failures} failures");
         assert_eq!(gateways.asked().last(), Some(&format!("t {}", ulid(2))));
@@ -207,19 +208,20 @@ async fn an_older_state_answers_nothing() {
 #[tokio::test]
 async fn blocks_that_cannot_match_are_not_asked() {
     for (selector, start, end) in [("{}", 2000, 3000), ("{service_name=\"b\"}", 1, 1000)] {
-        let (ingesters, gateways) = (Side::steady("head"), Side::steady("block"));
+        let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
         let found = ask("t", &ingesters, &gateways, &query(selector, start, end)).await.unwrap();
         assert_eq!(found, ["head"]);
         assert!(gateways.asked().is_empty(), "{selector}");
     }
-    let (ingesters, gateways) = (Side::steady("head"), Side::steady("block"));
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
     let found = ask("t", &ingesters, &gateways, &query("{service_name=~\"a|b\"}", 1, 1)).await.unwrap();
     assert_eq!(found, ["block", "head"]);
 }
 
 #[tokio::test]
 async fn a_dropped_row_is_asked_for_on_the_next_version() {
-    let (ingesters, gateways) = (Side::new("head", 1, ErrorCode::FailedPrecondition), Side::steady("block"));
+    let (ingesters, gateways) =
+        (FakeSource::new("head", 1, ErrorCode::FailedPrecondition), FakeSource::steady("block"));
     let found = ask("t", &ingesters, &gateways, &everything()).await.unwrap();
     assert_eq!(found, ["block", "head"]);
     assert_eq!(ingesters.asked(), ["t v1 ingester-0/e=10", "t v2 ingester-0/e=20"]);
@@ -228,16 +230,16 @@ async fn a_dropped_row_is_asked_for_on_the_next_version() {
 
 #[tokio::test]
 async fn a_missing_block_is_planned_around() {
-    let (ingesters, gateways) = (Side::steady("head"), Side::new("block", 3, ErrorCode::NotFound));
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 3, ErrorCode::NotFound));
     assert_eq!(ask("t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
     assert_eq!(gateways.asked().len(), 4);
 }
 
-/// Nothing was moved: the version is the same as before.
+/// The catalog version has not changed, so the block cannot have been moved.
 #[tokio::test]
 async fn a_block_that_stays_missing_is_set_aside() {
-    let (ingesters, gateways) = (Side::steady("head"), Side::new("block", 2, ErrorCode::NotFound));
-    let versions = Versions { given: AtomicUsize::new(0), last: 2 };
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 2, ErrorCode::NotFound));
+    let versions = AdvancingCatalog { given: AtomicUsize::new(0), last: 2 };
     assert_eq!(ask_on(versions, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
     assert_eq!(
         gateways.asked(),
@@ -247,7 +249,7 @@ async fn a_block_that_stays_missing_is_set_aside() {
 
 #[tokio::test]
 async fn after_three_times_more_it_is_unavailable() {
-    let (ingesters, gateways) = (Side::steady("head"), Side::new("block", 99, ErrorCode::NotFound));
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 99, ErrorCode::NotFound));
     let error = ask("t", &ingesters, &gateways, &everything()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable);
     assert!(error.message.contains("block cannot"), "{}", error.message);
@@ -256,7 +258,7 @@ async fn after_three_times_more_it_is_unavailable() {
 
 #[tokio::test]
 async fn other_errors_are_told_at_once() {
-    let (ingesters, gateways) = (Side::new("head", 1, ErrorCode::Internal), Side::steady("block"));
+    let (ingesters, gateways) = (FakeSource::new("head", 1, ErrorCode::Internal), FakeSource::steady("block"));
     let error = ask("t", &ingesters, &gateways, &everything()).await.unwrap_err();
     assert_eq!(error, StatusError::internal("head cannot"));
     assert_eq!(ingesters.asked().len(), 1);
@@ -264,23 +266,23 @@ async fn other_errors_are_told_at_once() {
 
 #[tokio::test]
 async fn several_tenants_are_a_union() {
-    let (ingesters, gateways) = (Side::steady("head"), Side::steady("block"));
+    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
     ask("b|a", &ingesters, &gateways, &everything()).await.unwrap();
     let asked: BTreeSet<String> = ingesters.asked().iter().map(|asked| asked[..1].to_owned()).collect();
     assert_eq!(asked.into_iter().collect::<String>(), "ab");
 }
 
-/// A ring whose epoch grows when it is asked to catch up; its only ingester knows `noted`.
-struct Growing {
+/// A ring that advances its epoch when it is told to catch up. Its only ingester reports the epoch `noted`.
+struct AdvancingRing {
     known: AtomicUsize,
     noted: u64,
-    side: Arc<Side>,
+    side: Arc<FakeSource>,
 }
 
-struct Noting(Arc<Side>, u64);
+struct EpochReporter(Arc<FakeSource>, u64);
 
 #[async_trait]
-impl IngesterQueryApi for Noting {
+impl IngesterQueryApi for EpochReporter {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = IngesterQueryApi::query(&*self.0, request).await?;
         answer.stats.ring_epoch = self.1;
@@ -293,9 +295,9 @@ impl IngesterQueryApi for Noting {
 }
 
 #[async_trait]
-impl QueryTargets for Growing {
+impl QueryTargets for AdvancingRing {
     fn all(&self) -> IngesterSet {
-        let api: Arc<dyn IngesterQueryApi> = Arc::new(Noting(Arc::clone(&self.side), self.noted));
+        let api: Arc<dyn IngesterQueryApi> = Arc::new(EpochReporter(Arc::clone(&self.side), self.noted));
         let members = vec![Member { name: "one".to_owned(), api }];
         IngesterSet { epoch: self.known.load(Ordering::Relaxed) as u64, members }
     }
@@ -306,30 +308,30 @@ impl QueryTargets for Growing {
     }
 }
 
-async fn ask_ring(known: u64, noted: u64, side: &Arc<Side>) -> Result<usize, StatusError> {
-    let ring = Growing { known: AtomicUsize::new(known as usize), noted, side: Arc::clone(side) };
+async fn ask_ring(known: u64, noted: u64, side: &Arc<FakeSource>) -> Result<usize, StatusError> {
+    let ring = AdvancingRing { known: AtomicUsize::new(known as usize), noted, side: Arc::clone(side) };
     let fan_out = FanOut {
-        catalog: Arc::new(Versions { given: AtomicUsize::new(0), last: u64::MAX }),
+        catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX }),
         ingesters: Arc::new(ring),
-        gateways: Side::steady("block"),
+        gateways: FakeSource::steady("block"),
         partial: false,
         clock: SystemClock::shared(),
-        patience: Duration::from_secs(60),
+        failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    fan_out.ask(&TenantId::parse_list("t").unwrap(), &everything()).await?;
+    fan_out.query(&TenantId::parse_list("t").unwrap(), &everything()).await?;
     Ok(side.asked().len())
 }
 
-/// An ingester has noted a newer ring: somebody may have joined whom nobody asked.
+/// If an ingester reports a newer ring, another ingester may have joined that was not queried.
 #[tokio::test]
 async fn an_answer_from_a_newer_ring_is_asked_for_again() {
-    assert_eq!(ask_ring(7, 7, &Side::steady("head")).await.unwrap(), 1);
-    assert_eq!(ask_ring(9, 7, &Side::steady("head")).await.unwrap(), 1);
-    assert_eq!(ask_ring(7, 9, &Side::steady("head")).await.unwrap(), 2);
+    assert_eq!(ask_ring(7, 7, &FakeSource::steady("head")).await.unwrap(), 1);
+    assert_eq!(ask_ring(9, 7, &FakeSource::steady("head")).await.unwrap(), 1);
+    assert_eq!(ask_ring(7, 9, &FakeSource::steady("head")).await.unwrap(), 2);
 }
 
-/// Knows one profile that no block has.
+/// An ingester with one profile that is not in any block.
 struct Head;
 
 #[async_trait]
@@ -347,9 +349,9 @@ impl IngesterQueryApi for Head {
 
 #[tokio::test]
 async fn the_catalog_knows_how_old_blocks_are() {
-    let gateways = Side::steady("block");
+    let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
-        catalog: Arc::new(Versions { given: AtomicUsize::new(0), last: 1 }),
+        catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
         ingesters: Arc::new(SingleIngester(Member {
             name: "one".to_owned(),
             api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
@@ -357,21 +359,21 @@ async fn the_catalog_knows_how_old_blocks_are() {
         gateways: Arc::clone(&gateways) as Arc<dyn StoreGatewayApi>,
         partial: false,
         clock: SystemClock::shared(),
-        patience: Duration::from_secs(60),
+        failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
     for (since, expected) in [(0, 0), (1, 0), (1_001, 2_000_000_000)] {
         let range = TimeRange::since(TimestampMs(since));
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let answer =
-            fan_out.ask(&TenantId::parse_list("t").unwrap(), &PartialQuery::TimeSpan(selection)).await.unwrap();
+            fan_out.query(&TenantId::parse_list("t").unwrap(), &PartialQuery::TimeSpan(selection)).await.unwrap();
         let PartialResult::TimeSpan(Some(span)) = answer.result else { panic!("{answer:?}") };
         assert_eq!((span.min.0, span.max.0), (expected, 2_000_000_000), "{since}");
     }
     assert!(gateways.asked().is_empty(), "no store-gateway is asked");
 }
 
-/// Has one function in many services, numbered.
+/// A source in which one function occurs in a range of numbered services.
 struct Services(std::ops::Range<usize>);
 
 impl Services {
@@ -402,7 +404,7 @@ impl StoreGatewayApi for Services {
     }
 }
 
-/// Recent rows alone, committed ones alone, or half of each: what is too much is so for the whole.
+/// The limit applies to the merged answer, whether the rows are all recent, all committed, or half of each.
 #[tokio::test]
 async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
     let PartialQuery::LabelNames(selection) = everything() else { unreachable!("as written above") };
@@ -411,15 +413,15 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
     let ask = async |recent: std::ops::Range<usize>, committed| {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
-            catalog: Arc::new(Versions { given: AtomicUsize::new(0), last: 1 }),
+            catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
             ingesters: Arc::new(SingleIngester(Member { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),
-            patience: Duration::from_secs(60),
+            failover_timeout: Duration::from_secs(60),
             metrics: Metrics::register(&Registry::new()),
         };
-        fan_out.ask(&TenantId::parse_list("t").unwrap(), &query).await
+        fan_out.query(&TenantId::parse_list("t").unwrap(), &query).await
     };
     for (services, fits) in [(FUNCTION_PLACES_MAX, true), (FUNCTION_PLACES_MAX + 1, false)] {
         for recent in [0, services / 2, services] {

@@ -1,14 +1,14 @@
-//! Points on an even grid, for answers that hold a value for each.
+//! Evenly spaced timestamps, for responses that have a value at every step.
 
 use flamelake_model::function_series::FunctionSeriesQuery;
 use flamelake_model::{StatusError, TimestampMs};
 
-/// Most points of a grid.
+/// The maximum number of points in a grid.
 const POINTS_MAX: i128 = 11_000;
-/// Most values of one answer, a function's own and total counted once.
+/// The maximum number of values in one response. A function's self value and total at one point count as one value.
 const VALUES_MAX: usize = 2_000_000;
 
-/// `start, start + step, …`.
+/// The timestamps `start, start + step, …`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grid {
     start: i64,
@@ -17,7 +17,7 @@ pub(crate) struct Grid {
 }
 
 impl Grid {
-    /// Of a question; `resource_exhausted` when it has too many points.
+    /// Builds the grid of a query. Fails with `resource_exhausted` if it has too many points.
     pub(crate) fn of(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
         let (start, step_ms) = (query.selection.range.start().0, query.step_ms.max(1));
         let points = (i128::from(query.last_point().0) - i128::from(start)) / i128::from(step_ms) + 1;
@@ -29,7 +29,7 @@ impl Grid {
         Ok(Self { start, step_ms, points: points as usize })
     }
 
-    /// `resource_exhausted` when so many rows of values are too many.
+    /// Fails with `resource_exhausted` if `rows` series on this grid would have too many values.
     pub(crate) fn check(&self, rows: usize) -> Result<(), StatusError> {
         if rows.saturating_mul(self.points) <= VALUES_MAX {
             return Ok(());
@@ -40,12 +40,12 @@ impl Grid {
         )))
     }
 
-    /// All points.
+    /// Returns the timestamp of each point, in Unix milliseconds.
     pub(crate) fn timestamps(&self) -> Vec<i64> {
         (0..self.points as i64).map(|at| self.start + at * self.step_ms).collect()
     }
 
-    /// A value for each point; those outside of the grid are left out.
+    /// Converts sparse values to one value per point, with 0 for gaps. Values outside of the grid are dropped.
     pub(crate) fn dense(&self, points: impl Iterator<Item = (TimestampMs, i64)>) -> Vec<i64> {
         let mut values = vec![0_i64; self.points];
         for (at, value) in points {

@@ -1,4 +1,4 @@
-//! Which services run a function.
+//! Finds the services that run a function.
 
 use flamelake_model::StatusError;
 use flamelake_model::function_index::FunctionIndex;
@@ -9,7 +9,7 @@ use crate::check::FunctionIndexInput;
 use crate::service::{Answer, Caller};
 
 impl Querier {
-    /// Functions by name and where they run; nothing when the range lies before the look-back.
+    /// Searches for functions by name, and returns the services that run them. Empty if the range is older than the look-back limit.
     pub(crate) async fn function_index(
         &self,
         caller: &Caller,
@@ -19,6 +19,6 @@ impl Querier {
         let Some(query) = query else {
             return Ok(Answer { value: FunctionIndex::new(input.limit), set_aside: Vec::new() });
         };
-        self.whole(caller, PartialQuery::Functions(query)).await
+        self.execute(caller, PartialQuery::Functions(query)).await
     }
 }

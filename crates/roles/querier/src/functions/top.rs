@@ -1,7 +1,7 @@
-//! The costliest functions of a range, over time.
+//! Time series of the costliest functions in a range.
 //!
-//! Asked in two steps: first all functions in one bucket, then the costliest of them over time. So the answer stays small however many
-//! functions a program has.
+//! The first query sums all functions in a single bucket. The second fetches the time series of the costliest ones only, which keeps the
+//! answer small however many functions a program has.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -15,23 +15,23 @@ use flamelake_model::function_series::{
 use super::Grid;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
-use crate::service::{Answer, Caller, joined};
+use crate::service::{Answer, Caller, merge_set_aside};
 
-/// See the module.
+/// The time series of the costliest functions, and the totals to compare them with.
 #[derive(Clone, Debug)]
 pub(crate) struct TopFunctions {
-    /// As it was checked.
+    /// The validated query.
     pub(crate) query: FunctionSeriesQuery,
-    /// The costliest first.
+    /// Ordered by cost, highest first.
     pub(crate) functions: Vec<PartialFunctionSeries>,
-    /// Of all functions.
+    /// The totals over all functions, including those beyond the limit.
     pub(crate) totals: Vec<FunctionTotals>,
-    /// How many functions there are, counted in each group.
+    /// The number of functions before the limit was applied. A function counts once per group.
     pub(crate) found: usize,
 }
 
 impl Querier {
-    /// The `limit` costliest functions; `None` when the range lies before the look-back.
+    /// Returns the `limit` costliest functions, or `None` if the range is older than the look-back limit.
     pub(crate) async fn top_functions(
         &self,
         caller: &Caller,
@@ -41,21 +41,21 @@ impl Querier {
     ) -> Result<Answer<Option<TopFunctions>>, StatusError> {
         let Some(query) = self.check_functions(caller, input)? else { return Ok(Answer::default()) };
         let grid = Grid::of(&query)?;
-        let Answer { value: whole, set_aside } = self.ask_functions(caller, query.in_one_bucket()).await?;
-        let found = whole.functions.len();
-        let top = costliest(whole.functions, by, limit);
+        let Answer { value: sums, set_aside } = self.execute_function_series(caller, query.in_one_bucket()).await?;
+        let found = sums.functions.len();
+        let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
         let names = top.iter().map(|series| series.function.clone()).collect();
         let over_time = FunctionSeriesQuery { functions: FunctionMatch::Names(names), ..query.clone() };
-        let answer = self.ask_functions(caller, over_time).await?;
+        let answer = self.execute_function_series(caller, over_time).await?;
         let FunctionSeries { functions, totals } = answer.value;
         let functions = in_order_of(&top, functions);
         let value = Some(TopFunctions { query, functions, totals, found });
-        Ok(Answer { value, set_aside: joined(set_aside, answer.set_aside) })
+        Ok(Answer { value, set_aside: merge_set_aside(set_aside, answer.set_aside) })
     }
 }
 
-/// The `limit` functions with the highest sum; of equal ones the first by group and name.
+/// Keeps the `limit` functions with the highest sums. Ties are ordered by group and name.
 fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit: usize) -> Vec<PartialFunctionSeries> {
     let value = |point: &FunctionPoint| i128::from(by.of(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
@@ -63,7 +63,7 @@ fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit
     functions
 }
 
-/// Of these functions those in `order`, in its order.
+/// Keeps only the functions that occur in `order`, and sorts them in that order.
 fn in_order_of(order: &[PartialFunctionSeries], functions: Vec<PartialFunctionSeries>) -> Vec<PartialFunctionSeries> {
     let places: HashMap<_, usize> =
         order.iter().enumerate().map(|(place, series)| ((&series.group, &series.function), place)).collect();

@@ -1,4 +1,4 @@
-//! `POST /api/v1/compare`: which functions changed between two sets of profiles, as JSON, as a table or as a picture.
+//! `POST /api/v1/compare` reports which functions changed between two sets of profiles, as JSON, Markdown or SVG.
 
 use std::sync::Arc;
 
@@ -16,17 +16,17 @@ use super::time;
 use super::{Params, Routes, answer, json};
 use crate::check::FunctionSeriesInput;
 
-/// Longest body.
+/// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
-/// Unless the request says otherwise.
+/// `CONFIDENCE` and `LIMIT` are the defaults of the request fields with these names.
 const CONFIDENCE: f64 = 0.95;
 const LIMIT: usize = 50;
-/// Most functions of a list.
+/// The largest `limit` that a request may set.
 const LIMIT_MAX: usize = 1_000;
-/// Most ranges of a side.
+/// The maximum number of ranges per side.
 const RANGES_MAX: usize = 400;
 
-/// What is asked.
+/// The JSON body of a request.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Request {
@@ -35,9 +35,9 @@ struct Request {
     candidate: Side,
     #[serde(default)]
     by: FunctionValue,
-    /// One minus the chance of any false alarm.
+    /// One minus the probability of reporting any false change.
     confidence: Option<f64>,
-    /// Smallest change told, as a fraction of the total.
+    /// The smallest change to report, as a fraction of the total.
     min_change: Option<f64>,
     limit: Option<usize>,
 }
@@ -46,13 +46,14 @@ struct Request {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Side {
-    /// `{selector}`.
+    /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     query: String,
-    from: Moment,
-    /// Now if absent.
-    until: Option<Moment>,
-    /// Later ranges of the same side. Each may be as long as a query, so that a longer time can be compared in pieces.
+    from: TimeValue,
+    /// Defaults to now.
+    until: Option<TimeValue>,
+    /// Further, later ranges of the same side. The limit on a query's length applies to each range, so a longer period can be compared in
+    /// pieces.
     #[serde(default)]
     more: Vec<Range>,
 }
@@ -60,21 +61,21 @@ struct Side {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Range {
-    from: Moment,
-    until: Moment,
+    from: TimeValue,
+    until: TimeValue,
 }
 
-/// As the plain routes write times; digits may stand as a number.
+/// A time in the syntax of the plain HTTP routes. A Unix timestamp may also be a JSON number.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
-enum Moment {
+enum TimeValue {
     Number(u64),
     Text(String),
 }
 
-/// How the outcome is written.
+/// The format of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+enum OutputFormat {
     Json,
     Markdown,
     Svg,
@@ -102,13 +103,13 @@ pub(super) async fn compare(
         answer(found.clone(), |found| ([(header::CONTENT_TYPE, kind)], text(&found)).into_response())
     };
     match form {
-        Form::Json => json(found.map(|found| move || Ok(found))).await,
-        Form::Markdown => Ok(text("text/markdown; charset=utf-8", Comparison::markdown)),
-        Form::Svg => Ok(text("image/svg+xml", Comparison::svg)),
+        OutputFormat::Json => json(found.map(|found| move || Ok(found))).await,
+        OutputFormat::Markdown => Ok(text("text/markdown; charset=utf-8", Comparison::markdown)),
+        OutputFormat::Svg => Ok(text("image/svg+xml", Comparison::svg)),
     }
 }
 
-/// For any bytes, an error at worst.
+/// Parses the request body. Malformed input gives an error with an example of a valid request.
 fn parse(body: &[u8]) -> Result<Request, StatusError> {
     serde_json::from_slice(body).map_err(|error| {
         StatusError::invalid_argument(format!(
@@ -118,11 +119,11 @@ fn parse(body: &[u8]) -> Result<Request, StatusError> {
     })
 }
 
-fn form(text: &str) -> Result<Form, StatusError> {
+fn form(text: &str) -> Result<OutputFormat, StatusError> {
     match text {
-        "" | "json" => Ok(Form::Json),
-        "markdown" => Ok(Form::Markdown),
-        "svg" => Ok(Form::Svg),
+        "" | "json" => Ok(OutputFormat::Json),
+        "markdown" => Ok(OutputFormat::Markdown),
+        "svg" => Ok(OutputFormat::Svg),
         other => Err(StatusError::invalid_argument(format!("format is json, markdown or svg, not {other:?}"))),
     }
 }
@@ -146,17 +147,17 @@ impl Request {
 }
 
 impl Side {
-    /// One for each range.
+    /// Builds one query input per range. `name` identifies the side in error messages.
     fn inputs(
         &self,
         profile_type: &str,
         name: &str,
         now: TimestampMs,
     ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
-        let at = |what: &str, moment: &Moment| {
+        let at = |what: &str, moment: &TimeValue| {
             let text = match moment {
-                Moment::Number(number) => number.to_string(),
-                Moment::Text(text) => text.clone(),
+                TimeValue::Number(number) => number.to_string(),
+                TimeValue::Text(text) => text.clone(),
             };
             time::parse(&format!("{name}.{what}"), &text, now)
         };
@@ -178,7 +179,7 @@ impl Side {
             label_selector: if self.query.is_empty() { "{}".to_owned() } else { self.query.clone() },
             start: start.0,
             end: end.0,
-            // The comparison finds its own.
+            // A placeholder, because the comparison chooses its own step.
             step: 1.0,
             ..FunctionSeriesInput::default()
         };
@@ -215,8 +216,8 @@ mod tests {
     fn a_side_may_have_several_ranges() {
         let ranges = |more: &[(u64, u64)]| {
             let range =
-                |(from, until): &(u64, u64)| Range { from: Moment::Number(*from), until: Moment::Number(*until) };
-            let (from, until) = (Moment::Number(1), Some(Moment::Number(2)));
+                |(from, until): &(u64, u64)| Range { from: TimeValue::Number(*from), until: TimeValue::Number(*until) };
+            let (from, until) = (TimeValue::Number(1), Some(TimeValue::Number(2)));
             let side = Side { query: String::new(), from, until, more: more.iter().map(range).collect() };
             let inputs = side.inputs("t", "baseline", TimestampMs(1)).map_err(|error| error.message)?;
             Ok::<_, String>(inputs.iter().map(|input| (input.start, input.end)).collect::<Vec<_>>())
@@ -235,7 +236,7 @@ mod tests {
         assert!(options(r#", "limit": 0"#).contains("limit"));
         assert!(options(r#", "by": "cost""#).contains("unknown variant `cost`"));
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
-        let from = Moment::Text("soon".to_owned());
+        let from = TimeValue::Text("soon".to_owned());
         let side = Side { query: String::new(), from, until: None, more: Vec::new() };
         let error = side.inputs("t", "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(

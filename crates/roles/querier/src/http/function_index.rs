@@ -1,4 +1,4 @@
-//! `GET /api/v1/functions`: which services run a function, since when, and on request what share of their cost it has.
+//! `GET /api/v1/functions` reports which services run a function and since when. On request, it adds the function's share of their cost.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use http::HeaderMap;
 use serde::Serialize;
 
 use super::functions::{limit, step};
-use super::question::split;
+use super::selector::split;
 use super::{HOUR_MS, Params, Routes, json};
 use crate::Querier;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;
-use crate::service::{Answer, Caller, joined};
+use crate::service::{Answer, Caller, merge_set_aside};
 
-/// Length of the range if no start is given.
+/// The length of the range if the request gives no start.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
-/// Functions if no limit is given, most of them, and most of them with shares.
+/// The default number of functions, followed by the maximum without and with shares.
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 const LIMIT_MAX_SHARES: usize = 200;
@@ -30,9 +30,9 @@ const LIMIT_MAX_SHARES: usize = 200;
 #[derive(Debug, Serialize)]
 struct Document {
     functions: Vec<Function>,
-    /// There are functions beyond the limit.
+    /// True if more functions match than the limit allows.
     more: bool,
-    /// Of the shares, if they were asked for.
+    /// The timestamps of the shares. Empty unless shares were requested.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     timestamps: Vec<i64>,
 }
@@ -50,7 +50,7 @@ struct Service {
     files: BTreeSet<String>,
     first_ms: i64,
     last_ms: i64,
-    /// Shares of the service's total at each of the timestamps; `null` where it has none.
+    /// The function's share of the service's total at each timestamp, or `null` where the service has no total.
     #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
     own: Option<Vec<Option<f64>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,13 +85,13 @@ pub(super) async fn list(
             return Ok(Answer { value: (index.value, None), set_aside: index.set_aside });
         }
         let shares = shares(querier, &caller, &input, &index.value, step).await?;
-        Ok(Answer { value: (index.value, shares.value), set_aside: joined(index.set_aside, shares.set_aside) })
+        Ok(Answer { value: (index.value, shares.value), set_aside: merge_set_aside(index.set_aside, shares.set_aside) })
     };
     let found = Box::pin(querier.run(&caller, "functions", found)).await?;
     json(found.map(|(index, shares)| move || Ok(document(&index, shares.as_ref())))).await
 }
 
-/// A text or a regular expression, which must be given: all functions are too many to list.
+/// Reads the search term, which is a text or a regular expression. It is required, because there are too many functions to list them all.
 fn name(params: &Params) -> Result<NameInput, StatusError> {
     match (params.get("q"), params.get("regex")) {
         ("", "") => Err(StatusError::invalid_argument("say which functions: q=TEXT, or regex=")),
@@ -101,7 +101,7 @@ fn name(params: &Params) -> Result<NameInput, StatusError> {
     }
 }
 
-/// What shares are reckoned from, by service.
+/// The totals and function values from which shares are computed, by service.
 struct Shares {
     grid: Grid,
     totals: HashMap<String, Vec<i64>>,
@@ -109,7 +109,7 @@ struct Shares {
 }
 
 impl Shares {
-    /// The answer is grouped by service.
+    /// `series` must be grouped by service name.
     fn of(grid: Grid, series: FunctionSeries) -> Self {
         let service = |group: Vec<Option<String>>| group.into_iter().next().flatten().unwrap_or_default();
         let mut functions: HashMap<String, HashMap<String, Vec<FunctionPoint>>> = HashMap::new();
@@ -152,7 +152,7 @@ async fn shares(
     let Some(query) = querier.check_functions(caller, &asked)? else { return Ok(Answer::default()) };
     let grid = Grid::of(&query)?;
     grid.check(index.count_places())?;
-    let series = querier.ask_functions(caller, query).await?;
+    let series = querier.execute_function_series(caller, query).await?;
     Ok(series.map(|series| Some(Shares::of(grid, series))))
 }
 

@@ -1,4 +1,4 @@
-//! `GET /api/v1/functions/series`: the costliest functions over time, with the totals that they have shares of.
+//! `GET /api/v1/functions/series` returns time series of the costliest functions, and the totals needed to compute their shares.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use flamelake_rpc::HttpError;
 use http::HeaderMap;
 use serde::Serialize;
 
-use super::question::TypedSelector;
+use super::selector::TypedSelector;
 use super::timeline::step_seconds;
 use super::{GROUP_BY_MAX, HOUR_MS, Params, Routes, json};
 use crate::check::{FunctionSeriesInput, FunctionsInput, SampleFilterInput};
 use crate::functions::{Grid, TopFunctions};
 
-/// Points that the step aims at when none is given.
+/// The approximate number of points if the request gives no step.
 const POINTS: i64 = 150;
-/// Functions if no limit is given, and most of them.
+/// The default number of functions, followed by the maximum.
 const LIMIT: usize = 10;
 const LIMIT_MAX: usize = 500;
 
@@ -29,13 +29,13 @@ struct Document {
     unit: String,
     step_ms: i64,
     timestamps: Vec<i64>,
-    /// Of all groups.
+    /// The totals over all groups.
     totals: Vec<i64>,
-    /// Of each group; only if there is a label to group by.
+    /// The totals of each group. Empty unless the request groups by a label.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     groups: Vec<Group>,
     functions: Vec<Function>,
-    /// How many functions there are before the limit.
+    /// The number of functions before the limit was applied.
     found: usize,
 }
 
@@ -113,7 +113,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<Document, StatusE
     })
 }
 
-/// Exact names, or one regular expression.
+/// Reads the selected functions, given as exact names or as one regular expression.
 fn functions(params: &Params) -> Result<FunctionsInput, StatusError> {
     let names: Vec<String> = params.all("function").map(str::to_owned).collect();
     match (names.is_empty(), params.get("regex")) {
@@ -124,7 +124,7 @@ fn functions(params: &Params) -> Result<FunctionsInput, StatusError> {
     }
 }
 
-/// Seconds: given as a number or as a duration, else what suits the range.
+/// Parses a step, given as seconds or as a duration, and returns it in seconds. The default depends on the length of the range.
 pub(super) fn step(text: &str, from: TimestampMs, until: TimestampMs) -> Result<f64, StatusError> {
     if text.is_empty() {
         return Ok(step_seconds(from, until, POINTS) as f64);
@@ -142,7 +142,7 @@ fn by(text: &str) -> Result<FunctionValue, StatusError> {
         .ok_or_else(|| StatusError::invalid_argument(format!("by is self or total, not {text:?}")))
 }
 
-/// A number of rows.
+/// Parses the parameter `limit`, which must be between 1 and `max`.
 pub(super) fn limit(text: &str, default: usize, max: usize) -> Result<usize, StatusError> {
     if text.is_empty() {
         return Ok(default);

@@ -1,4 +1,4 @@
-//! `GET /api/v1/pgo/go`: the CPU profiles of a service as a `default.pgo` for `go build -pgo`.
+//! `GET /api/v1/pgo/go` merges the CPU profiles of a service into a `default.pgo` for `go build -pgo`.
 
 use std::io::Write as _;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use prost::Message as _;
 use super::{HOUR_MS, Params, Routes, answer};
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::merge::off_reactor;
-use crate::render::Reader;
+use crate::render::ProfileConsumer;
 
-/// What Go's CPU profiles are stored as.
+/// The profile type under which Go's CPU profiles are stored.
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
-/// A day of a service says where it is hot.
+/// The default length of the range. One day is enough to show where a service spends its time.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
-/// Frames kept from the leaf; the compiler looks at the last call only, the rest tells recursion apart.
+/// The number of stack frames to keep, counted from the leaf. The compiler uses only the last call; the others distinguish recursive calls.
 const KEEP_LOCATIONS: u32 = 5;
 
 pub(super) async fn go(
@@ -50,7 +50,7 @@ pub(super) async fn go(
             ..SampleFilterInput::default()
         },
     };
-    let profile = querier.run(&caller, "pgo", querier.pprof(&caller, &input, Reader::File)).await?;
+    let profile = querier.run(&caller, "pgo", querier.pprof(&caller, &input, ProfileConsumer::File)).await?;
     if profile.value.sample.is_empty() {
         let why = format!("no {} profile of {} in this range", input.profile_type, input.label_selector);
         return Err(StatusError::new(ErrorCode::NotFound, why).into());
@@ -67,7 +67,7 @@ pub(super) async fn go(
     Ok(answer(crate::service::Answer { value: packed, set_aside }, |packed| (headers, packed).into_response()))
 }
 
-/// Of the service, narrowed by `query`.
+/// Combines the parameters `service` and `query` into one selector. At least one of them is required.
 fn selector(service: &str, query: &str) -> Result<String, StatusError> {
     let mut matchers = match query {
         "" => Vec::new(),

@@ -1,4 +1,4 @@
-//! Requests to documents, over an ingester that holds two profiles.
+//! Tests the plain HTTP routes from request to JSON document, with a fake ingester that holds two profiles.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::plan::Catalog;
 
 const CPU: &str = "process_cpu%3Acpu%3Ananoseconds%3Acpu%3Ananoseconds";
 
-/// No blocks.
+/// A catalog without blocks.
 struct Empty;
 
 #[async_trait]
@@ -42,7 +42,7 @@ impl Catalog for Empty {
     }
 }
 
-/// Answers each kind of question with the same data.
+/// Answers each kind of query with fixed data.
 struct Fixed;
 
 fn result(query: &PartialQuery) -> PartialResult {

@@ -1,4 +1,4 @@
-//! The strip of bars above a legacy flame graph: a step that suits the range, and a number for each step.
+//! The bar chart above a flame graph of the legacy routes. It chooses a step for the range and computes one value per step.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use flamelake_api::flamebearer::Timeline;
 use flamelake_api::types::v1;
 use flamelake_model::{StatusError, TimestampMs};
 
-/// Bars that the step of a timeline aims at.
+/// The approximate number of bars in a timeline.
 pub(super) const BARS: i64 = 1500;
-/// Shortest step, seconds.
+/// The shortest step, in seconds.
 const STEP_MIN: i64 = 15;
-/// Most bars of all timelines of one answer.
+/// The maximum number of bars in all timelines of one response.
 const BARS_MAX: usize = 1_000_000;
-/// What groups without the label are called.
+/// The name of the group for series that lack the label.
 const NO_VALUE: &str = "*";
 
-/// Seconds per bar up to which the step of the second column is taken; beyond the last, a year.
+/// Pairs of (upper bound of the seconds per bar, step to use). Above the last bound, the step is [`STEP_MAX`].
 const STEPS: [(f64, i64); 19] = [
     (12.5, 10),
     (17.5, 15),
@@ -37,17 +37,17 @@ const STEPS: [(f64, i64); 19] = [
     (1_814_400.0, 604_800),
     (3_628_800.0, 2_592_000),
 ];
-/// A year.
+/// The longest step: one year, in seconds.
 const STEP_MAX: i64 = 31_536_000;
 
-/// Seconds between the bars of a range, which shall be about so many.
+/// Chooses a round step, in seconds, that divides the range into roughly `bars` bars.
 pub(super) fn step_seconds(from: TimestampMs, until: TimestampMs, bars: i64) -> i64 {
     let per_bar = until.0.saturating_sub(from.0) as f64 / 1_000.0 / bars as f64;
     let step = STEPS.iter().find(|(most, _)| per_bar <= *most).map_or(STEP_MAX, |(_, step)| *step);
     step.max(STEP_MIN)
 }
 
-/// Where the bars of one answer lie.
+/// The time axis that all timelines of one response share.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Axis {
     start: i64,
@@ -56,14 +56,14 @@ pub(super) struct Axis {
 }
 
 impl Axis {
-    /// Both ends go down to a whole step.
+    /// Rounds both ends down to a multiple of `step`, which is in seconds.
     pub(super) fn new(from: TimestampMs, until: TimestampMs, step: i64) -> Self {
         let start = from.0.div_euclid(1_000).div_euclid(step);
         let end = until.0.div_euclid(1_000).div_euclid(step);
         Self { start: start * step, bars: usize::try_from(end - start).unwrap_or(0), step }
     }
 
-    /// The strip of an answer of one series; of any other number of them, zeros.
+    /// Builds the timeline of a single series. If `series` does not have exactly one element, all bars are zero.
     pub(super) fn timeline(self, series: &[v1::Series]) -> Result<Timeline, StatusError> {
         self.check(1)?;
         let mut timeline = self.empty();
@@ -73,7 +73,7 @@ impl Axis {
         Ok(timeline)
     }
 
-    /// A strip for each value of a label.
+    /// Builds one timeline for each value of a label.
     pub(super) fn groups(self, label: &str, series: &[v1::Series]) -> Result<BTreeMap<String, Timeline>, StatusError> {
         self.check(series.len() + 1)?;
         let mut groups = BTreeMap::new();
@@ -97,7 +97,7 @@ impl Axis {
         Timeline { start_time: self.start, samples: vec![0; self.bars], duration_delta: self.step, watermarks: None }
     }
 
-    /// Adds a series' points. One at the very end has no bar.
+    /// Adds the points of a series to a timeline. A point at the very end of the axis has no bar and is dropped.
     fn fill(self, timeline: &mut Timeline, series: &v1::Series) {
         for point in &series.points {
             let after_start = point.timestamp.saturating_sub(self.start.saturating_mul(1_000));

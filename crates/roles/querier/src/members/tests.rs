@@ -1,4 +1,4 @@
-//! Whom a question reaches when members fail.
+//! Tests which members a query reaches when some of them fail.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::*;
 
-/// Answers with its name, or with its name and the blocks asked for, after some failures.
+/// Returns the queued failures first. Then it answers with its name, and as a store-gateway also with the requested blocks.
 struct Fake {
     name: &'static str,
     failures: Mutex<Vec<ErrorCode>>,
@@ -58,7 +58,7 @@ impl Members {
     }
 }
 
-/// Block `n` belongs to gateway `n`, then to the next ones.
+/// Store-gateway `n` owns block `n`, and the following ones are its fallbacks.
 impl StoreGateways for Members {
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
         let member =
@@ -93,7 +93,7 @@ fn found(answer: PartialAnswer) -> (String, u64) {
 async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusError> {
     let tenant = TenantId::parse("t").unwrap();
     let request = IngesterQuery { tenant, catalog_version: 1, watermarks: Vec::new(), query: query() };
-    AllIngesters { members: members.ingesters(), partial: false, patience: None }.query(&request).await.map(found)
+    AllIngesters { members: members.ingesters(), partial: false, failover: None }.query(&request).await.map(found)
 }
 
 async fn ask_gateways(members: Arc<dyn StoreGateways>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
@@ -110,7 +110,7 @@ async fn every_ingester_is_heard_or_the_question_fails() {
     assert_eq!(ask_ingesters(members([("a", &[]), ("b", &[DOWN])])).await.unwrap(), ("a b".to_owned(), 2));
     let error = ask_ingesters(members([("a", &[]), ("b", &[DOWN, DOWN])])).await.unwrap_err();
     assert_eq!((error.code, error.message.as_str()), (DOWN, "ingester b: down"));
-    // The querier plans again; nobody is asked twice for that.
+    // This error makes the querier plan again, so the request is not retried here.
     let error = ask_ingesters(members([("a", &[ErrorCode::FailedPrecondition])])).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::FailedPrecondition);
     assert_eq!(ask_ingesters(members([])).await.unwrap_err().code, DOWN);
@@ -125,7 +125,7 @@ async fn blocks_go_to_their_owners_and_on_to_the_next() {
     assert_eq!(ask([&[DOWN], &[], &[]]).await.unwrap(), ("b:0 b:1 b:3".to_owned(), 2));
     assert_eq!(ask([&[DOWN; 3], &[DOWN; 3], &[]]).await.unwrap(), ("c:0 c:1 c:3".to_owned(), 2));
     assert_eq!(ask([&[DOWN; 3], &[DOWN; 3], &[DOWN; 3]]).await.unwrap_err().code, DOWN);
-    // A block that is gone is no matter of the gateway: the querier plans again.
+    // Another store-gateway would miss the block too, so the error goes to the querier, which plans again.
     assert_eq!(ask([&[ErrorCode::NotFound], &[], &[]]).await.unwrap_err().code, ErrorCode::NotFound);
     assert_eq!(ask_gateways(members([]), &[]).await.unwrap().1, 0);
 }
@@ -140,12 +140,12 @@ async fn partial_results_name_who_was_not_reached() {
     };
     let reached = members([("a", &[]), ("b", &[DOWN, DOWN])]);
     let asked =
-        AllIngesters { members: reached.ingesters(), partial: true, patience: None }.query(&request).await.unwrap();
+        AllIngesters { members: reached.ingesters(), partial: true, failover: None }.query(&request).await.unwrap();
     assert_eq!(asked.stats.set_aside, ["ingester b: down"]);
     assert_eq!(found(asked).0, "a");
-    // Damage and mistakes are no matter of reach.
+    // Partial results excuse only unreachable members. Other errors still fail the query.
     let damaged = members([("a", &[ErrorCode::Internal])]);
-    let asked = AllIngesters { members: damaged.ingesters(), partial: true, patience: None }.query(&request).await;
+    let asked = AllIngesters { members: damaged.ingesters(), partial: true, failover: None }.query(&request).await;
     assert_eq!(asked.unwrap_err().code, ErrorCode::Internal);
 
     let request = StoreGatewayQuery {
@@ -160,10 +160,10 @@ async fn partial_results_name_who_was_not_reached() {
 
 /// A ring that has no store-gateway until a query waits for one.
 #[derive(Default)]
-struct Late(std::sync::OnceLock<Arc<Members>>);
+struct LateGateways(std::sync::OnceLock<Arc<Members>>);
 
 #[async_trait]
-impl StoreGateways for Late {
+impl StoreGateways for LateGateways {
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
         self.0.get().map_or_else(Vec::new, |members| members.for_block(block))
     }
@@ -175,5 +175,5 @@ impl StoreGateways for Late {
 
 #[tokio::test]
 async fn a_query_waits_for_the_first_gateway() {
-    assert_eq!(ask_gateways(Arc::new(Late::default()), &["0"]).await.unwrap(), ("a:0".to_owned(), 1));
+    assert_eq!(ask_gateways(Arc::new(LateGateways::default()), &["0"]).await.unwrap(), ("a:0".to_owned(), 1));
 }

@@ -1,4 +1,4 @@
-//! One request to the Prometheus API: in whose name it runs, within which limits, and how it fails.
+//! What all requests to the Prometheus API have in common: their tenants, their limits and the format of errors.
 
 use std::time::Duration;
 
@@ -14,20 +14,20 @@ use super::params::Params;
 use crate::Querier;
 use crate::service::Caller;
 
-/// What all requests share.
+/// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]
 pub(super) struct Prometheus {
     pub(super) querier: Querier,
     tenancy: Tenancy,
 }
 
-/// One request.
+/// The caller and the parameters of one request.
 pub(super) struct Call {
     pub(super) caller: Caller,
     pub(super) params: Params,
 }
 
-/// An error as Prometheus tells it.
+/// An error in the format of the Prometheus API.
 #[derive(Debug)]
 pub(super) struct ApiError {
     status: u16,
@@ -40,12 +40,12 @@ impl Prometheus {
         Self { querier, tenancy }
     }
 
-    pub(super) fn call(&self, headers: &HeaderMap, address: Option<&str>, form: &[u8]) -> Result<Call, ApiError> {
+    pub(super) fn call(&self, headers: &HeaderMap, query_string: Option<&str>, form: &[u8]) -> Result<Call, ApiError> {
         let tenants = self.tenancy.tenants(headers)?.as_slice().to_vec();
-        Ok(Call { caller: Caller { tenants, utf8_label_names: true }, params: Params::new(address, form) })
+        Ok(Call { caller: Caller { tenants, utf8_label_names: true }, params: Params::new(query_string, form) })
     }
 
-    /// Runs a call in its turn, within its own time limit and the server's.
+    /// Queues and runs a request, within both its own `timeout` parameter and the server's timeout.
     pub(super) async fn run<T>(
         &self,
         call: &Call,
@@ -71,13 +71,13 @@ impl Prometheus {
         };
         let result = self.querier.run(&call.caller, method, limited).await;
         result.map_err(|error| match error.code {
-            // The line was full: that says nothing against the query.
+            // The queue was full. Report 503 instead of 422, because the query itself is valid and can be retried.
             ErrorCode::ResourceExhausted if !begun => ApiError::new(503, "unavailable", error),
             _ => error.into(),
         })
     }
 
-    pub(super) fn question(
+    pub(super) fn build_request(
         &self,
         call: &Call,
         query: Query,

@@ -1,5 +1,6 @@
-//! `/prometheus/federate`: values of now in Prometheus' text format, for a Prometheus that scrapes them, keeps them and evaluates alerts over
-//! them. `match[]` takes selectors, as Prometheus' own does, and any expression whose result has names.
+//! `/prometheus/federate` returns current values in the Prometheus text format, so that a Prometheus can scrape, store and alert on them.
+//!
+//! As in Prometheus, `match[]` accepts selectors. It also accepts any expression whose results have metric names.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -15,33 +16,33 @@ use http::{HeaderMap, header};
 
 use super::call::{ApiError, Prometheus};
 use super::params::invalid;
-use super::source::Stored;
+use super::source::ProfileSource;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 
-/// A sample: its value, and its own time where it has one.
+/// The value of a sample, and its timestamp if it has one.
 type Sample = (f64, Option<i64>);
 
-/// By name and labels.
+/// Samples, keyed by metric name and labels.
 type Samples = BTreeMap<(Arc<str>, Labels), Sample>;
 
 pub(super) async fn federate(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &[])?;
+    let call = state.call(&headers, query_string.as_deref(), &[])?;
     let steps = Steps::once(state.querier.now().0.0);
-    let mut questions = Vec::new();
+    let mut requests = Vec::new();
     for text in call.params.all("match[]") {
         let query = promql::parse(text).map_err(|error| invalid("match[]", &error.message))?;
-        questions.push(state.question(&call, query, steps, true)?);
+        requests.push(state.build_request(&call, query, steps, true)?);
     }
-    let source = Stored { querier: &state.querier, caller: &call.caller };
+    let source = ProfileSource { querier: &state.querier, caller: &call.caller };
     let work = async {
         let (mut samples, mut set_aside) = (Samples::new(), Vec::new());
-        for question in questions {
-            let query = question.query.clone();
-            let part = promql::samples(&source, question).await?;
+        for request in requests {
+            let query = request.query.clone();
+            let part = promql::samples(&source, request).await?;
             set_aside.extend(part.set_aside);
             samples.extend(named(&query, part.value)?);
         }
@@ -79,7 +80,7 @@ fn named(query: &Query, found: Vec<promql::Sample>) -> Result<Samples, StatusErr
     found.into_iter().map(named).collect()
 }
 
-/// The exposition. A scraper that does not say that it takes any UTF-8 gets underscores.
+/// Writes the text exposition format. Unless the scraper accepts UTF-8 names, invalid characters in names become underscores.
 fn text(samples: &Samples, utf8: bool) -> Result<String, fmt::Error> {
     let (mut out, mut last) = (String::new(), None);
     for ((name, labels), (value, time)) in samples {
@@ -103,8 +104,10 @@ fn text(samples: &Samples, utf8: bool) -> Result<String, fmt::Error> {
     Ok(out)
 }
 
-/// The labels as they are written. Names that become one by their underscores, as `service.name` and `service_name` do, are one label: a scraper
-/// refuses a name that comes twice. Values that differ are joined with `;`, as OpenTelemetry does it for Prometheus.
+/// Returns the labels as they are written in the exposition.
+///
+/// Names that become equal through escaping, such as `service.name` and `service_name`, are merged, because scrapers reject duplicate
+/// names. Different values are joined with `;`, as OpenTelemetry does for Prometheus.
 fn exposed(labels: &Labels, utf8: bool) -> Vec<(String, String)> {
     let mut exposed: Vec<(String, String)> = Vec::new();
     for label in labels.iter() {
@@ -121,7 +124,8 @@ fn exposed(labels: &Labels, utf8: bool) -> Vec<(String, String)> {
     exposed
 }
 
-/// The name where it needs no quotes; `None` where it does. Names of metrics may hold colons.
+/// Returns the name for use without quotes, or `None` if it must be quoted. Without `utf8`, invalid characters become underscores instead.
+/// `colons` allows colons, which are valid only in metric names.
 fn plain_name(name: &str, utf8: bool, colons: bool) -> Option<String> {
     let fits = |at: usize, char: char| {
         char.is_ascii_alphabetic() || char == '_' || (colons && char == ':') || (at > 0 && char.is_ascii_digit())

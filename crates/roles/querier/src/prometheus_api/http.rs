@@ -1,4 +1,4 @@
-//! The routes under `/prometheus`, as clients of Prometheus' HTTP API know them. Every GET may be a POST with a form.
+//! The routes of the Prometheus HTTP API, under `/prometheus`. The query routes also accept a POST with a form.
 
 use std::sync::Arc;
 
@@ -16,21 +16,21 @@ use tower_http::compression::CompressionLayer;
 
 use super::call::{ApiError, Call, Prometheus};
 use super::federate;
-use super::labels::{self, LabelQuestion};
+use super::labels::{self, MetadataQuery};
 use super::metrics::Metric;
 use super::params::invalid;
-use super::source::Stored;
+use super::source::ProfileSource;
 use crate::Querier;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::Answer;
 
-/// Largest form.
+/// The maximum size of a form body.
 const FORM_BYTES_MAX: usize = 1 << 20;
-/// What we speak: features of Prometheus' API are told by its version.
+/// The Prometheus version to report. Clients use it to decide which features of the API are available.
 const API_VERSION: &str = "3.0.0";
 
 impl Querier {
-    /// The routes of Prometheus' HTTP API.
+    /// Returns the routes of the Prometheus HTTP API.
     pub(crate) fn prometheus(&self, tenancy: Tenancy) -> Router {
         let state = Arc::new(Prometheus::new(self.clone(), tenancy));
         Router::new()
@@ -52,16 +52,16 @@ impl Querier {
     }
 }
 
-/// A good answer.
+/// Wraps `data`, which is JSON, in a success response.
 fn document(data: &str) -> Response {
-    written(format!(r#"{{"status":"success","data":{data}}}"#))
+    json_response(format!(r#"{{"status":"success","data":{data}}}"#))
 }
 
-fn written(text: String) -> Response {
+fn json_response(text: String) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// A good answer that says what it leaves out, in its own way and in ours.
+/// Builds a success response with warnings about excluded or truncated data. Excluded data is also listed in `x-flamelake-partial`.
 fn answer(data: &str, set_aside: &[String], cut: bool) -> Response {
     let gaps = set_aside.iter().map(|gap| format!("the answer leaves out {gap}"));
     let cut = cut.then(|| "results truncated due to limit".to_owned());
@@ -69,7 +69,7 @@ fn answer(data: &str, set_aside: &[String], cut: bool) -> Response {
     let mut response = if warnings.is_empty() {
         document(data)
     } else {
-        written(format!(r#"{{"status":"success","data":{data},"warnings":[{}]}}"#, warnings.join(",")))
+        json_response(format!(r#"{{"status":"success","data":{data},"warnings":[{}]}}"#, warnings.join(",")))
     };
     if let Some(value) = partial_header(set_aside) {
         response.headers_mut().insert(PARTIAL_HEADER, value);
@@ -77,7 +77,7 @@ fn answer(data: &str, set_aside: &[String], cut: bool) -> Response {
     response
 }
 
-fn in_query(error: StatusError) -> ApiError {
+fn query_param_error(error: StatusError) -> ApiError {
     match error.code {
         ErrorCode::InvalidArgument => invalid("query", &error.message).into(),
         _ => error.into(),
@@ -87,26 +87,26 @@ fn in_query(error: StatusError) -> ApiError {
 async fn query(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &form)?;
+    let call = state.call(&headers, query_string.as_deref(), &form)?;
     let at = call.params.time("time", state.querier.now().0)?;
-    evaluated(&state, &call, "promql-query", Steps::once(at), true).await
+    evaluate(&state, &call, "promql-query", Steps::once(at), true).await
 }
 
 async fn query_range(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &form)?;
+    let call = state.call(&headers, query_string.as_deref(), &form)?;
     let steps = call.params.steps()?;
-    evaluated(&state, &call, "promql-range", steps, false).await
+    evaluate(&state, &call, "promql-range", steps, false).await
 }
 
-async fn evaluated(
+async fn evaluate(
     state: &Prometheus,
     call: &Call,
     method: &'static str,
@@ -114,11 +114,11 @@ async fn evaluated(
     instant: bool,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    // What is no query takes no place in the line.
-    let query = parse(call.params.get("query")).map_err(in_query)?;
-    let question = state.question(call, query, steps, instant)?;
-    let source = Stored { querier: &state.querier, caller: &call.caller };
-    let work = promql::answer(&source, question, limit);
+    // Parse first, so that an invalid query takes no slot in the queue.
+    let query = parse(call.params.get("query")).map_err(query_param_error)?;
+    let request = state.build_request(call, query, steps, instant)?;
+    let source = ProfileSource { querier: &state.querier, caller: &call.caller };
+    let work = promql::answer(&source, request, limit);
     let Answer { value: Document { data, is_cut }, set_aside } = state.run(call, method, Box::pin(work)).await?;
     Ok(answer(&data, &set_aside, is_cut))
 }
@@ -126,12 +126,12 @@ async fn evaluated(
 async fn label_names(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &form)?;
-    let question = LabelQuestion::new(&state.querier, &call.params)?;
-    let names = labels::names(&state.querier, &call.caller, &question);
+    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let request = MetadataQuery::new(&state.querier, &call.params)?;
+    let names = labels::names(&state.querier, &call.caller, &request);
     let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
     strings(&call, names)
 }
@@ -140,15 +140,15 @@ async fn label_values(
     State(state): State<Arc<Prometheus>>,
     Path(name): Path<String>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &[])?;
+    let call = state.call(&headers, query_string.as_deref(), &[])?;
     let name = labels::unescape(&name);
     if name.is_empty() {
         return Err(StatusError::invalid_argument("invalid label name: \"\"").into());
     }
-    let question = LabelQuestion::new(&state.querier, &call.params)?;
-    let values = labels::values(&state.querier, &call.caller, &question, &name);
+    let request = MetadataQuery::new(&state.querier, &call.params)?;
+    let values = labels::values(&state.querier, &call.caller, &request, &name);
     let values = state.run(&call, "promql-label-values", Box::pin(values)).await?;
     strings(&call, values)
 }
@@ -156,39 +156,39 @@ async fn label_values(
 async fn series(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &form)?;
-    let question = LabelQuestion::new(&state.querier, &call.params)?;
-    if question.selectors.is_empty() {
+    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let request = MetadataQuery::new(&state.querier, &call.params)?;
+    if request.selectors.is_empty() {
         return Err(StatusError::invalid_argument("no match[] parameter provided").into());
     }
-    let sets = labels::series(&state.querier, &call.caller, &question);
+    let sets = labels::series(&state.querier, &call.caller, &request);
     let sets = state.run(&call, "promql-series", Box::pin(sets)).await?;
-    strings_written(&call, sets, |set| set.to_owned())
+    list_response(&call, sets, |set| set.to_owned())
 }
 
 fn strings(call: &Call, answer: Answer<Vec<String>>) -> Result<Response, ApiError> {
-    strings_written(call, answer, json_text)
+    list_response(call, answer, json_text)
 }
 
-fn strings_written(
+fn list_response(
     call: &Call,
     strings: Answer<Vec<String>>,
     write: impl Fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let written: Vec<String> = strings.value.iter().take(limit).map(|text| write(text)).collect();
-    Ok(answer(&format!("[{}]", written.join(",")), &strings.set_aside, strings.value.len() > limit))
+    let entries: Vec<String> = strings.value.iter().take(limit).map(|text| write(text)).collect();
+    Ok(answer(&format!("[{}]", entries.join(",")), &strings.set_aside, strings.value.len() > limit))
 }
 
 async fn metadata(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &[])?;
+    let call = state.call(&headers, query_string.as_deref(), &[])?;
     let (limit, wanted) = (call.params.limit()?, call.params.get("metric"));
     let metrics = Metric::ALL.into_iter().filter(|metric| wanted.is_empty() || metric.name() == wanted).take(limit);
     let texts: Vec<String> = metrics
@@ -203,27 +203,27 @@ async fn metadata(
 async fn format_query(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &form)?;
-    let query = parse(call.params.get("query")).map_err(in_query)?;
+    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let query = parse(call.params.get("query")).map_err(query_param_error)?;
     Ok(document(&json_text(&query.to_string())))
 }
 
-/// There are none by label: profiles are found by their id.
+/// Always returns an empty list, because profiles are looked up by their id rather than through exemplar labels.
 async fn query_exemplars(
     State(state): State<Arc<Prometheus>>,
     headers: HeaderMap,
-    RawQuery(address): RawQuery,
+    RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, address.as_deref(), &form)?;
-    parse(call.params.get("query")).map_err(in_query)?;
+    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    parse(call.params.get("query")).map_err(query_param_error)?;
     Ok(document("[]"))
 }
 
-/// Clients tell by it which requests are understood.
+/// Returns the build information, from which clients infer which requests are supported.
 fn build_info() -> String {
     let build = flamelake_telemetry::BuildInfo::current();
     serde_json::json!({

@@ -1,4 +1,4 @@
-//! Questions about labels: names, values, and the series of a selector.
+//! The metadata queries of the Prometheus API: label names, label values, and the series that match a selector.
 
 use std::collections::BTreeSet;
 
@@ -7,61 +7,65 @@ use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{Load, RangeSeries, Wanted, document};
 
-use super::metrics::{FUNCTION, Metric, Selected, select};
+use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
-use super::source::{Stored, selection_of};
+use super::source::{ProfileSource, selection_of};
 use crate::Querier;
 use crate::service::{Answer, Caller};
 
-/// Parts of the range in which functions are looked for.
+/// The number of buckets into which the range is divided when searching for functions.
 const BUCKETS: i64 = 8;
 
-/// Which series, and when.
+/// The selectors and the time range of a metadata query.
 #[derive(Debug)]
-pub(crate) struct LabelQuestion {
-    /// Any of them may match; empty = everything.
+pub(crate) struct MetadataQuery {
+    /// A series must match at least one of them. An empty list matches all series.
     pub(crate) selectors: Vec<Vec<Matcher>>,
     start: i64,
     end: i64,
 }
 
-impl LabelQuestion {
-    /// Without a range it is the last hour.
+impl MetadataQuery {
+    /// Reads the query from the parameters. The range defaults to the last hour.
     pub(crate) fn new(querier: &Querier, params: &Params) -> Result<Self, StatusError> {
         let now = querier.now();
         let end = params.time("end", now.0)?;
         let start = params.time("start", TimestampMs(end.min(now.0.0).saturating_sub(3_600_000)))?;
-        // Nothing is older than time itself, and 0 is no time.
+        // Keep the start and the end above 0, because 0 means "not set".
         Ok(Self { selectors: selectors(params)?, start: start.max(1), end: end.max(1) })
     }
 
-    /// Each metric with what is asked of it; `None` where the range lies before the look-back.
-    fn selected(&self, querier: &Querier, caller: &Caller) -> Result<Option<Vec<(Selected, Selection)>>, StatusError> {
+    /// Returns each selected metric with the profiles to read for it, or `None` if the range is older than the look-back limit.
+    fn selected(
+        &self,
+        querier: &Querier,
+        caller: &Caller,
+    ) -> Result<Option<Vec<(SelectedMetric, Selection)>>, StatusError> {
         let Some(range) = querier.checked_range(caller, self.start, self.end)? else { return Ok(None) };
         let mut all = Vec::new();
         for selector in &self.selectors {
             all.extend(select(selector)?);
         }
         if self.selectors.is_empty() {
-            all.push(Selected { metric: Metric::Profile, selector: Selector::all(), function: Vec::new() });
+            all.push(SelectedMetric { metric: Metric::Profile, selector: Selector::all(), function: Vec::new() });
         }
         Ok(Some(all.into_iter().map(|one| with_selection(one, range)).collect()))
     }
 }
 
-fn with_selection(selected: Selected, range: TimeRange) -> (Selected, Selection) {
+fn with_selection(selected: SelectedMetric, range: TimeRange) -> (SelectedMetric, Selection) {
     let selection = selection_of(&selected, range);
     (selected, selection)
 }
 
-/// Names of labels, sorted.
+/// Returns the sorted label names.
 pub(crate) async fn names(
     querier: &Querier,
     caller: &Caller,
-    question: &LabelQuestion,
+    request: &MetadataQuery,
 ) -> Result<Answer<Vec<String>>, StatusError> {
     let (mut names, mut set_aside) = (BTreeSet::new(), Vec::new());
-    for (selected, selection) in question.selected(querier, caller)?.unwrap_or_default() {
+    for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let found = querier.strings(caller, PartialQuery::LabelNames(selection)).await?;
         set_aside.extend(found.set_aside);
         if !found.value.is_empty() {
@@ -73,19 +77,19 @@ pub(crate) async fn names(
     Ok(answer(names, set_aside))
 }
 
-/// Values of a label, sorted.
+/// Returns the sorted values of a label.
 pub(crate) async fn values(
     querier: &Querier,
     caller: &Caller,
-    question: &LabelQuestion,
+    request: &MetadataQuery,
     name: &str,
 ) -> Result<Answer<Vec<String>>, StatusError> {
     let (mut values, mut set_aside) = (BTreeSet::new(), Vec::new());
-    for (selected, selection) in question.selected(querier, caller)?.unwrap_or_default() {
+    for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() && name == FUNCTION {
             let labels = Wanted::Only(vec![FUNCTION.to_owned()]);
-            let found = of_functions(querier, caller, selected, selection.range, labels).await?;
+            let found = load_function_series(querier, caller, selected, selection.range, labels).await?;
             set_aside.extend(found.set_aside);
             values.extend(found.value.iter().map(|series| series.labels.value_or_empty(FUNCTION).to_owned()));
             continue;
@@ -101,63 +105,63 @@ pub(crate) async fn values(
         if name != label_name::NAME {
             values.extend(found.value);
         } else if !found.value.is_empty() {
-            let all = question.selectors.is_empty();
+            let all = request.selectors.is_empty();
             values.extend(Metric::ALL.into_iter().filter(|one| all || *one == metric).map(|one| one.name().to_owned()));
         }
     }
     Ok(answer(values, set_aside))
 }
 
-/// Label sets as JSON objects, sorted.
+/// Returns the sorted label sets of the matching series, each as a JSON object.
 pub(crate) async fn series(
     querier: &Querier,
     caller: &Caller,
-    question: &LabelQuestion,
+    request: &MetadataQuery,
 ) -> Result<Answer<Vec<String>>, StatusError> {
     let (mut sets, mut set_aside): (BTreeSet<(&str, Labels)>, _) = (BTreeSet::new(), Vec::new());
-    for (selected, selection) in question.selected(querier, caller)?.unwrap_or_default() {
+    for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() {
-            let found = of_functions(querier, caller, selected, selection.range, Wanted::All).await?;
+            let found = load_function_series(querier, caller, selected, selection.range, Wanted::All).await?;
             set_aside.extend(found.set_aside);
             sets.extend(found.value.into_iter().map(|series| (metric.name(), series.labels)));
             continue;
         }
         let query = PartialQuery::Series { selection, label_names: Vec::new() };
-        let found: Answer<BTreeSet<Labels>> = querier.whole(caller, query).await?;
+        let found: Answer<BTreeSet<Labels>> = querier.execute(caller, query).await?;
         set_aside.extend(found.set_aside);
-        sets.extend(found.value.iter().map(|stored| (metric.name(), metric.shown_labels(stored))));
+        sets.extend(found.value.iter().map(|stored| (metric.name(), metric.exposed_labels(stored))));
     }
     let texts = sets.iter().map(|(name, labels)| document::metric(Some(name), labels)).collect();
-    Ok(Answer { value: texts, set_aside: once_each(set_aside) })
+    Ok(Answer { value: texts, set_aside: sorted_unique(set_aside) })
 }
 
-/// The series of functions that have samples in the range.
-async fn of_functions(
+/// Loads the series of the selected functions that have samples in the range.
+async fn load_function_series(
     querier: &Querier,
     caller: &Caller,
-    selected: Selected,
+    selected: SelectedMetric,
     range: TimeRange,
     labels: Wanted,
 ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
-    // One bucket more is read than is looked at, so there are several.
+    // Loading reads one extra bucket before the range. Several short buckets keep that overhead small.
     let (start, end) = (range.start().0, range.end().0);
     let bucket_ms = (end - start) / BUCKETS + 1;
     let load = Load { matchers: Vec::new(), labels, after: end - bucket_ms * BUCKETS, until: end, bucket_ms };
-    Stored { querier, caller }.load_metric(&selected, &load).await
+    ProfileSource { querier, caller }.load_metric(&selected, &load).await
 }
 
 fn answer(all: BTreeSet<String>, set_aside: Vec<String>) -> Answer<Vec<String>> {
-    Answer { value: all.into_iter().collect(), set_aside: once_each(set_aside) }
+    Answer { value: all.into_iter().collect(), set_aside: sorted_unique(set_aside) }
 }
 
-fn once_each(mut gaps: Vec<String>) -> Vec<String> {
+fn sorted_unique(mut gaps: Vec<String>) -> Vec<String> {
     gaps.sort();
     gaps.dedup();
     gaps
 }
 
-/// A label's name as it may stand in an address: `U__a_2e_b` is `a.b`, `__` in it is one underscore.
+/// Decodes a label name that was escaped for a URL path. `U__a_2e_b` becomes `a.b`, and `__` within it becomes one underscore.
 pub(crate) fn unescape(name: &str) -> String {
     let Some(mut rest) = name.strip_prefix("U__") else { return name.to_owned() };
     let mut plain = String::new();

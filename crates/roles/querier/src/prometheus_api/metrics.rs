@@ -1,27 +1,27 @@
-//! Which series there are, and what their labels are called: profiles seen as metrics.
+//! Presents profiles as Prometheus metrics: which metrics exist, and what their labels are called.
 //!
-//! `profile_type` is the label `__profile_type__`; other labels that begin with `__` are left out. Where a stored label has a name that is
-//! taken here, it is shown with `exported_` before it, as Prometheus does with labels of what it scrapes.
+//! The stored label `__profile_type__` is exposed as `profile_type`. Other labels that begin with `__` are hidden. A stored label whose
+//! name is reserved here gets the prefix `exported_`, as a conflicting label does when Prometheus scrapes it.
 
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
 use flamelake_promql::execution;
 
-/// Label of the profile's type.
+/// The label that holds the profile type.
 pub(crate) const PROFILE_TYPE: &str = "profile_type";
-/// Label of the function.
+/// The label that holds the function name.
 pub(crate) const FUNCTION: &str = "function";
-/// Stands before the name of a stored label that is one of ours.
+/// The prefix for a stored label whose name is reserved.
 const EXPORTED: &str = "exported_";
 
-/// A metric.
+/// A metric that PromQL queries can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Metric {
     /// The total of each profile.
     Profile,
-    /// What a function cost with all that it called.
+    /// The cost of a function, including its callees.
     Function,
-    /// What a function cost itself.
+    /// The cost of a function, excluding its callees.
     FunctionSelf,
 }
 
@@ -50,7 +50,7 @@ impl Metric {
         self != Self::Profile
     }
 
-    /// What a stored label is called; `None` if it is left out.
+    /// Returns the name under which a stored label is exposed, or `None` if the label is hidden.
     pub(crate) fn shown(self, stored: &str) -> Option<String> {
         match stored {
             label_name::PROFILE_TYPE => Some(PROFILE_TYPE.to_owned()),
@@ -62,7 +62,7 @@ impl Metric {
         }
     }
 
-    /// The stored label behind a shown one.
+    /// Returns the stored name of an exposed label.
     pub(crate) fn stored(self, shown: &str) -> &str {
         match shown {
             PROFILE_TYPE => label_name::PROFILE_TYPE,
@@ -71,7 +71,7 @@ impl Metric {
         }
     }
 
-    /// Is it the name under which another stored label is shown?
+    /// Returns true if another stored label is exposed under this name.
     fn is_shadowed(self, name: &str) -> bool {
         match name.strip_prefix(EXPORTED) {
             Some(PROFILE_TYPE) => true,
@@ -80,8 +80,8 @@ impl Metric {
         }
     }
 
-    /// A stored label set as it is shown.
-    pub(crate) fn shown_labels(self, stored: &Labels) -> Labels {
+    /// Converts a stored label set to its exposed form.
+    pub(crate) fn exposed_labels(self, stored: &Labels) -> Labels {
         let mut builder = LabelsBuilder::default();
         for label in stored {
             if let Some(name) = self.shown(&label.name) {
@@ -92,19 +92,19 @@ impl Metric {
     }
 }
 
-/// What a selector asks of one metric, in the names that are stored.
+/// One metric that a selector matches, with the matchers translated to stored label names.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Selected {
+pub(crate) struct SelectedMetric {
     pub(crate) metric: Metric,
     pub(crate) selector: Selector,
-    /// On the function's name; at least one of them keeps most functions out.
+    /// The matchers on the function name. For a metric of functions, at least one of them is a positive match that narrows the search.
     pub(crate) function: Vec<Matcher>,
 }
 
-/// The metrics that the matchers select. Metrics of functions are selected only if a matcher names the functions.
+/// Returns the metrics that the matchers select. Metrics of functions are included only if a matcher names the functions.
 ///
-/// Errors: it names one of these and does not say which functions.
-pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<Selected>, StatusError> {
+/// Fails if the matchers select only metrics of functions, but do not name the functions.
+pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<SelectedMetric>, StatusError> {
     let of = |name: &str| matchers.iter().filter(move |matcher| matcher.name() == name).collect::<Vec<_>>();
     let names = of(label_name::NAME);
     let named = |metric: &Metric| names.iter().all(|matcher| matcher.matches_value(metric.name()));
@@ -123,11 +123,11 @@ pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<Selected>, StatusError>
     metrics
         .into_iter()
         .filter(|metric| says_which || !metric.has_function())
-        .map(|metric| one(matchers, metric))
+        .map(|metric| select_metric(matchers, metric))
         .collect()
 }
 
-fn one(matchers: &[Matcher], metric: Metric) -> Result<Selected, StatusError> {
+fn select_metric(matchers: &[Matcher], metric: Metric) -> Result<SelectedMetric, StatusError> {
     let (mut stored, mut function) = (Vec::new(), Vec::new());
     for matcher in matchers {
         match matcher.name() {
@@ -136,7 +136,7 @@ fn one(matchers: &[Matcher], metric: Metric) -> Result<Selected, StatusError> {
             name => stored.push(matcher.renamed(metric.stored(name))),
         }
     }
-    Ok(Selected { metric, selector: Selector::from_matchers(stored), function })
+    Ok(SelectedMetric { metric, selector: Selector::from_matchers(stored), function })
 }
 
 #[cfg(test)]
@@ -186,11 +186,11 @@ mod tests {
             ("pod", "p"),
         ]);
         assert_eq!(
-            Metric::Profile.shown_labels(&labels).to_string(),
+            Metric::Profile.exposed_labels(&labels).to_string(),
             r#"{exported_profile_type="own", function="f", pod="p", profile_type="t"}"#
         );
         assert_eq!(
-            Metric::Function.shown_labels(&labels).to_string(),
+            Metric::Function.exposed_labels(&labels).to_string(),
             r#"{exported_function="f", exported_profile_type="own", pod="p", profile_type="t"}"#
         );
         for (shown, stored) in [("profile_type", "__profile_type__"), ("exported_function", "function"), ("pod", "pod")]

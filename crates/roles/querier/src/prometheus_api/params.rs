@@ -1,25 +1,25 @@
-//! Parameters as Prometheus' HTTP API takes them, in the query string or in a form.
+//! Parses the parameters of the Prometheus HTTP API, from the query string and from a form body.
 
 use chrono::DateTime;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_promql::{SPAN_MS_MAX, Steps, parse_duration, parse_selector};
 
-/// Most points of a series.
+/// The maximum number of steps in a range query.
 const POINTS_MAX: i64 = 11_000;
 
-/// Names and values. Of parameters given twice the first counts, that of a form before that of the address.
+/// The parameters of a request. If a parameter is repeated, `get` returns the first, and the form comes before the query string.
 #[derive(Debug)]
 pub(crate) struct Params(Vec<(String, String)>);
 
 impl Params {
-    /// Of an address and a form.
-    pub(crate) fn new(address: Option<&str>, form: &[u8]) -> Self {
+    /// Decodes a query string and a form body.
+    pub(crate) fn new(query_string: Option<&str>, form: &[u8]) -> Self {
         let read = |bytes| url::form_urlencoded::parse(bytes).into_owned();
-        Self(read(form).chain(read(address.unwrap_or_default().as_bytes())).collect())
+        Self(read(form).chain(read(query_string.unwrap_or_default().as_bytes())).collect())
     }
 
-    /// Empty if it is not given.
+    /// Returns the value of a parameter, or an empty string if it is missing.
     pub(crate) fn get(&self, name: &str) -> &str {
         self.all(name).next().unwrap_or_default()
     }
@@ -28,7 +28,7 @@ impl Params {
         self.0.iter().filter(move |(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
-    /// An instant, `default` if it is not given.
+    /// Parses a timestamp into Unix milliseconds. Returns `default` if the parameter is missing.
     pub(crate) fn time(&self, name: &str, default: TimestampMs) -> Result<i64, StatusError> {
         match self.get(name) {
             "" => Ok(default.0),
@@ -36,7 +36,7 @@ impl Params {
         }
     }
 
-    /// Milliseconds of a positive duration; `None` if it is not given.
+    /// Parses a duration into milliseconds. Returns `None` if the parameter is missing.
     pub(crate) fn duration(&self, name: &str) -> Result<Option<i64>, StatusError> {
         let text = self.get(name);
         if text.is_empty() {
@@ -46,7 +46,7 @@ impl Params {
         Ok(Some(ms))
     }
 
-    /// Most entries of an answer; 0 or not given is any number.
+    /// Returns the maximum number of entries in the response. A missing `limit`, or 0, means no limit.
     pub(crate) fn limit(&self) -> Result<usize, StatusError> {
         match self.get("limit") {
             "" | "0" => Ok(usize::MAX),
@@ -54,7 +54,7 @@ impl Params {
         }
     }
 
-    /// The moments of a range query.
+    /// Returns the evaluation times of a range query.
     pub(crate) fn steps(&self) -> Result<Steps, StatusError> {
         let wanted = |name: &str| match self.get(name) {
             "" => Err(invalid(name, "cannot parse \"\" to a valid timestamp")),
@@ -78,12 +78,12 @@ impl Params {
     }
 }
 
-/// As Prometheus words it.
+/// Builds the error for an invalid parameter, worded as in Prometheus.
 pub(crate) fn invalid(name: &str, why: &str) -> StatusError {
     StatusError::invalid_argument(format!("invalid parameter {name:?}: {why}"))
 }
 
-/// Seconds since the epoch, or RFC 3339.
+/// Parses Unix seconds or an RFC 3339 time into Unix milliseconds.
 fn time(text: &str) -> Option<i64> {
     match text.parse::<f64>() {
         Ok(seconds) => milliseconds(seconds),
@@ -91,7 +91,7 @@ fn time(text: &str) -> Option<i64> {
     }
 }
 
-/// Seconds, or `1h30m`.
+/// Parses seconds or a duration such as `1h30m` into milliseconds.
 fn duration(text: &str) -> Option<i64> {
     match text.parse::<f64>() {
         Ok(seconds) => milliseconds(seconds),
@@ -104,7 +104,7 @@ fn milliseconds(seconds: f64) -> Option<i64> {
     (ms.abs() <= SPAN_MS_MAX as f64).then_some(ms as i64)
 }
 
-/// `match[]` parameters.
+/// Parses all `match[]` parameters.
 pub(super) fn selectors(params: &Params) -> Result<Vec<Vec<Matcher>>, StatusError> {
     let parse = |text: &str| parse_selector(text).map_err(|error| invalid("match[]", &error.message));
     params.all("match[]").map(parse).collect()

@@ -7,22 +7,22 @@ use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, Samp
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{Load, RangeSeries, SeriesSource, Wanted, check_samples};
 
-use super::metrics::{FUNCTION, Metric, Selected, select};
+use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use crate::Querier;
 use crate::service::{Answer, Caller};
 
-/// Most labels that series are told apart by.
+/// The maximum number of labels that distinguish the series of one selector.
 const LABELS_MAX: usize = 256;
 
-/// The store behind a querier, as one caller sees it.
+/// The stored profiles of one caller's tenants, as a source of PromQL series.
 #[derive(Debug)]
-pub(crate) struct Stored<'a> {
+pub(crate) struct ProfileSource<'a> {
     pub(crate) querier: &'a Querier,
     pub(crate) caller: &'a Caller,
 }
 
 #[async_trait]
-impl SeriesSource for Stored<'_> {
+impl SeriesSource for ProfileSource<'_> {
     async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let (mut all, mut samples) = (Answer::<Vec<RangeSeries>>::default(), 0_usize);
         for selected in select(&load.matchers)? {
@@ -36,11 +36,11 @@ impl SeriesSource for Stored<'_> {
     }
 }
 
-impl Stored<'_> {
+impl ProfileSource<'_> {
     /// Reads one metric. `selected` replaces the matchers of `load`.
     pub(super) async fn load_metric(
         &self,
-        selected: &Selected,
+        selected: &SelectedMetric,
         load: &Load,
     ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
@@ -64,9 +64,11 @@ impl Stored<'_> {
         Ok(Answer { value, set_aside: answer.set_aside.into_iter().chain(names.set_aside).collect() })
     }
 
-    /// Which profiles, from one bucket too early on: the first bucket of a grid is closed at both ends, so it is thrown away.
-    /// `None` where all of it lies before the look-back; buckets that lie partly before it are left out.
-    fn selection(&self, selected: &Selected, load: &Load) -> Option<Selection> {
+    /// Returns the profiles to read. The range starts one bucket early, because the first bucket of a grid is closed at both ends and has
+    /// to be discarded.
+    ///
+    /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
+    fn selection(&self, selected: &SelectedMetric, load: &Load) -> Option<Selection> {
         let lookback = self.querier.limits(self.caller).lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
@@ -81,7 +83,7 @@ impl Stored<'_> {
         Some(selection_of(selected, range))
     }
 
-    /// Stored and shown names of the labels that tell series apart.
+    /// Returns the stored and the exposed name of each label that distinguishes the series.
     async fn group_by(
         &self,
         metric: Metric,
@@ -118,16 +120,16 @@ impl Stored<'_> {
     }
 }
 
-/// The profiles of a selector.
-pub(crate) fn selection_of(selected: &Selected, range: TimeRange) -> Selection {
+/// Builds the selection of the profiles that a selector matches within a range.
+pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> Selection {
     let types = selected.selector.matchers().iter().filter(|matcher| matcher.name() == label_name::PROFILE_TYPE);
     let exact = types.filter(|matcher| matcher.op() == flamelake_model::selector::MatchOp::Equal);
-    // Known by id, whole blocks can be left alone.
+    // An exact profile type lets the planner skip the blocks that lack it.
     let profile_type = exact.filter_map(|matcher| ProfileType::parse(matcher.value()).ok()).next();
     Selection { profile_type, selector: selected.selector.clone(), range }
 }
 
-/// A group and its points after the first edge of the grid.
+/// Converts one group to a series with its points after `first`.
 fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, first: TimestampMs) -> RangeSeries {
     let labels = names.iter().zip(part.group).filter_map(|((_, shown), value)| Some((shown, value?)));
     let points = part.points.into_iter().filter(|point| point.timestamp > first);

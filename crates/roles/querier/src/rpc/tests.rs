@@ -1,4 +1,4 @@
-//! Messages to inputs and gaps to headers.
+//! Tests the conversion of requests to inputs, and of excluded data to the response header.
 
 use flamelake_model::query::GoPgo;
 

@@ -1,6 +1,6 @@
-//! Each kind of query as a line of steps: check, then plan, fan out and merge (`whole`), then cut and render.
+//! One method per kind of query. Each validates the request, calls `execute` to plan, fan out and merge, and then truncates and renders.
 //!
-//! A check gives nothing where the range lies before the look-back; then nobody is asked.
+//! If the range is older than the look-back limit, validation returns `None`, and the answer is empty without reading any data.
 
 use std::collections::BTreeSet;
 
@@ -16,25 +16,25 @@ use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimestampMs, label_name};
 use flamelake_runtime::query_memory::Charge;
 
-use super::{Answer, Caller, Querier, joined};
+use super::{Answer, Caller, Querier, merge_set_aside};
 use crate::budget::{ChargedTree, charge_profile_cut, charge_profile_response, in_budget};
-use crate::check::{Checker, HeatmapInput, PprofQuestion, SeriesInput, StacktracesInput, TreeQuestion};
+use crate::check::{CheckedPprof, CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use crate::merge::off_reactor;
-use crate::render::Reader;
+use crate::render::ProfileConsumer;
 use crate::{heatmap, labels, render, series};
 
-/// The whole of one kind of answer.
-pub(crate) trait Whole: Sized {
-    /// `None` when it is of another kind.
-    fn of(result: PartialResult) -> Option<Self>;
+/// The payload of one variant of [`PartialResult`].
+pub(crate) trait ResultPayload: Sized {
+    /// Extracts the payload. Returns `None` if the result is another variant.
+    fn from_result(result: PartialResult) -> Option<Self>;
 }
 
-macro_rules! wholes {
-    ($($kind:ident($whole:ty),)*) => {$(
-        impl Whole for $whole {
-            fn of(result: PartialResult) -> Option<Self> {
+macro_rules! result_payloads {
+    ($($kind:ident($merged:ty),)*) => {$(
+        impl ResultPayload for $merged {
+            fn from_result(result: PartialResult) -> Option<Self> {
                 match result {
-                    PartialResult::$kind(whole) => Some(whole),
+                    PartialResult::$kind(merged) => Some(merged),
                     _ => None,
                 }
             }
@@ -42,7 +42,7 @@ macro_rules! wholes {
     )*};
 }
 
-wholes! {
+result_payloads! {
     Strings(BTreeSet<String>),
     LabelSets(BTreeSet<Labels>),
     Tree(Tree),
@@ -54,17 +54,17 @@ wholes! {
     Functions(FunctionIndex),
 }
 
-/// Steps 5 and 6, on a thread for blocking work.
-async fn cut_and_render<T: Send + 'static, U: Send + 'static>(
-    whole: Answer<T>,
+/// Runs steps 5 and 6 of a query (truncate and render) on a blocking thread.
+async fn truncate_and_render<T: Send + 'static, U: Send + 'static>(
+    merged: Answer<T>,
     render: impl FnOnce(T) -> Result<U, StatusError> + Send + 'static,
 ) -> Result<Answer<U>, StatusError> {
-    let Answer { value, set_aside } = whole;
+    let Answer { value, set_aside } = merged;
     Ok(Answer { value: off_reactor(move || render(value)).await??, set_aside })
 }
 
 impl Querier {
-    /// Types of profiles in the range.
+    /// Lists the profile types in the range.
     pub(crate) async fn profile_types(
         &self,
         caller: &Caller,
@@ -78,7 +78,7 @@ impl Querier {
         Ok(ids.map(|ids| labels::profile_types(&ids)))
     }
 
-    /// Names of labels.
+    /// Lists the label names of the matching series.
     pub(crate) async fn label_names(
         &self,
         caller: &Caller,
@@ -91,7 +91,7 @@ impl Querier {
         Ok(names.map(|names| labels::names_for_client(names, caller.utf8_label_names)))
     }
 
-    /// Values of one label.
+    /// Lists the values of one label in the matching series.
     pub(crate) async fn label_values(
         &self,
         caller: &Caller,
@@ -108,7 +108,7 @@ impl Querier {
         Ok(values.map(|values| values.into_iter().collect()))
     }
 
-    /// Label sets of series.
+    /// Lists the label sets of the matching series.
     pub(crate) async fn series_labels(
         &self,
         caller: &Caller,
@@ -119,41 +119,41 @@ impl Querier {
         let Some(selection) = selection else { return Ok(Answer::default()) };
         let utf8 = caller.utf8_label_names || !label_names.is_empty();
         let sets: Answer<BTreeSet<Labels>> =
-            self.whole(caller, PartialQuery::Series { selection, label_names }).await?;
+            self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         Ok(sets.map(|sets| labels::sets_for_client(sets, utf8)))
     }
 
-    /// A flame graph, cut once.
+    /// Returns a flame graph. The tree is truncated only once, after all parts are merged.
     pub(crate) async fn flamegraph(
         &self,
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<Answer<v1::FlameGraph>, StatusError> {
-        let question = self.check(caller, |checker| checker.tree(input))?;
-        let max_nodes = max_nodes(question.as_ref());
+        let checked = self.check(caller, |checker| checker.tree(input))?;
+        let max_nodes = max_nodes(checked.as_ref());
         in_budget(|| async {
-            let tree = self.tree(caller, question.clone(), max_nodes, 1).await?;
-            cut_and_render(tree, move |whole| Ok(render::flamegraph(&whole.tree, max_nodes))).await
+            let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
+            truncate_and_render(tree, move |merged| Ok(render::flamegraph(&merged.tree, max_nodes))).await
         })
         .await
     }
 
-    /// The tree as bytes, cut once.
+    /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
     pub(crate) async fn tree_bytes(
         &self,
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<Answer<Vec<u8>>, StatusError> {
-        let question = self.check(caller, |checker| checker.tree(input))?;
-        let max_nodes = max_nodes(question.as_ref());
+        let checked = self.check(caller, |checker| checker.tree(input))?;
+        let max_nodes = max_nodes(checked.as_ref());
         in_budget(|| async {
-            let tree = self.tree(caller, question.clone(), max_nodes, 1).await?;
-            cut_and_render(tree, move |whole| Ok(render::tree_bytes(&whole.tree, max_nodes))).await
+            let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
+            truncate_and_render(tree, move |merged| Ok(render::tree_bytes(&merged.tree, max_nodes))).await
         })
         .await
     }
 
-    /// Both exact trees side by side, cut once.
+    /// Returns the diff of two exact trees, which are truncated together.
     pub(crate) async fn diff(
         &self,
         caller: &Caller,
@@ -165,116 +165,120 @@ impl Querier {
             Ok((checker.diff_nodes(left, right)?.0, checker.tree(left)?, checker.tree(right)?))
         })?;
         in_budget(|| async {
-            let side = |question: &Option<TreeQuestion>| self.tree(caller, question.clone(), max_nodes, 2);
+            let side = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
             let (left, right) = futures::try_join!(side(&left), side(&right))?;
-            let both = Answer { value: (left.value, right.value), set_aside: joined(left.set_aside, right.set_aside) };
-            cut_and_render(both, move |(left, right)| render::diff(&left.tree, &right.tree, max_nodes)).await
+            let both = Answer {
+                value: (left.value, right.value),
+                set_aside: merge_set_aside(left.set_aside, right.set_aside),
+            };
+            truncate_and_render(both, move |(left, right)| render::diff(&left.tree, &right.tree, max_nodes)).await
         })
         .await
     }
 
-    /// The exact tree, charged for being drawn as [`ChargedTree::new`] says; empty without a question.
+    /// Returns the exact tree, with the memory charge of [`ChargedTree::new`]. The tree is empty if `checked` is `None`.
     async fn tree(
         &self,
         caller: &Caller,
-        question: Option<TreeQuestion>,
+        checked: Option<CheckedTree>,
         max_nodes: Option<usize>,
         copies: usize,
     ) -> Result<Answer<ChargedTree>, StatusError> {
-        let Answer { value, set_aside } = match question {
-            Some(TreeQuestion { selection, filter, .. }) => {
-                self.whole(caller, PartialQuery::Tree { selection, filter }).await?
+        let Answer { value, set_aside } = match checked {
+            Some(CheckedTree { selection, filter, .. }) => {
+                self.execute(caller, PartialQuery::Tree { selection, filter }).await?
             }
             None => Answer::default(),
         };
         Ok(Answer { value: ChargedTree::new(value, max_nodes, copies).await?, set_aside })
     }
 
-    /// A merged profile; an empty message when nothing matched.
+    /// Returns a merged profile, which is an empty message if nothing matched.
     pub(crate) async fn pprof(
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        reader: Reader,
+        reader: ProfileConsumer,
     ) -> Result<Answer<pprof::Profile>, StatusError> {
-        let question = self.check(caller, |checker| checker.pprof(input))?;
-        let Some(question) = question else { return Ok(Answer::default()) };
-        let max_nodes = question.go_pgo.is_none().then_some(question.max_nodes.0).flatten();
+        let checked = self.check(caller, |checker| checker.pprof(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        let max_nodes = checked.go_pgo.is_none().then_some(checked.max_nodes.0).flatten();
         let end = TimestampMs(input.end);
         in_budget(|| async {
-            let (whole, profile_type) =
-                (self.pprof_bytes(caller, question.clone()).await?, question.profile_type.clone());
-            let cut = move |(whole, _charge): (Vec<u8>, Charge)| {
-                render::profile(whole, &profile_type, end, max_nodes, reader)
+            let (merged, profile_type) =
+                (self.pprof_bytes(caller, checked.clone()).await?, checked.profile_type.clone());
+            let cut = move |(merged, _charge): (Vec<u8>, Charge)| {
+                render::profile(merged, &profile_type, end, max_nodes, reader)
             };
-            let cut = cut_and_render(whole, cut).await?;
+            let cut = truncate_and_render(merged, cut).await?;
             charge_profile_response(&cut.value).await;
-            cut_and_render(cut, |cut| render::message(&cut)).await
+            truncate_and_render(cut, |cut| render::message(&cut)).await
         })
         .await
     }
 
-    /// Graphviz text; empty when there are no samples.
+    /// Returns the merged profile as Graphviz text, which is empty if there are no samples.
     pub(crate) async fn dot(&self, caller: &Caller, input: &StacktracesInput) -> Result<Answer<String>, StatusError> {
-        let question = self.check(caller, |checker| checker.pprof(input))?;
-        let Some(question) = question else { return Ok(Answer::default()) };
-        let max_nodes = question.max_nodes.0;
+        let checked = self.check(caller, |checker| checker.pprof(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        let max_nodes = checked.max_nodes.0;
         in_budget(|| async {
-            let (whole, profile_type) =
-                (self.pprof_bytes(caller, question.clone()).await?, question.profile_type.clone());
-            cut_and_render(whole, move |(whole, _charge)| render::dot(whole, &profile_type, max_nodes)).await
+            let (merged, profile_type) =
+                (self.pprof_bytes(caller, checked.clone()).await?, checked.profile_type.clone());
+            truncate_and_render(merged, move |(merged, _charge)| render::dot(merged, &profile_type, max_nodes)).await
         })
         .await
     }
 
-    /// The exact profile, charged for being cut.
+    /// Returns the exact encoded profile, with the memory charge for truncating it.
     async fn pprof_bytes(
         &self,
         caller: &Caller,
-        question: PprofQuestion,
+        checked: CheckedPprof,
     ) -> Result<Answer<(Vec<u8>, Charge)>, StatusError> {
-        let PprofQuestion { selection, filter, go_pgo, .. } = question;
-        let whole: Answer<Vec<u8>> = self.whole(caller, PartialQuery::Pprof { selection, filter, go_pgo }).await?;
-        let charge = charge_profile_cut(&whole.value).await;
-        Ok(whole.map(|bytes| (bytes, charge)))
+        let CheckedPprof { selection, filter, go_pgo, .. } = checked;
+        let merged: Answer<Vec<u8>> = self.execute(caller, PartialQuery::Pprof { selection, filter, go_pgo }).await?;
+        let charge = charge_profile_cut(&merged.value).await;
+        Ok(merged.map(|bytes| (bytes, charge)))
     }
 
-    /// Totals over time.
+    /// Returns the totals of profiles over time, in the form of the public API.
     pub(crate) async fn series(
         &self,
         caller: &Caller,
         input: &SeriesInput,
     ) -> Result<Answer<Vec<types::Series>>, StatusError> {
-        let question = self.check(caller, |checker| checker.series(input))?;
-        let Some(question) = question else { return Ok(Answer::default()) };
-        let whole = self.time_series(caller, question.query.clone()).await?;
-        cut_and_render(whole, move |whole| Ok(series::render(whole, &question))).await
+        let checked = self.check(caller, |checker| checker.series(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        let merged = self.time_series(caller, checked.query.clone()).await?;
+        truncate_and_render(merged, move |merged| Ok(series::render(merged, &checked))).await
     }
 
-    /// Exact sums over time, by group.
+    /// Like [`Self::series`], but returns the exact integer sums of all groups.
     pub(crate) async fn sums(
         &self,
         caller: &Caller,
         input: &SeriesInput,
     ) -> Result<Answer<Vec<PartialTimeSeries>>, StatusError> {
-        let question = self.check(caller, |checker| checker.series(input))?;
-        let Some(question) = question else { return Ok(Answer::default()) };
-        self.time_series(caller, question.query).await
+        let checked = self.check(caller, |checker| checker.series(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        self.time_series(caller, checked.query).await
     }
 
-    /// Profiles or spans by time and value.
+    /// Counts profiles or spans by time and value.
     pub(crate) async fn heatmap(
         &self,
         caller: &Caller,
         input: &HeatmapInput,
     ) -> Result<Answer<Vec<types::HeatmapSeries>>, StatusError> {
-        let question = self.check(caller, |checker| checker.heatmap(input))?;
-        let Some(question) = question else { return Ok(Answer::default()) };
-        let whole: Answer<Vec<HeatmapDots>> = self.whole(caller, PartialQuery::Heatmap(question.query.clone())).await?;
-        cut_and_render(whole, move |groups| heatmap::render(&groups, &question)).await
+        let checked = self.check(caller, |checker| checker.heatmap(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        let merged: Answer<Vec<HeatmapDots>> =
+            self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
+        truncate_and_render(merged, move |groups| heatmap::render(&groups, &checked)).await
     }
 
-    /// First and last profile that has not passed its retention; `None` when there are none.
+    /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
     pub(crate) async fn time_span(&self, caller: &Caller) -> Result<Answer<Option<TimeSpan>>, StatusError> {
         let Ok([tenant]) = <&[TenantId; 1]>::try_from(caller.tenants.as_slice()) else {
             let count = caller.tenants.len();
@@ -282,33 +286,33 @@ impl Querier {
                 "profile stats take exactly one tenant, the request names {count}"
             )));
         };
-        let range = self.now().kept(self.limits_of(tenant).retention_period);
+        let range = self.now().retained_range(self.limits_of(tenant).retention_period);
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
-        let whole: Answer<Option<TimeSpan>> = self.whole(caller, PartialQuery::TimeSpan(selection)).await?;
-        // Where data past its retention still lies, it must not show.
-        Ok(whole.map(|span| span.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span })))
+        let merged: Answer<Option<TimeSpan>> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
+        // Expired data may not have been deleted yet, but must not be visible.
+        Ok(merged.map(|span| span.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span })))
     }
 
-    /// Exact totals over time of a checked question.
+    /// Runs a validated query for exact totals over time.
     pub(crate) async fn time_series(
         &self,
         caller: &Caller,
         query: TimeSeriesQuery,
     ) -> Result<Answer<Vec<PartialTimeSeries>>, StatusError> {
-        self.whole(caller, PartialQuery::TimeSeries(query)).await
+        self.execute(caller, PartialQuery::TimeSeries(query)).await
     }
 
-    /// Names or values of labels, of a checked question.
+    /// Runs a validated query for label names or label values.
     pub(crate) async fn strings(
         &self,
         caller: &Caller,
         query: PartialQuery,
     ) -> Result<Answer<BTreeSet<String>>, StatusError> {
-        self.whole(caller, query).await
+        self.execute(caller, query).await
     }
 }
 
-/// Nodes that a cut leaves; `None` cuts nothing.
-fn max_nodes(question: Option<&TreeQuestion>) -> Option<usize> {
-    question.and_then(|question| question.max_nodes.0)
+/// Returns the node limit of the request. `None` means that the tree is not truncated.
+fn max_nodes(checked: Option<&CheckedTree>) -> Option<usize> {
+    checked.and_then(|checked| checked.max_nodes.0)
 }

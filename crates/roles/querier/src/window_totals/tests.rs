@@ -29,7 +29,7 @@ impl Catalog for Empty {
     }
 }
 
-/// Answers 1 at the start of a range and 40 at its end. Functions cost 2 more.
+/// Returns the value 1 at the start of a range and 40 at its end. The values of functions are higher by 2.
 struct Profiles;
 
 #[async_trait]

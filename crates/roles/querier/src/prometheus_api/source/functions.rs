@@ -1,4 +1,6 @@
-//! Samples of functions: one matcher goes to the store, the others are looked at here, and functions that no label tells apart are one series.
+//! Loads the samples of functions. One matcher on the function name is pushed down to storage, and the others are applied here.
+//!
+//! If the query does not need the label `function`, functions with otherwise equal labels are summed into one series.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,15 +12,15 @@ use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
 use flamelake_promql::{Load, RangeSeries, Wanted};
 
-use super::Stored;
-use crate::prometheus_api::metrics::{FUNCTION, Metric, Selected};
+use super::ProfileSource;
+use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
 use crate::service::Answer;
 
-impl Stored<'_> {
-    /// Series of the functions of a question, by stored and shown `names` of labels.
+impl ProfileSource<'_> {
+    /// Loads the series of the selected functions. `names` has the stored and the exposed name of each label to group by.
     pub(super) async fn functions(
         &self,
-        selected: &Selected,
+        selected: &SelectedMetric,
         load: &Load,
         selection: Selection,
         names: &[(String, String)],
@@ -31,12 +33,12 @@ impl Stored<'_> {
             group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
             step_ms: load.bucket_ms,
         };
-        let answer = self.querier.ask_functions(self.caller, query).await?;
+        let answer = self.querier.execute_function_series(self.caller, query).await?;
         Ok(answer.map(|answer| series(selected, &load.labels, names, answer, first)))
     }
 }
 
-/// A question that takes at least what all matchers take.
+/// Picks the matcher to push down. It selects a superset of the functions that satisfy all matchers.
 fn function_match(matchers: &[Matcher]) -> Result<FunctionMatch, StatusError> {
     let with = |op: MatchOp| matchers.iter().find(|matcher| matcher.op() == op);
     if let Some(matcher) = with(MatchOp::Equal) {
@@ -48,9 +50,9 @@ fn function_match(matchers: &[Matcher]) -> Result<FunctionMatch, StatusError> {
     }
 }
 
-/// Points after the first edge of the grid, summed where labels are equal.
+/// Builds the series from the points after `first`, and sums those with equal labels.
 fn series(
-    selected: &Selected,
+    selected: &SelectedMetric,
     labels: &Wanted,
     names: &[(String, String)],
     answer: FunctionSeries,
@@ -97,7 +99,7 @@ mod tests {
     use super::*;
     use crate::prometheus_api::metrics::select;
 
-    fn selected(text: &str) -> Selected {
+    fn selected(text: &str) -> SelectedMetric {
         select(&parse_selector(text).unwrap()).unwrap().remove(0)
     }
 
@@ -139,7 +141,7 @@ mod tests {
                 (r#"{function="main.b", pod="p"}"#, &[(20, 5.0)]),
             ],
         );
-        // What tells functions apart is not wanted: they add up.
+        // Without the label `function`, the functions are summed.
         check(text, Wanted::Only(vec!["pod".to_owned()]), &[(r#"{pod="p"}"#, &[(10, 2.0), (20, 8.0)])]);
         let own = r#"flamelake_function_self_value{function="main.a"}"#;
         check(own, Wanted::AllBut(Vec::new()), &[(r#"{function="main.a", pod="p"}"#, &[(10, 1.0), (20, 0.0)])]);

@@ -1,4 +1,4 @@
-//! Who answers for an ingester that does not, and how long a query waits for one.
+//! Tests which ingester answers in place of an unresponsive one, and how long a query waits.
 
 use std::pin::Pin;
 
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::*;
 
-/// The clock of a test runtime, which goes on when everybody waits.
+/// The paused clock of the test runtime, which advances whenever all tasks are waiting.
 #[derive(Debug)]
 struct TestClock(tokio::time::Instant);
 
@@ -30,11 +30,11 @@ impl Clock for TestClock {
     }
 }
 
-/// What an ingester does when it is asked.
+/// How a fake ingester responds to a query.
 #[derive(Clone, Copy)]
-enum Does {
+enum Behaviour {
     Answer,
-    /// Refuses connections this often, then answers.
+    /// Refuses the given number of connections, then answers.
     Refuse(u32),
     Hang,
     Fail(ErrorCode),
@@ -42,20 +42,20 @@ enum Does {
 
 struct Fake {
     name: &'static str,
-    own: Mutex<Does>,
-    for_others: Does,
+    own: Mutex<Behaviour>,
+    for_others: Behaviour,
 }
 
 impl Fake {
-    async fn act(&self, does: Does, what: String) -> Result<PartialAnswer, StatusError> {
-        match does {
-            Does::Answer => {
+    async fn act(&self, behaviour: Behaviour, what: String) -> Result<PartialAnswer, StatusError> {
+        match behaviour {
+            Behaviour::Answer => {
                 let result = PartialResult::Strings(std::iter::once(what).collect());
                 Ok(PartialAnswer { result, stats: QueryStats::default() })
             }
-            Does::Refuse(_) => Err(StatusError::unavailable("connection refused")),
-            Does::Hang => std::future::pending().await,
-            Does::Fail(code) => Err(StatusError::new(code, "cannot")),
+            Behaviour::Refuse(_) => Err(StatusError::unavailable("connection refused")),
+            Behaviour::Hang => std::future::pending().await,
+            Behaviour::Fail(code) => Err(StatusError::new(code, "cannot")),
         }
     }
 }
@@ -63,11 +63,11 @@ impl Fake {
 #[async_trait]
 impl IngesterQueryApi for Fake {
     async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        let does = *self.own.lock();
-        if let Does::Refuse(times) = does {
-            *self.own.lock() = if times > 1 { Does::Refuse(times - 1) } else { Does::Answer };
+        let behaviour = *self.own.lock();
+        if let Behaviour::Refuse(times) = behaviour {
+            *self.own.lock() = if times > 1 { Behaviour::Refuse(times - 1) } else { Behaviour::Answer };
         }
-        self.act(does, self.name.to_owned()).await
+        self.act(behaviour, self.name.to_owned()).await
     }
 
     async fn query_for(&self, missing: &str, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
@@ -75,7 +75,7 @@ impl IngesterQueryApi for Fake {
     }
 }
 
-/// The first ingester is asked, the others stand in.
+/// A ring in which the first ingester is queried and the others are its stand-ins.
 struct Fakes {
     ingesters: Vec<Arc<Fake>>,
     is_there: bool,
@@ -110,22 +110,24 @@ impl QueryTargets for Fakes {
     }
 }
 
-/// The answer, or the code of the failure, and the seconds until then.
+/// Runs a query. Returns the answer or the error code, and the elapsed seconds.
 #[expect(clippy::disallowed_methods, reason = "the paused clock of the test runtime")]
-async fn ask(own: Does, is_there: bool, stand_ins: &[Does]) -> (String, u64) {
+async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String, u64) {
     let fake = |name, own, for_others| Arc::new(Fake { name, own: Mutex::new(own), for_others });
-    let mut ingesters = vec![fake("a", own, Does::Hang)];
-    ingesters.extend(["b", "c"].into_iter().zip(stand_ins).map(|(name, does)| fake(name, Does::Hang, *does)));
+    let mut ingesters = vec![fake("a", own, Behaviour::Hang)];
+    ingesters
+        .extend(["b", "c"].into_iter().zip(stand_ins).map(|(name, behaviour)| fake(name, Behaviour::Hang, *behaviour)));
     let member = Fakes::member(&ingesters[0]);
     let clock: SharedClock = Arc::new(TestClock(tokio::time::Instant::now()));
     let begun = clock.monotonic();
     let ring = Arc::new(Fakes { ingesters, is_there });
-    let patience = Patience { ring, epoch: 1, clock: Arc::clone(&clock), until: begun + Duration::from_secs(60) };
+    let failover =
+        FailoverDeadline { ring, epoch: 1, clock: Arc::clone(&clock), until: begun + Duration::from_secs(60) };
     let range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
     let query = PartialQuery::LabelNames(Selection { profile_type: None, selector: Selector::all(), range });
     let tenant = TenantId::parse("t").unwrap();
     let request = IngesterQuery { tenant, catalog_version: 1, watermarks: Vec::new(), query };
-    let answer = match patience.ask(&member, &request).await {
+    let answer = match failover.query(&member, &request).await {
         Ok(PartialAnswer { result: PartialResult::Strings(found), .. }) => found.into_iter().collect(),
         Ok(other) => panic!("{other:?}"),
         Err(error) => error.code.name().to_owned(),
@@ -138,26 +140,26 @@ async fn one_answers_for_another() {
     let check = |(answer, seconds): (String, u64), expected: &str, at: u64| {
         assert_eq!((answer.as_str(), seconds), (expected, at));
     };
-    check(ask(Does::Answer, true, &[Does::Answer]).await, "a", 0);
-    // A single refusal may be an old connection.
-    check(ask(Does::Refuse(1), true, &[Does::Answer]).await, "a", 0);
-    check(ask(Does::Refuse(99), false, &[Does::Answer]).await, "b for a", 0);
-    check(ask(Does::Hang, false, &[Does::Answer]).await, "b for a", 1);
-    // Older, gone or full: the next one.
+    check(ask(Behaviour::Answer, true, &[Behaviour::Answer]).await, "a", 0);
+    // A single refusal may come from a stale connection.
+    check(ask(Behaviour::Refuse(1), true, &[Behaviour::Answer]).await, "a", 0);
+    check(ask(Behaviour::Refuse(99), false, &[Behaviour::Answer]).await, "b for a", 0);
+    check(ask(Behaviour::Hang, false, &[Behaviour::Answer]).await, "b for a", 1);
+    // If a stand-in runs an older version, is unreachable or lacks memory, the next one is tried.
     for code in [ErrorCode::Unimplemented, ErrorCode::Unavailable, ErrorCode::ResourceExhausted] {
-        check(ask(Does::Refuse(99), false, &[Does::Fail(code), Does::Answer]).await, "c for a", 0);
+        check(ask(Behaviour::Refuse(99), false, &[Behaviour::Fail(code), Behaviour::Answer]).await, "c for a", 0);
     }
-    // The log has moved on: the query is planned again.
-    let moved = Does::Fail(ErrorCode::FailedPrecondition);
-    check(ask(Does::Refuse(99), false, &[moved, Does::Answer]).await, "failed_precondition", 0);
+    // The watermarks of the log have moved, so the query must be planned again.
+    let moved = Behaviour::Fail(ErrorCode::FailedPrecondition);
+    check(ask(Behaviour::Refuse(99), false, &[moved, Behaviour::Answer]).await, "failed_precondition", 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn nobody_can_answer_and_the_query_waits() {
-    let none = Does::Fail(ErrorCode::Unimplemented);
-    // Back at the fifth question.
-    let (answer, seconds) = ask(Does::Refuse(4), false, &[none]).await;
+    let none = Behaviour::Fail(ErrorCode::Unimplemented);
+    // The ingester is back for the fifth request.
+    let (answer, seconds) = ask(Behaviour::Refuse(4), false, &[none]).await;
     assert!(answer == "a" && seconds <= 1, "{answer} after {seconds} s");
-    let (answer, seconds) = ask(Does::Refuse(999), false, &[none]).await;
+    let (answer, seconds) = ask(Behaviour::Refuse(999), false, &[none]).await;
     assert!(answer == "unavailable" && (50..=60).contains(&seconds), "{answer} after {seconds} s");
 }

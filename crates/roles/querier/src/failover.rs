@@ -1,8 +1,10 @@
-//! An ingester that does not answer. Its rows are in no block yet, but its log lies in the bucket, so another one answers in its place: at once if
-//! no connection can be made, after a moment if it keeps silent. One of the two answers counts, never both.
+//! Failover for an ingester that does not answer.
 //!
-//! If nobody answers, the query waits until the ingester is back, or until a peer has turned its log into blocks and the ring goes on
-//! without it. Then the query is planned again.
+//! Its rows are not in blocks yet, but its log is in the bucket, so another ingester (a *stand-in*) can answer from that log. A stand-in is
+//! queried immediately if the connection fails, or after a short delay if the ingester is silent. Only one of the two answers is used.
+//!
+//! If no stand-in can answer, the query waits until the ingester is back. If a peer first turns the log into blocks and the ingester is
+//! removed from the ring, the query is planned again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,55 +16,57 @@ use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use tracing::debug;
 
-/// First pause before a member that cannot be reached is asked once more; doubled each time.
+/// The first pause before retrying an unreachable ingester. It doubles with each retry, up to `PAUSE_MAX`.
 const PAUSE: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// A member that has not answered for so long is asked whether it is there at all, again and again: a long query is no reason to read its log.
+/// The interval between reachability checks while an answer is outstanding. A query that is merely slow must not make a stand-in read the
+/// log.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
-/// With `querier.timeout` 0, a query waits this long.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long a query waits for an ingester if `querier.timeout` is 0.
+const FAILOVER_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
-/// How long a query waits for a member, and how it learns that this is in vain.
+/// Queries an ingester with retries and stand-ins, until a deadline passes or the ingester leaves the ring.
 #[derive(Clone)]
-pub(crate) struct Patience {
+pub(crate) struct FailoverDeadline {
     pub(crate) ring: Arc<dyn QueryTargets>,
-    /// Of the ring that the query was planned with.
+    /// The epoch of the ring with which the query was planned.
     pub(crate) epoch: u64,
     pub(crate) clock: SharedClock,
-    /// Monotonic.
+    /// The deadline on the monotonic clock. Zero means that the query does not wait, as with partial results.
     pub(crate) until: Duration,
 }
 
-impl std::fmt::Debug for Patience {
+impl std::fmt::Debug for FailoverDeadline {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Patience until {:?}", self.until)
     }
 }
 
-/// How long a query may wait: less than its time limit, so that its error can name whom it waited for.
-pub(crate) fn patience_of(timeout: Duration) -> Duration {
-    if timeout.is_zero() { PATIENCE } else { timeout - timeout / 10 }
+/// Returns how long a query may wait for an ingester. This is less than its timeout, so that the error can name the ingester.
+pub(crate) fn failover_timeout(timeout: Duration) -> Duration {
+    if timeout.is_zero() { FAILOVER_TIMEOUT_DEFAULT } else { timeout - timeout / 10 }
 }
 
-impl Patience {
-    /// The member's answer. `unavailable` if it does not come in time, and as soon as the ring goes on without the member.
-    pub(crate) async fn ask(
+impl FailoverDeadline {
+    /// Returns the answer of the ingester or of a stand-in. Fails with `unavailable` at the deadline, or as soon as the ingester leaves the
+    /// ring.
+    pub(crate) async fn query(
         &self,
         member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         tokio::select! {
             biased;
-            answer = self.persist(member, request) => answer,
-            () = self.gone(&member.name) => {
-                // Who waits for nobody would else leave it out of the answer.
+            answer = self.retry_until_deadline(member, request) => answer,
+            () = self.until_removed(&member.name) => {
+                // With partial results, `unavailable` would omit the ingester's rows, which are now in blocks. Force a new plan instead.
                 let code = if self.until.is_zero() { ErrorCode::FailedPrecondition } else { ErrorCode::Unavailable };
                 Err(StatusError::new(code, format!("ingester {} is no longer a member", member.name)))
             }
         }
     }
 
-    async fn persist(
+    async fn retry_until_deadline(
         &self,
         member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
@@ -70,8 +74,11 @@ impl Patience {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         loop {
             let is_recoverable = self.ring.is_recoverable(&member.name);
-            let answer =
-                if is_recoverable { self.ask_either(member, request).await } else { ask_twice(member, request).await };
+            let answer = if is_recoverable {
+                self.query_or_fail_over(member, request).await
+            } else {
+                query_with_retry(member, request).await
+            };
             let error = match answer {
                 Err(error) if error.code == ErrorCode::Unavailable => error,
                 answer => return answer,
@@ -84,8 +91,8 @@ impl Patience {
         }
     }
 
-    /// The member's own answer, or that of a stand-in once the member cannot be reached or keeps silent.
-    async fn ask_either(
+    /// Queries the ingester, and also its stand-ins once it is unreachable or silent. Returns only one of the answers.
+    async fn query_or_fail_over(
         &self,
         member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
@@ -93,20 +100,20 @@ impl Patience {
         let is_unavailable = |answer: &Result<_, StatusError>| {
             answer.as_ref().is_err_and(|error: &StatusError| error.code == ErrorCode::Unavailable)
         };
-        let mut own = std::pin::pin!(ask_twice(member, request));
+        let mut own = std::pin::pin!(query_with_retry(member, request));
         let refused = tokio::select! {
             biased;
             answer = own.as_mut() => Some(answer),
-            () = self.silent(&member.name) => None,
+            () = self.until_unreachable(&member.name) => None,
         };
         match refused {
             Some(answer) if is_unavailable(&answer) => {
-                return self.ask_stand_ins(member, request).await.unwrap_or(answer);
+                return self.query_stand_ins(member, request).await.unwrap_or(answer);
             }
             Some(answer) => return answer,
             None => {}
         }
-        let mut stand_ins = std::pin::pin!(self.ask_stand_ins(member, request));
+        let mut stand_ins = std::pin::pin!(self.query_stand_ins(member, request));
         tokio::select! {
             biased;
             answer = own.as_mut() => match is_unavailable(&answer) {
@@ -120,8 +127,8 @@ impl Patience {
         }
     }
 
-    /// Ends once the member does not even tell that it is there.
-    async fn silent(&self, name: &str) {
+    /// Returns once the ingester fails a reachability check.
+    async fn until_unreachable(&self, name: &str) {
         loop {
             self.clock.sleep(SILENT_AFTER).await;
             if !self.ring.is_there(name).await {
@@ -130,15 +137,15 @@ impl Patience {
         }
     }
 
-    /// What the first that can answers in the member's place; `None` if nobody can.
-    async fn ask_stand_ins(
+    /// Returns the result of the first stand-in that can answer for the ingester, or `None` if there is no such stand-in.
+    async fn query_stand_ins(
         &self,
         member: &Member<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
             match stand_in.api.query_for(&member.name, request.clone()).await {
-                // Gone too, older than this method, or without room for the log.
+                // The stand-in is unreachable too, is too old to have this method, or has no memory for the log.
                 Err(error) if cannot_stand_in(error.code) => {
                     debug!(member = member.name, stand_in = stand_in.name, %error, "no answer from the log of a missing ingester");
                 }
@@ -148,7 +155,7 @@ impl Patience {
         None
     }
 
-    async fn gone(&self, name: &str) {
+    async fn until_removed(&self, name: &str) {
         let mut epoch = self.epoch;
         loop {
             self.ring.changed(epoch).await;
@@ -166,8 +173,8 @@ fn cannot_stand_in(code: ErrorCode) -> bool {
     matches!(code, Unavailable | Unimplemented | ResourceExhausted | DeadlineExceeded | DataLoss)
 }
 
-/// Once more if the member could not be reached: a connection may have been an old one.
-pub(crate) async fn ask_twice(
+/// Queries the ingester, and retries once if it is unreachable, because the connection may have been stale.
+pub(crate) async fn query_with_retry(
     member: &Member<dyn IngesterQueryApi>,
     request: &IngesterQuery,
 ) -> Result<PartialAnswer, StatusError> {

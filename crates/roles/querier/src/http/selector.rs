@@ -1,18 +1,18 @@
-//! The parameter `query` of the plain routes: `profile_type_id{selector}`.
+//! Parses the parameter `query` of the plain HTTP routes, which has the form `profile_type_id{selector}`.
 
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ErrorCode, ProfileType, StatusError, label_name};
 
-/// A type and the selector without it.
+/// A parsed `query` parameter, split into the profile type and the label selector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TypedSelector {
     pub(super) profile_type: ProfileType,
-    /// Parses back to the matchers that are left.
+    /// The remaining matchers, in selector syntax.
     pub(super) selector: String,
 }
 
 impl TypedSelector {
-    /// `parameter` names the text in errors.
+    /// Parses `text`, which must include a profile type. `parameter` is the name to use in error messages.
     pub(super) fn parse(parameter: &str, text: &str) -> Result<Self, StatusError> {
         if text.is_empty() {
             return Err(StatusError::invalid_argument(format!("{parameter:?} is required")));
@@ -27,8 +27,9 @@ impl TypedSelector {
     }
 }
 
-/// The id of the type if one is given, and the selector without it. An empty text is `{}`. An id may hold what no name of a metric does,
-/// such as a dash: what stands before the brace is taken as it is.
+/// Splits `text` into the profile type id, if there is one, and the selector. An empty selector becomes `{}`.
+///
+/// The text before the brace is used verbatim, because a type id can contain characters that a metric name cannot, such as a dash.
 pub(super) fn split(parameter: &str, text: &str) -> Result<(Option<String>, String), StatusError> {
     let (id, selector) = text.split_at(text.find('{').unwrap_or(text.len()));
     let selector = if selector.is_empty() { "{}" } else { selector };
@@ -42,7 +43,7 @@ pub(super) fn split(parameter: &str, text: &str) -> Result<(Option<String>, Stri
     Ok((id.map(|id| id.value().to_owned()), Selector::from_matchers(others).to_string()))
 }
 
-/// A matcher of a question about labels. A profile type before the braces narrows it, as in the other routes.
+/// Converts a `query` parameter to a selector for a label query. A profile type before the braces becomes a matcher on the type.
 pub(super) fn matcher(text: &str) -> String {
     let Ok((Some(id), selector)) = split("query", text) else { return text.to_owned() };
     let (Ok(_), Ok(selector)) = (ProfileType::parse(&id), Selector::parse(&selector)) else { return text.to_owned() };
