@@ -1,23 +1,24 @@
-//! Tests about the code itself: which crate may know which, file headers, file names, sizes, and what must not be written down.
+//! Helpers for the tests that check the repository itself: dependencies between crates, file headers, names and sizes, and forbidden text.
 //!
-//! `cargo test -p flamelake-tidy`. The reference page of the keys is compared by a test of the binary, which alone knows all keys.
+//! Run them with `cargo test -p flamelake-tidy`. The configuration reference is checked by a test of the binary instead, because only the
+//! binary knows all keys.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 
-/// The workspace. Asked when a test runs, not when it was compiled: a build folder may serve several checkouts.
+/// Returns the root of the workspace. It is looked up at run time, because several checkouts can share a build folder.
 pub fn root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| ".".into(), PathBuf::from).join("../../..")
 }
 
-/// Paths of the tracked files, relative to [`root`]. The error says that git is not there, or that this is no checkout.
+/// Returns the paths of the tracked files, relative to [`root`]. Fails if git is not installed or the folder is not a checkout.
 pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
     let output = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output().context("run git")?;
     ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).context("a file name is not UTF-8")?;
-    // A file that is deleted and not yet committed is still tracked.
+    // Git still lists a deleted file until the deletion is staged.
     Ok(text
         .split('\0')
         .filter(|path| !path.is_empty())
@@ -26,7 +27,7 @@ pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
         .collect())
 }
 
-/// The tracked Rust files and their texts.
+/// Returns the path and the contents of each tracked Rust file.
 pub fn rust_files() -> anyhow::Result<Vec<(PathBuf, String)>> {
     let rust = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "rs");
     tracked_files()?
@@ -36,18 +37,18 @@ pub fn rust_files() -> anyhow::Result<Vec<(PathBuf, String)>> {
         .collect()
 }
 
-/// A crate of ours and those it depends on, dev-dependencies left out; names without `flamelake-`.
+/// A crate of the workspace and its dependencies within the workspace. Names omit the prefix `flamelake-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Crate {
-    /// `ingester`.
+    /// The short name, such as `ingester`.
     pub name: String,
-    /// Relative to [`root`].
+    /// The folder of the crate, relative to [`root`].
     pub folder: PathBuf,
-    /// Sorted.
+    /// The sorted names of its dependencies, without dev-dependencies.
     pub knows: Vec<String>,
 }
 
-/// The crates of the workspace as cargo sees them.
+/// Lists the crates of the workspace with `cargo metadata`.
 pub fn crates() -> anyhow::Result<Vec<Crate>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)

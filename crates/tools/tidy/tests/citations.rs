@@ -1,19 +1,19 @@
-//! What comments, messages and help texts cite: pages and headings of `docs` that a reader can open.
+//! Checks that comments, messages and help texts cite only pages and headings that exist in `docs`.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use flamelake_tidy::{root, tracked_files};
 
-/// Documents that are not in the repository. In pieces, so that this file does not find itself.
-const ELSEWHERE: [&str; 3] =
+/// Phrases that cite documents outside of the repository. They are split so that this file does not match itself.
+const EXTERNAL_DOCUMENTS: [&str; 3] =
     [concat!("contract", " `"), concat!("rchitecture", " section"), concat!("performance", ".md")];
 
-/// `docs/design/log.md#sealing`.
+/// A reference such as `docs/design/log.md#sealing`.
 #[derive(Debug, PartialEq, Eq)]
 struct Citation<'a> {
     page: &'a str,
-    /// Empty: the whole page.
+    /// Empty if the whole page is cited.
     heading: &'a str,
 }
 
@@ -25,12 +25,12 @@ fn citations_lead_to_headings() {
     for path in
         tracked_files().unwrap().into_iter().filter(|path| path.extension().is_none_or(|extension| extension != "md"))
     {
-        // Binary files cite nothing.
+        // Skip binary files.
         let Ok(text) = std::fs::read_to_string(root().join(&path)) else { continue };
         for (number, line) in text.lines().enumerate() {
-            let lost = citations(line).into_iter().filter(|citation| !leads_somewhere(citation, &mut headings));
+            let lost = citations(line).into_iter().filter(|citation| !target_exists(citation, &mut headings));
             let lost = lost.map(|Citation { page, heading }| format!("there is no {page}#{heading}"));
-            let elsewhere = ELSEWHERE.iter().filter(|document| line.contains(*document));
+            let elsewhere = EXTERNAL_DOCUMENTS.iter().filter(|document| line.contains(*document));
             let elsewhere = elsewhere.map(|document| format!("readers do not have {document:?}"));
             wrong.extend(lost.chain(elsewhere).map(|why| format!("{}:{}: {why}", path.display(), number + 1)));
         }
@@ -38,7 +38,7 @@ fn citations_lead_to_headings() {
     assert!(wrong.is_empty(), "cite a heading of docs, or state the rule itself:\n  {}", wrong.join("\n  "));
 }
 
-fn leads_somewhere(citation: &Citation<'_>, known: &mut HashMap<PathBuf, HashSet<String>>) -> bool {
+fn target_exists(citation: &Citation<'_>, known: &mut HashMap<PathBuf, HashSet<String>>) -> bool {
     let page = root().join(citation.page);
     if !page.is_file() {
         return false;
@@ -47,7 +47,7 @@ fn leads_somewhere(citation: &Citation<'_>, known: &mut HashMap<PathBuf, HashSet
     citation.heading.is_empty() || headings.contains(citation.heading)
 }
 
-/// The pages that a line names. A path within an address, or within another folder, is not ours.
+/// Finds the citations in a line. Paths that are part of a URL or of another folder are ignored.
 fn citations(line: &str) -> Vec<Citation<'_>> {
     let is_word = |char: char| char.is_ascii_alphanumeric() || "-_".contains(char);
     let found =
@@ -62,7 +62,7 @@ fn citations(line: &str) -> Vec<Citation<'_>> {
     cited.collect()
 }
 
-/// As GitHub and mdBook name them in addresses.
+/// Returns the anchors that GitHub and mdBook generate for the headings of a page.
 fn headings(page: &Path) -> HashSet<String> {
     let text = std::fs::read_to_string(page).expect("the page was there");
     let mut in_code = false;

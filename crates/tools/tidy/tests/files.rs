@@ -1,8 +1,8 @@
-//! How files look: headers, names, lengths, and what no file may tell.
+//! Checks the conventions for files: headers, names, lengths and forbidden content.
 
 use flamelake_tidy::{root, rust_files, tracked_files};
 
-/// A file longer than this holds two ideas.
+/// A longer file usually does two jobs and should be split.
 const LINES_MAX: usize = 700;
 
 fn report(title: &str, wrong: &[String]) {
@@ -32,14 +32,14 @@ fn files_stay_readable() {
     report(&format!("longer than {LINES_MAX} lines: split by idea"), &long.collect::<Vec<_>>());
 }
 
-/// Where a thing was built is nobody's business, and true on one machine only.
+/// Absolute paths of a developer's machine are private, and they are wrong on every other machine.
 #[test]
 fn no_file_names_a_machine() {
-    // In pieces, so that this file does not find itself.
+    // The strings are split so that this file does not match itself.
     let paths = [concat!("/wo", "rk/"), concat!("/ro", "ot/"), concat!("/ho", "me/"), concat!("/Us", "ers/")];
     let mut wrong = Vec::new();
     for path in tracked_files().unwrap() {
-        // Binary files hold no sentences.
+        // Skip binary files.
         let Ok(text) = std::fs::read_to_string(root().join(&path)) else { continue };
         for (number, line) in text.lines().enumerate() {
             if paths.iter().any(|machine| starts_word(line, machine)) {
@@ -50,12 +50,12 @@ fn no_file_names_a_machine() {
     report("paths of one machine", &wrong);
 }
 
-/// A path begins a word: `https://host/home/page` is none.
+/// Returns true if `path` occurs at the start of a word. A match within a URL, as in `https://host/home/page`, does not count.
 fn starts_word(line: &str, path: &str) -> bool {
     line.match_indices(path).any(|(at, _)| !line[..at].ends_with(|c: char| c.is_alphanumeric() || "}-_./)".contains(c)))
 }
 
-/// Only `runtime::clock` asks the machine for the time; tests, benches and tools measure as they like.
+/// Only `runtime::clock` may read the system clock. Tests, benchmarks and tools are exempt.
 #[test]
 fn time_comes_through_the_clock() {
     let banned = [concat!("System", "Time::now"), concat!("Inst", "ant::now")];
@@ -74,7 +74,7 @@ fn time_comes_through_the_clock() {
         if exempt.iter().any(|part| name.contains(part)) || name.starts_with("integration-tests") {
             continue;
         }
-        // Unit tests stand at the end of a file.
+        // Unit tests are at the end of a file, and are exempt too.
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         let lines = code.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//"));
         let found = lines.filter(|(_, line)| banned.iter().any(|call| line.contains(call)));
