@@ -49,9 +49,9 @@ struct Side {
     /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     query: String,
-    from: TimeValue,
+    from: Moment,
     /// Defaults to now.
-    until: Option<TimeValue>,
+    until: Option<Moment>,
     /// Further, later ranges of the same side. The limit on a query's length applies to each range, so a longer period can be compared in
     /// pieces.
     #[serde(default)]
@@ -61,14 +61,14 @@ struct Side {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Range {
-    from: TimeValue,
-    until: TimeValue,
+    from: Moment,
+    until: Moment,
 }
 
 /// A time in the syntax of the plain HTTP routes. A Unix timestamp may also be a JSON number.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
-enum TimeValue {
+enum Moment {
     Number(u64),
     Text(String),
 }
@@ -154,10 +154,10 @@ impl Side {
         name: &str,
         now: TimestampMs,
     ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
-        let at = |what: &str, moment: &TimeValue| {
+        let at = |what: &str, moment: &Moment| {
             let text = match moment {
-                TimeValue::Number(number) => number.to_string(),
-                TimeValue::Text(text) => text.clone(),
+                Moment::Number(number) => number.to_string(),
+                Moment::Text(text) => text.clone(),
             };
             time::parse(&format!("{name}.{what}"), &text, now)
         };
@@ -216,8 +216,8 @@ mod tests {
     fn a_side_may_have_several_ranges() {
         let ranges = |more: &[(u64, u64)]| {
             let range =
-                |(from, until): &(u64, u64)| Range { from: TimeValue::Number(*from), until: TimeValue::Number(*until) };
-            let (from, until) = (TimeValue::Number(1), Some(TimeValue::Number(2)));
+                |(from, until): &(u64, u64)| Range { from: Moment::Number(*from), until: Moment::Number(*until) };
+            let (from, until) = (Moment::Number(1), Some(Moment::Number(2)));
             let side = Side { query: String::new(), from, until, more: more.iter().map(range).collect() };
             let inputs = side.inputs("t", "baseline", TimestampMs(1)).map_err(|error| error.message)?;
             Ok::<_, String>(inputs.iter().map(|input| (input.start, input.end)).collect::<Vec<_>>())
@@ -236,7 +236,7 @@ mod tests {
         assert!(options(r#", "limit": 0"#).contains("limit"));
         assert!(options(r#", "by": "cost""#).contains("unknown variant `cost`"));
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
-        let from = TimeValue::Text("soon".to_owned());
+        let from = Moment::Text("soon".to_owned());
         let side = Side { query: String::new(), from, until: None, more: Vec::new() };
         let error = side.inputs("t", "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
