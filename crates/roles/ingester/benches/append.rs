@@ -1,5 +1,5 @@
-//! What does a frame cost from its bytes to being acknowledged, on a log in memory? At n and 2n frames of one request, in few and in
-//! many series; `make bench` prints the ratio.
+//! Measures the cost of a frame from its encoded bytes to the acknowledgement, with a log in memory. It runs with n and 2n frames per
+//! request, in few and in many series. `make bench` prints the ratio.
 #![allow(missing_docs, reason = "criterion's macros")]
 
 use std::sync::Arc;
@@ -36,7 +36,7 @@ async fn ingester() -> Ingester {
     Ingester::start("bench", IngesterConfig::default(), journal, deps).await.expect("nothing to recover")
 }
 
-/// 100 stacks a frame, of which half are the frame's own.
+/// Builds frames with 100 stacks each. Half of the stacks are unique to their frame.
 fn frames(count: u32, pods: u32) -> Vec<Bytes> {
     let frame = |number: u32| {
         let pod = format!("pod-{}", number % pods);

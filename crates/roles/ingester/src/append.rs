@@ -1,4 +1,4 @@
-//! The write path: dedup, reserve, log, apply, acknowledge.
+//! The write path: deduplicate, reserve memory, write the log, apply to the head, acknowledge.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,42 +12,42 @@ use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use crate::decoded_frames::DecodedFrames;
-use crate::dedup::{Begin, DedupKey, Ticket, outcome_of};
+use crate::dedup::{DedupKey, DedupStatus, PushTicket, wait_for_outcome};
 use crate::error::IngesterError;
 use crate::head::memory::Reservation;
 use crate::shared::Shared;
 
-/// Rows take up to this many times the bytes of their encoded frame: varints become fixed columns, and new symbols are indexed.
+/// Upper estimate of the head memory per byte of an encoded frame. Varints become fixed-width columns, and new symbols are indexed.
 const HEAD_BYTES_PER_FRAME_BYTE: u64 = 6;
 
-/// How long a push waits for the next log if its own is sealed.
+/// How long a push waits for a new log after it has found the current one sealed.
 pub(crate) const NEXT_LOG_WAIT: Duration = Duration::from_secs(5);
 
 type Outcome = Result<(), StatusError>;
 
-/// What became of a request, and its log if somebody has sealed it.
-struct Settled {
+/// The outcome of each frame of a request, and the name of the log if the write found it sealed.
+struct AppendResult {
     outcomes: Vec<Outcome>,
     sealed: Option<String>,
 }
 
-/// What is to be written of a request: the frames that are first of their id.
+/// The frames of a request that must be written, which excludes duplicates.
 struct Batch {
     tenant: TenantId,
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
-    tickets: Vec<Ticket>,
-    _room: Reservation,
+    tickets: Vec<PushTicket>,
+    _reservation: Reservation,
 }
 
-/// Makes the frames durable and visible; one outcome a frame.
+/// Makes the frames durable and visible to queries. Returns one outcome per frame.
 ///
-/// If a peer took this process for dead and sealed its log, the request is written to the next log. By then it is known what the sealed one holds of
-/// it, so nothing counts twice.
+/// If a peer considered this process dead and sealed its log, the request is repeated on the next log. By then the ingester has read which
+/// of the frames the sealed log contains, so no frame counts twice.
 pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
     let AppendRequest { tenant, frames } = &request;
     let again = AppendRequest::new(tenant.clone(), frames.iter().map(|frame| frame.encoded.clone()).collect());
-    let Settled { outcomes, sealed } = append_once(shared, request).await?;
+    let AppendResult { outcomes, sealed } = append_once(shared, request).await?;
     let Some(log) = sealed else { return Ok(outcomes) };
     let is_open = tokio::select! {
         biased;
@@ -57,7 +57,7 @@ pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Resu
     if is_open { Ok(append_once(shared, again).await?.outcomes) } else { Ok(outcomes) }
 }
 
-async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<Settled, StatusError> {
+async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<AppendResult, StatusError> {
     let to_status = |error: IngesterError| StatusError::from_coded(&error);
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
@@ -65,7 +65,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<Set
     shared.bucket.check_room().map_err(|error| StatusError::from_coded(&error))?;
     shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
-    let room = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
+    let reservation = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();
         shared.flush_wanted.notify_one();
         to_status(error)
@@ -75,7 +75,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<Set
         frames: Vec::new(),
         decoded: Vec::new(),
         tickets: Vec::new(),
-        _room: room,
+        _reservation: reservation,
     };
     let mut outcomes = Vec::with_capacity(request.frames.len());
     for frame in request.frames {
@@ -85,61 +85,62 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<Set
     let tenant = batch.tenant.clone();
     let (written, sealed) = write(shared, batch).instrument(span).await;
     if written.is_ok() {
-        note_in_head(shared, &tenant);
+        trace_until_flushed(shared, &tenant);
     }
     let mut settled = Vec::with_capacity(outcomes.len());
     for outcome in outcomes {
         settled.push(match outcome {
-            Started::First => written.clone(),
-            Started::Settled(outcome) => outcome,
-            Started::Retry(waiting) => outcome_of(waiting).await,
+            FrameState::First => written.clone(),
+            FrameState::Settled(outcome) => outcome,
+            FrameState::Retry(waiting) => wait_for_outcome(waiting).await,
         });
     }
-    Ok(Settled { outcomes: settled, sealed })
+    Ok(AppendResult { outcomes: settled, sealed })
 }
 
-/// A traced push has a span for as long as its rows are in no block: the flush that makes them one ends it.
-fn note_in_head(shared: &Shared, tenant: &TenantId) {
+/// Opens a span for a traced push that lasts until a flush writes its rows into a block.
+fn trace_until_flushed(shared: &Shared, tenant: &TenantId) {
     if let Some(head) = shared.head.tenant(tenant) {
-        head.traces.note(|| tracing::trace_span!(target: "flamelake::span", "in head", flamelake.block = Empty));
+        head.traces.track(|| tracing::trace_span!(target: "flamelake::span", "in head", flamelake.block = Empty));
     }
 }
 
-enum Started {
+enum FrameState {
     First,
     Settled(Outcome),
     Retry(tokio::sync::watch::Receiver<Option<Outcome>>),
 }
 
-fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> Started {
+fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     let header = match Frame::peek_header(&frame.encoded) {
         Ok(header) => header,
         Err(source) => {
             let error = IngesterError::Frame { tenant: batch.tenant.clone(), source };
-            return Started::Settled(Err(StatusError::from_coded(&error)));
+            return FrameState::Settled(Err(StatusError::from_coded(&error)));
         }
     };
     match shared.dedup.begin(DedupKey::new(&batch.tenant, header.service_name, header.id)) {
-        Begin::First(ticket) => {
+        DedupStatus::First(ticket) => {
             batch
                 .decoded
                 .push(frame.decoded.and_then(|decoded| shared.decoded_budget.keep(decoded, frame.encoded.len())));
             batch.frames.push(frame.encoded);
             batch.tickets.push(ticket);
-            Started::First
+            FrameState::First
         }
-        Begin::Stored => {
+        DedupStatus::Stored => {
             shared.metrics.duplicates_total.inc();
-            Started::Settled(Ok(()))
+            FrameState::Settled(Ok(()))
         }
-        Begin::Wait(outcome) => {
+        DedupStatus::Wait(outcome) => {
             shared.metrics.duplicates_total.inc();
-            Started::Retry(outcome)
+            FrameState::Retry(outcome)
         }
     }
 }
 
-/// Logs the batch, and names the log if it is sealed. It goes on in a task of its own: a caller that goes away must not leave an unsettled id behind.
+/// Writes the batch to the log. Also returns the name of the log if it is sealed. The write runs in its own task, so that a cancelled
+/// caller does not leave an id in flight.
 async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) {
     if batch.frames.is_empty() {
         return (Ok(()), None);
@@ -161,8 +162,8 @@ async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) 
         let now = shared.clock.monotonic();
         for ticket in batch.tickets {
             match &outcome {
-                Ok(()) => ticket.stored(now),
-                Err(error) => ticket.failed(error.clone()),
+                Ok(()) => ticket.mark_stored(now),
+                Err(error) => ticket.mark_failed(error.clone()),
             }
         }
         (outcome, sealed)

@@ -1,4 +1,4 @@
-//! From the log into the head: what is durable becomes visible, segment by segment.
+//! Applies durable log segments to the head, which makes their rows visible to queries.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
@@ -17,28 +17,28 @@ use crate::head::Head;
 use crate::head::generation::Scratch;
 use crate::metrics::Metrics;
 
-/// Puts durable segments into the head; the journal calls it in order of `seq`.
+/// Adds durable segments to the head. The journal calls it in order of `seq`.
 #[derive(Debug)]
-pub(crate) struct ApplyToHead {
+pub(crate) struct HeadApplier {
     head: Arc<Head>,
     clock: SharedClock,
     metrics: Arc<Metrics>,
-    /// A tenant's rows that are due for a block, and who is told.
+    /// When a tenant's open generation reaches this size, `flush_wanted` is notified.
     flush_bytes: u64,
     flush_wanted: Arc<Notify>,
     scratch: Mutex<Scratch>,
     epochs: Mutex<Vec<AppliedEpoch>>,
 }
 
-/// How far a log that this process opened has been applied.
+/// How much of a log that this process opened has been applied to the head.
 #[derive(Clone, Debug)]
 pub(crate) struct AppliedEpoch {
     pub(crate) log: String,
-    /// Every segment up to it is in the head.
+    /// All segments up to and including this one are in the head.
     pub(crate) seq: u64,
 }
 
-impl Apply for ApplyToHead {
+impl Apply for HeadApplier {
     fn epoch_began(&self, log_name: &str) {
         self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0 });
     }
@@ -70,7 +70,7 @@ impl Apply for ApplyToHead {
     }
 }
 
-impl ApplyToHead {
+impl HeadApplier {
     pub(crate) fn new(
         head: Arc<Head>,
         clock: SharedClock,
@@ -81,12 +81,12 @@ impl ApplyToHead {
         Self { head, clock, metrics, flush_bytes, flush_wanted, scratch: Mutex::default(), epochs: Mutex::default() }
     }
 
-    /// The logs that this process opened and has not forgotten, oldest first; the last one is open.
+    /// The logs that this process opened and still tracks, oldest first. The last one is the open log.
     pub(crate) fn epochs(&self) -> Vec<AppliedEpoch> {
         self.epochs.lock().clone()
     }
 
-    /// An ended log is covered and deleted.
+    /// Stops tracking a log that has ended, is covered by blocks and has been deleted.
     pub(crate) fn forget_epoch(&self, log: &str) {
         self.epochs.lock().retain(|epoch| epoch.log != log);
     }
@@ -97,16 +97,17 @@ impl ApplyToHead {
             return;
         };
         if !frames.is_empty() {
-            let grown = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
-            // Once for each block: a flush that fails has its own pace.
-            if grown.start < self.flush_bytes && grown.end >= self.flush_bytes {
+            let size = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
+            // Notify only when the threshold is crossed, because a failed flush is retried with its own backoff.
+            if size.start < self.flush_bytes && size.end >= self.flush_bytes {
                 self.flush_wanted.notify_one();
             }
             self.metrics.profiles_total.inc_by(frames.len() as u64);
         }
     }
 
-    /// A frame that passed `append` and does not decode is a bug or damage: it is named and left out, the rest goes on.
+    /// Decodes a logged frame. A failure means a bug or a damaged log, so the frame is reported and skipped, and the other frames are
+    /// applied.
     pub(crate) fn decode(&self, tenant: &TenantId, bytes: &Bytes) -> Option<Frame> {
         Frame::decode(bytes)
             .inspect_err(|error| {

@@ -1,4 +1,4 @@
-//! Keys of the ingester.
+//! Configuration keys of the ingester.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! Recognises a retried profile by its id, so that it is stored once (docs/design/pushes.md#retried-profiles).
 //!
-//! Each key is *in flight* (the first push has no outcome yet; retries wait for it) or *stored*. Bounded by age and by number.
+//! A key is either *in flight* or *stored*. While it is in flight, the first push has no outcome yet and retries wait for it. Stored keys
+//! are limited by age and by number.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// What names a stored profile: a hash over tenant, service and profile id.
+/// Identifies a stored profile: a hash of tenant, service and profile id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct DedupKey(u128);
 
@@ -27,7 +28,7 @@ impl DedupKey {
     }
 }
 
-/// `None` while the first push is under way.
+/// `None` while the first push is in flight.
 type Outcome = Option<Result<(), StatusError>>;
 
 #[derive(Debug)]
@@ -36,18 +37,18 @@ enum Entry {
     Stored,
 }
 
-/// How a push of a key begins.
+/// What the window knows about a key when a push of it begins.
 #[derive(Debug)]
-pub(crate) enum Begin {
-    /// First of its id: write it, then settle the ticket.
-    First(Ticket),
-    /// Stored already.
+pub(crate) enum DedupStatus {
+    /// The key is new. The caller writes the frame and then settles the ticket.
+    First(PushTicket),
+    /// The profile is already stored.
     Stored,
-    /// Another push of it is under way: wait for its outcome.
+    /// Another push of the profile is in flight. The caller waits for its outcome.
     Wait(watch::Receiver<Outcome>),
 }
 
-/// The ids of a bounded window of time.
+/// The keys of the profiles that were stored recently or are being stored.
 #[derive(Debug)]
 pub(crate) struct DedupWindow {
     inner: Mutex<Inner>,
@@ -58,7 +59,7 @@ pub(crate) struct DedupWindow {
 #[derive(Debug, Default)]
 struct Inner {
     entries: HashMap<DedupKey, Entry, foldhash::fast::RandomState>,
-    /// Stored keys in order of storing, with the monotonic time.
+    /// Stored keys with the monotonic time at which they were stored, oldest first.
     order: VecDeque<(Duration, DedupKey)>,
 }
 
@@ -67,21 +68,21 @@ impl DedupWindow {
         Arc::new(Self { inner: Mutex::new(Inner::default()), window, ids_max })
     }
 
-    /// Begins the push of a key.
-    pub(crate) fn begin(self: &Arc<Self>, key: DedupKey) -> Begin {
+    /// Looks up a key, and marks it as in flight if it is new.
+    pub(crate) fn begin(self: &Arc<Self>, key: DedupKey) -> DedupStatus {
         let mut inner = self.inner.lock();
         match inner.entries.get(&key) {
-            Some(Entry::Stored) => Begin::Stored,
-            Some(Entry::InFlight(outcome)) => Begin::Wait(outcome.clone()),
+            Some(Entry::Stored) => DedupStatus::Stored,
+            Some(Entry::InFlight(outcome)) => DedupStatus::Wait(outcome.clone()),
             None => {
                 let (sender, receiver) = watch::channel(None);
                 inner.entries.insert(key, Entry::InFlight(receiver));
-                Begin::First(Ticket { window: Arc::clone(self), key, sender, settled: false })
+                DedupStatus::First(PushTicket { window: Arc::clone(self), key, sender, settled: false })
             }
         }
     }
 
-    /// Notes a key found in a log or block at start. `false` if it was known: its row is a second copy.
+    /// Records a key that was read from a log or a block. Returns `false` if the key was already known, so its row is a duplicate.
     pub(crate) fn restore(&self, key: DedupKey, now: Duration) -> bool {
         let mut inner = self.inner.lock();
         if inner.entries.insert(key, Entry::Stored).is_some() {
@@ -92,7 +93,7 @@ impl DedupWindow {
         true
     }
 
-    /// How many keys are remembered.
+    /// The number of keys, both stored and in flight.
     pub(crate) fn len(&self) -> usize {
         self.inner.lock().entries.len()
     }
@@ -117,25 +118,25 @@ impl Inner {
     }
 }
 
-/// The duty to tell how the first push of a key ended. Dropped unsettled, it counts as unavailable.
+/// Reports the outcome of the first push of a key to waiting retries. If it is dropped without an outcome, they get `unavailable`.
 #[derive(Debug)]
-pub(crate) struct Ticket {
+pub(crate) struct PushTicket {
     window: Arc<DedupWindow>,
     key: DedupKey,
     sender: watch::Sender<Outcome>,
     settled: bool,
 }
 
-impl Ticket {
-    /// The frame is durable and applied.
-    pub(crate) fn stored(mut self, now: Duration) {
+impl PushTicket {
+    /// Reports that the frame is durable and applied.
+    pub(crate) fn mark_stored(mut self, now: Duration) {
         self.settled = true;
         self.window.store(self.key, now);
         self.sender.send_replace(Some(Ok(())));
     }
 
-    /// The frame was not stored, as far as anyone was told: a retry is a first push again.
-    pub(crate) fn failed(mut self, error: StatusError) {
+    /// Reports that the push failed, and forgets the key. The next retry is treated as a first push.
+    pub(crate) fn mark_failed(mut self, error: StatusError) {
         self.fail(error);
     }
 
@@ -146,7 +147,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for PushTicket {
     fn drop(&mut self) {
         if !self.settled {
             self.fail(StatusError::unavailable("the first push of this profile was given up: push it again"));
@@ -154,8 +155,8 @@ impl Drop for Ticket {
     }
 }
 
-/// The outcome of another push of the same profile.
-pub(crate) async fn outcome_of(mut receiver: watch::Receiver<Outcome>) -> Result<(), StatusError> {
+/// Waits for the outcome of another push of the same profile.
+pub(crate) async fn wait_for_outcome(mut receiver: watch::Receiver<Outcome>) -> Result<(), StatusError> {
     let settled = receiver.wait_for(Option::is_some).await;
     settled
         .ok()
@@ -171,9 +172,9 @@ mod tests {
         DedupKey::new(&TenantId::anonymous(), "svc", ProfileId([n; 16]))
     }
 
-    fn first(window: &Arc<DedupWindow>, n: u8) -> Ticket {
+    fn first(window: &Arc<DedupWindow>, n: u8) -> PushTicket {
         match window.begin(key(n)) {
-            Begin::First(ticket) => ticket,
+            DedupStatus::First(ticket) => ticket,
             other => panic!("expected a first push, got {other:?}"),
         }
     }
@@ -182,29 +183,29 @@ mod tests {
     async fn a_retry_shares_the_outcome_of_the_first() {
         let window = DedupWindow::new(Duration::from_secs(60), 10);
         let ticket = first(&window, 1);
-        let Begin::Wait(waiting) = window.begin(key(1)) else { panic!("second push must wait") };
-        ticket.stored(Duration::ZERO);
-        assert_eq!(outcome_of(waiting).await, Ok(()));
-        assert!(matches!(window.begin(key(1)), Begin::Stored));
+        let DedupStatus::Wait(waiting) = window.begin(key(1)) else { panic!("second push must wait") };
+        ticket.mark_stored(Duration::ZERO);
+        assert_eq!(wait_for_outcome(waiting).await, Ok(()));
+        assert!(matches!(window.begin(key(1)), DedupStatus::Stored));
     }
 
     #[test]
     fn a_failed_push_may_be_tried_again() {
         let window = DedupWindow::new(Duration::from_secs(60), 10);
-        first(&window, 1).failed(StatusError::unavailable("disk full"));
+        first(&window, 1).mark_failed(StatusError::unavailable("disk full"));
         drop(first(&window, 1));
-        first(&window, 1).stored(Duration::ZERO);
+        first(&window, 1).mark_stored(Duration::ZERO);
     }
 
     #[test]
     fn the_window_is_bounded_by_age_and_number() {
         let window = DedupWindow::new(Duration::from_secs(60), 2);
         for n in 0..3 {
-            first(&window, n).stored(Duration::from_secs(u64::from(n)));
+            first(&window, n).mark_stored(Duration::from_secs(u64::from(n)));
         }
         assert_eq!(window.len(), 2);
-        first(&window, 9).stored(Duration::from_secs(61));
-        assert!(matches!(window.begin(key(1)), Begin::First(_)), "60 s after its storing it is forgotten");
+        first(&window, 9).mark_stored(Duration::from_secs(61));
+        assert!(matches!(window.begin(key(1)), DedupStatus::First(_)), "60 s after its storing it is forgotten");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What an ingester works with, and what it asks of the cluster.
+//! The dependencies of an ingester, including its hook into the cluster.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
-/// Makes this ingester known to everybody who asks ingesters.
+/// Registers this ingester in the ring, so that queriers find it.
 #[async_trait]
 pub trait Registrar: Send + Sync + std::fmt::Debug {
-    /// Ends once every query that begins from now on asks this ingester. Awaited before a new log takes pushes in the place of one that
-    /// a peer sealed: the peer has removed this ingester from the ring.
+    /// Returns once every new query includes this ingester. A peer that sealed the log has also removed this ingester from the ring, so the
+    /// ingester awaits this call before it accepts pushes into a new log.
     async fn register_anew(&self);
 }
 
-/// Nobody else asks: there is no ring.
+/// The registrar of a single server, which has no ring to register in.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoRing;
 
@@ -27,20 +27,20 @@ impl Registrar for NoRing {
     async fn register_anew(&self) {}
 }
 
-/// What an ingester works with.
+/// The dependencies of an ingester.
 #[derive(Clone, Debug)]
 pub struct IngesterDeps {
-    /// Where blocks go.
+    /// The bucket to which blocks are written.
     pub bucket: Bucket,
-    /// Where logs go.
+    /// The storage of write-ahead logs.
     pub logs: Arc<dyn LogStore>,
-    /// Which blocks are live, and what of the logs they cover.
+    /// The catalogs, which list the live blocks and how much of each log they cover.
     pub catalog: Arc<CatalogStore>,
-    /// Tells everybody that this ingester is there.
+    /// Registers this ingester again after a peer has sealed its log.
     pub registrar: Arc<dyn Registrar>,
-    /// Names addresses in answers; `None`: they stay as they are.
+    /// Resolves addresses in query results to function names. With `None`, addresses stay unresolved.
     pub symboliser: Option<Symboliser>,
-    /// Time.
+    /// The source of time for flushes, retries and the dedup window.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,

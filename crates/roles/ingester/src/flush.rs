@@ -1,5 +1,7 @@
-//! Cuts a tenant's head into a block (several only for very many services) and commits it together with the log it covers: one step,
-//! so that each row is in the log or in a block, never in both or neither (promise P2).
+//! Writes a tenant's head into a block, or into several if it has very many services.
+//!
+//! One catalog commit adds the blocks and advances the watermarks. A query therefore finds each row either in the head or in a block, never
+//! in both or in neither (promise P2).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,13 +25,13 @@ use crate::head::rows::Chunk;
 use crate::head::{FlushRetry, TenantHead};
 use crate::shared::Shared;
 
-/// A commit that finds other commits in its way is tried anew this often before the flush is left to the next tick.
+/// Maximum number of attempts when a commit conflicts with other commits. After that, the flush fails and is retried later.
 const COMMIT_ATTEMPTS_MAX: u32 = 5;
 
-/// Flushes one tenant: returns once what it held at the call is in a committed block.
+/// Flushes one tenant. Returns once all rows that its head held at the time of the call are in a committed block.
 pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
     let _one_at_a_time = tenant.flush.lock().await;
-    // Before the cut: their rows are in it.
+    // Take the spans before the cut, so that the rows of all their pushes are part of this flush.
     let traces = tenant.traces.take();
     let generations = tenant.cut();
     if generations.is_empty() {
@@ -44,21 +46,21 @@ pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>)
     timer.observe_duration();
     match result {
         Ok(version) => {
-            tenant.committed(&generations, version, shared.clock.monotonic());
+            tenant.mark_committed(&generations, version, shared.clock.monotonic());
             *tenant.retry.lock() = FlushRetry::default();
             shared.metrics.flushes_total.inc();
             Ok(())
         }
         Err(error) => {
-            traces.into_iter().for_each(|trace| tenant.traces.note(|| trace));
+            traces.into_iter().for_each(|trace| tenant.traces.track(|| trace));
             shared.metrics.flush_failures_total.inc();
-            tenant.retry.lock().failed(shared.clock.monotonic());
+            tenant.retry.lock().record_failure(shared.clock.monotonic());
             Err(error)
         }
     }
 }
 
-/// Returns a version of the catalog that covers all of the generations.
+/// Writes and commits blocks for the generations. Returns a version of the catalog that covers all of them.
 async fn commit_blocks(
     shared: &Arc<Shared>,
     tenant: &TenantId,
@@ -68,7 +70,8 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        // A peer may have covered one of several logs. Written on a lost chain, the block would be half a duplicate, which no repair can use.
+        // A peer may have covered one of several logs, and only a listing finds its commit if an earlier commit was lost. A block built
+        // without that knowledge would be partly a duplicate, which a repair cannot use.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded =
             if has_several_logs { shared.catalog.load_listed(tenant).await } else { shared.catalog.load(tenant).await };
@@ -76,7 +79,7 @@ async fn commit_blocks(
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
         }
-        // An earlier commit whose answer was lost, a peer's recovery or a repair may have covered some of them.
+        // Some generations may be covered already: by an earlier commit whose response was lost, by a peer's recovery or by a repair.
         generations.retain(|generation| generation.to > state.covered_of(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);
@@ -100,21 +103,23 @@ async fn commit_blocks(
                 return Ok(state.version);
             }
             CommitOutcome::AlreadyDone(state) => return Ok(state.version),
-            // An id fell below the floor, or a part of the logs is covered meanwhile: look again and build from the rest.
+            // A block id is below the catalog's floor, or part of the logs has been covered meanwhile. Reload the catalog and rebuild the
+            // blocks from the remaining rows.
             other => warn!(%tenant, blocks = ids, outcome = ?other, "the block has to be built again"),
         }
     }
     Err(catalog_error(CatalogError::Contention { tenant: tenant.clone(), attempts: COMMIT_ATTEMPTS_MAX }))
 }
 
-/// Evidence that the catalog has lost commits: a generation begins where this ingester's last commit ended.
+/// Returns evidence that the catalog has lost commits, if any. A generation begins where this ingester's last commit ended, so it cannot
+/// begin above the watermark otherwise.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
     let is_ahead = |range: &LogRange| range.from > state.covered_of(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
     Some(format!("it covers log {log} up to {}, and the ingester has committed up to {from}", state.covered_of(&log)))
 }
 
-/// The rows that no block holds. Neighbouring generations of one log become one range.
+/// The log ranges of the generations that blocks do not cover yet. Adjacent generations of one log become one range.
 fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogRange> {
     let mut by_log: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for generation in generations {
@@ -138,7 +143,7 @@ async fn encode(
     let (owner, log_ranges) = (tenant.clone(), ranges.to_vec());
     let write = move || {
         let parts = partitions(&generations, &state);
-        let of_block = |parts: &[Vec<Uncovered<'_>>]| {
+        let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
             let identity = BlockIdentity {
                 ulid: shared.catalog.next_block_id(&state),
                 tenant: owner.clone(),
@@ -148,7 +153,7 @@ async fn encode(
             };
             write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
         };
-        parts.chunks(PARTITIONS_MAX).map(of_block).collect::<Result<Vec<_>, _>>()
+        parts.chunks(PARTITIONS_MAX).map(write_one).collect::<Result<Vec<_>, _>>()
     };
     flamelake_runtime::spawn_blocking(write)
         .await
@@ -156,7 +161,7 @@ async fn encode(
         .map_err(|source| IngesterError::WriteBlock { tenant: tenant.clone(), source })
 }
 
-/// A block with a `block.json` is whole, so that file comes last.
+/// Uploads the blocks. `block.json` is written last, because it marks a block as complete.
 async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
     let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
     for (at, block) in blocks.iter().enumerate() {
@@ -171,7 +176,8 @@ async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]
             return Err(failed(error));
         }
         if let Err(error) = put(description).await {
-            // If the flush may be complete after all, a repair may adopt it at any time.
+            // If the last put failed with an unclear outcome, the flush may be complete and a repair may adopt its blocks at any time. They
+            // must not be deleted then.
             if at + 1 < blocks.len() || matches!(error, StorageError::OutOfSpace { .. }) {
                 discard(shared, tenant, blocks).await;
             }
@@ -181,11 +187,12 @@ async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]
     Ok(())
 }
 
-/// Takes back what no commit will name: on a full disk, each attempt would else leave its files for a day.
+/// Deletes the files of blocks that will never be committed. Otherwise, on a full disk, every attempt would leave its files behind for a
+/// day.
 async fn discard(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) {
     for block in blocks {
         let folder = block_folder(tenant, block.meta.ulid);
-        // `block.json` first, as always when a block goes.
+        // Delete `block.json` first, so that a partly deleted block never looks complete.
         for (file, _) in block.files.iter().rev() {
             if let Err(error) = shared.bucket.delete(&format!("{folder}{file}")).await {
                 debug!(%tenant, block = %block.meta.ulid, file, error = &error as &dyn std::error::Error, "left to the sweeper");
@@ -194,28 +201,28 @@ async fn discard(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) {
     }
 }
 
-/// The rows of a partition above the watermark of their log. A peer or a repair can move the watermark into a generation.
+/// The rows of a partition above the watermark of their log. A peer or a repair can move the watermark into the middle of a generation.
 #[derive(Clone, Copy)]
-struct Uncovered<'a> {
+struct UncoveredRows<'a> {
     head: &'a PartitionHead,
     above: u64,
 }
 
-/// The heads of each partition: those of one service in all generations.
-fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<Uncovered<'a>>> {
-    let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<Uncovered<'a>>> = BTreeMap::new();
+/// Groups the uncovered rows of all generations into the partitions of the block, by service and symbol table.
+fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<UncoveredRows<'a>>> {
+    let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<UncoveredRows<'a>>> = BTreeMap::new();
     for generation in generations {
         let above = state.covered_of(&generation.log);
         for (key, head) in generation.partitions.iter().filter(|(_, head)| head.has_rows_above(above)) {
-            by_service.entry(key).or_default().push(Uncovered { head, above });
+            by_service.entry(key).or_default().push(UncoveredRows { head, above });
         }
     }
     by_service.into_values().flat_map(|heads| group_by_symbols(&heads)).collect()
 }
 
-/// Rows can share a partition only if their stack ids mean the same.
-fn group_by_symbols<'a>(heads: &[Uncovered<'a>]) -> Vec<Vec<Uncovered<'a>>> {
-    let mut groups: Vec<Vec<Uncovered<'a>>> = Vec::new();
+/// Groups rows by symbol table. Rows can share a partition only if their stack ids refer to the same table.
+fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a>>> {
+    let mut groups: Vec<Vec<UncoveredRows<'a>>> = Vec::new();
     for rows in heads {
         match groups.iter_mut().find(|group| Arc::ptr_eq(&group[0].head.symbols, &rows.head.symbols)) {
             Some(group) => group.push(*rows),
@@ -225,16 +232,16 @@ fn group_by_symbols<'a>(heads: &[Uncovered<'a>]) -> Vec<Vec<Uncovered<'a>>> {
     groups
 }
 
-/// Series are copied one at a time, as they are written: a copy of all of them would be as large as the head.
-fn partition_rows<'a>(heads: &[Uncovered<'a>]) -> PartitionStream<'a> {
+/// Streams a partition to the block writer. Series are copied one at a time, because a copy of all of them would be as large as the head.
+fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
     let (mut used_stacks, mut samples) = (no_stacks(&*symbols), 0);
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
-    for Uncovered { head, above } in heads {
+    for UncoveredRows { head, above } in heads {
         for (series, chunk) in
             head.series.iter().flat_map(|series| series.chunks.iter().map(move |chunk| (series, chunk)))
         {
-            // A chunk has its profiles in the order of the log.
+            // The profiles of a chunk are in log order, so a binary search finds the first uncovered one.
             let first = chunk.seqs.partition_point(|seq| seq <= above);
             let Some(profile) = chunk.profiles.get(first) else { continue };
             let stacks = &chunk.stacks[profile.samples_start as usize..];
@@ -252,7 +259,7 @@ fn partition_rows<'a>(heads: &[Uncovered<'a>]) -> PartitionStream<'a> {
     }
 }
 
-/// Copies a series' profiles in order of (time, id). Each chunk comes with the first of its profiles that counts.
+/// Copies the profiles of a series, sorted by time and id. Each chunk comes with the index of its first uncovered profile.
 fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
     let mut order: Vec<(&Chunk, usize)> =
         chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();

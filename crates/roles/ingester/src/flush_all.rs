@@ -1,5 +1,5 @@
-//! Flushes many tenants at once: a store that is far away answers many as fast as one. Small heads go side by side, large ones one after
-//! the other, because each is copied while it is written.
+//! Flushes many tenants concurrently, which hides the latency of a remote object store. Large heads are flushed one at a time, because a
+//! head is copied while it is written.
 
 use std::sync::Arc;
 
@@ -11,33 +11,33 @@ use crate::flush::flush_tenant;
 use crate::head::TenantHead;
 use crate::shared::Shared;
 
-/// Tenants flushed at once.
-const TENANTS_AT_ONCE: usize = 32;
-/// Unit in which the bytes of heads under way are counted.
-const ROOM_UNIT: u64 = 64 << 10;
-/// Heads under way hold 64 MiB together, or it is one alone.
-const ROOM: u32 = 1024;
+/// Maximum number of tenants that are flushed concurrently.
+const CONCURRENT_TENANTS: usize = 32;
+/// Bytes of head that one permit of the semaphore represents.
+const BYTES_PER_PERMIT: u64 = 64 << 10;
+/// Limits the heads that are being flushed to 64 MiB in total. A larger head takes all permits and is flushed alone.
+const PERMITS: u32 = 1024;
 
-/// Flushes all of them; tells which failed. One that fails keeps none of the others from being flushed.
+/// Flushes the tenants and returns the outcome of each. A failure does not stop the other flushes.
 pub(crate) async fn flush_many(
     shared: &Arc<Shared>,
     tenants: Vec<Arc<TenantHead>>,
 ) -> Vec<(Arc<TenantHead>, Result<(), IngesterError>)> {
-    let room = Arc::new(Semaphore::new(ROOM as usize));
+    let budget = Arc::new(Semaphore::new(PERMITS as usize));
     let flushes = tenants.into_iter().map(|tenant| {
-        let (shared, room) = (Arc::clone(shared), Arc::clone(&room));
+        let (shared, budget) = (Arc::clone(shared), Arc::clone(&budget));
         async move {
-            let units = tenant.uncommitted().0 / ROOM_UNIT;
+            let units = tenant.uncommitted().0 / BYTES_PER_PERMIT;
             // The semaphore is never closed.
-            let _room = room.acquire_many_owned(u32::try_from(units).unwrap_or(ROOM).clamp(1, ROOM)).await;
+            let _permits = budget.acquire_many_owned(u32::try_from(units).unwrap_or(PERMITS).clamp(1, PERMITS)).await;
             let outcome = flush_tenant(&shared, &tenant).await;
             (tenant, outcome)
         }
     });
-    futures::stream::iter(flushes).buffer_unordered(TENANTS_AT_ONCE).collect().await
+    futures::stream::iter(flushes).buffer_unordered(CONCURRENT_TENANTS).collect().await
 }
 
-/// Flushes every tenant; tells the first failure.
+/// Flushes every tenant and returns the first error.
 pub(crate) async fn flush_all(shared: &Arc<Shared>) -> Result<(), IngesterError> {
     flush_many(shared, shared.head.tenants()).await.into_iter().try_for_each(|(_, outcome)| outcome)
 }

@@ -1,8 +1,12 @@
-//! The head: every tenant's rows that are not, or only lately, in a committed block.
+//! The head: the rows of all tenants that are not yet in a committed block, or were committed only recently.
 //!
-//! A tenant's rows lie in *generations*: open ones take rows (one for each log: the current epoch's, and older ones that were
-//! replayed), flushing ones are being written to a block, retained ones are committed and kept a little for queries that were planned
-//! before. Each tenant has one lock, held to append a segment's rows or to take a snapshot, never to scan rows or to do I/O.
+//! A tenant's rows are kept in *generations*, which pass through three states:
+//!
+//! - *Open* generations accept rows. There is one per log: the current epoch and each older one that was replayed.
+//! - *Flushing* generations are being written into a block.
+//! - *Retained* generations are committed, and are kept briefly for queries that were planned before the commit.
+//!
+//! Each tenant has one lock. It is held to append the rows of a segment or to take a snapshot, never to scan rows or to do I/O.
 
 pub(crate) mod generation;
 pub(crate) mod memory;
@@ -26,14 +30,14 @@ use self::generation::{Generation, PartitionHead, PartitionSymbols, Scratch};
 use self::memory::MemoryAccount;
 use crate::error::IngesterError;
 
-/// Pause after a flush that failed; doubled for each further failure.
+/// Delay after a failed flush. It doubles with each further failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Traced pushes of a tenant whose way to a block is followed at the same time.
+/// Maximum number of traced pushes per tenant that are followed until their rows are in a block.
 const TRACES_MAX: usize = 8;
-/// Longest pause.
+/// Maximum delay between attempts to flush.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// See the module.
+/// The heads of all tenants, and the limits that they share.
 #[derive(Debug)]
 pub(crate) struct Head {
     tenants: RwLock<HashMap<TenantId, Arc<TenantHead>>>,
@@ -51,14 +55,15 @@ impl Head {
         self.tenants.read().get(tenant).cloned()
     }
 
-    /// All tenants that were met since the start, in order.
+    /// All tenants seen since the start, sorted by id.
     pub(crate) fn tenants(&self) -> Vec<Arc<TenantHead>> {
         let mut tenants: Vec<_> = self.tenants.read().values().cloned().collect();
         tenants.sort_by(|a, b| a.tenant.cmp(&b.tenant));
         tenants
     }
 
-    /// Opens a tenant that is met first with `catalog_version`, where `covered` says what of each log lies in blocks.
+    /// Returns the tenant's head, and creates it if necessary. `catalog_version` and the watermarks in `covered` come from the tenant's
+    /// current catalog.
     pub(crate) fn open_tenant(
         &self,
         tenant: &TenantId,
@@ -88,15 +93,15 @@ impl Head {
     }
 }
 
-/// One tenant's share of the head.
+/// The part of the head that belongs to one tenant.
 #[derive(Debug)]
 pub(crate) struct TenantHead {
     pub(crate) tenant: TenantId,
-    /// Held while a flush of this tenant is under way: watermarks advance in order.
+    /// Held during a flush of this tenant, so that watermarks advance in order.
     pub(crate) flush: tokio::sync::Mutex<()>,
-    /// When a flush that failed is due again.
+    /// When to retry a failed flush.
     pub(crate) retry: Mutex<FlushRetry>,
-    /// Of pushes whose rows are in no block yet.
+    /// The spans of traced pushes whose rows are not yet in a block.
     pub(crate) traces: HeadTraces,
     pub(crate) state: Mutex<TenantState>,
 }
@@ -106,21 +111,21 @@ pub(crate) struct TenantHead {
 pub(crate) struct HeadTraces(Mutex<Vec<Span>>);
 
 impl HeadTraces {
-    /// Of more than a few at once the later ones are not followed; nor is one that nobody listens to.
-    pub(crate) fn note(&self, span: impl FnOnce() -> Span) {
+    /// Keeps a span open until the next flush. Disabled spans and those beyond [`TRACES_MAX`] are not kept.
+    pub(crate) fn track(&self, span: impl FnOnce() -> Span) {
         let mut spans = self.0.lock();
         if spans.len() < TRACES_MAX {
             spans.extend(Some(span()).filter(|span| !span.is_disabled()));
         }
     }
 
-    /// Those noted until now.
+    /// Removes and returns all spans.
     pub(crate) fn take(&self) -> Vec<Span> {
         std::mem::take(&mut *self.0.lock())
     }
 }
 
-/// Flushes that failed in a row, and when the next is due.
+/// The number of consecutive failed flushes, and the earliest time of the next attempt.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FlushRetry {
     failures: u32,
@@ -128,27 +133,27 @@ pub(crate) struct FlushRetry {
 }
 
 impl FlushRetry {
-    /// Each failure costs a whole block of work, so they come ever more seldom.
-    pub(crate) fn failed(&mut self, now: Duration) {
+    /// Backs off exponentially, because each attempt encodes a whole block.
+    pub(crate) fn record_failure(&mut self, now: Duration) {
         let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).pause_after(self.failures);
         self.failures += 1;
         self.not_before = now + pause;
     }
 }
 
-/// What [`TenantHead`]'s lock guards.
+/// The state behind the lock of a [`TenantHead`].
 #[derive(Debug, Default)]
 pub(crate) struct TenantState {
     symbols: HashMap<Arc<str>, LiveSymbols>,
-    /// Generations that take rows, by log.
+    /// The generations that accept rows, by log.
     pub(crate) open: BTreeMap<String, Generation>,
     pub(crate) flushing: Vec<Arc<Generation>>,
-    pub(crate) retained: Vec<Retained>,
-    /// Where the next generation of a log starts: what is cut already.
+    pub(crate) retained: Vec<RetainedGeneration>,
+    /// Per log, the last segment that is committed or handed to a flush. The next generation starts after it.
     pub(crate) cut: BTreeMap<String, u64>,
-    /// Highest row of each log that has left memory.
+    /// Per log, the highest segment whose rows have been dropped from memory.
     pub(crate) dropped: BTreeMap<String, u64>,
-    /// Plans of older versions of the catalog may need rows that this head never had, or has no record of.
+    /// The oldest catalog version that can be queried. Older plans may need rows that this head never had or no longer tracks.
     pub(crate) first_version: u64,
     /// The catalog version that the last flush ended with. It covers every retained and dropped row.
     flushed_version: u64,
@@ -157,19 +162,20 @@ pub(crate) struct TenantState {
 #[derive(Debug)]
 struct LiveSymbols {
     symbols: Arc<PartitionSymbols>,
-    rolls: u32,
+    rollovers: u32,
     used_at: Duration,
 }
 
 /// A committed generation, kept for queries planned before the commit.
 #[derive(Debug)]
-pub(crate) struct Retained {
+pub(crate) struct RetainedGeneration {
     pub(crate) generation: Arc<Generation>,
     pub(crate) committed_at: Duration,
 }
 
 impl TenantHead {
-    /// Appends one segment's frames of this tenant: all of them become visible at once. Tells the bytes of the open generation before and after.
+    /// Appends this tenant's frames of one segment, which become visible atomically. Returns the size of the open generation before and
+    /// after.
     pub(crate) fn apply(
         &self,
         head: &Head,
@@ -184,17 +190,17 @@ impl TenantHead {
         let generation = open
             .entry(log.to_owned())
             .or_insert_with(|| Generation::new(log, cut.get(log).copied().unwrap_or_default()));
-        // Before the rows: whatever happens on the way, a generation that holds rows says so, and its log stays.
+        // Update the range before adding rows. If a panic follows, the generation is still marked as non-empty, and its log is kept.
         generation.to = seq;
         generation.first_seq.get_or_insert(seq);
         generation.opened_at.get_or_insert(now);
         let bytes_before = generation.bytes;
         for frame in frames.iter().map(Borrow::borrow) {
             let service: Arc<str> = Arc::from(frame.strings.get(frame.service_name));
-            let (symbols, rolls) = symbols_of(live, &service, now, head.partition_stacks_max);
+            let (symbols, rollovers) = symbols_of(live, &service, now, head.partition_stacks_max);
             let partition = generation
                 .partitions
-                .entry((Arc::clone(&service), rolls))
+                .entry((Arc::clone(&service), rollovers))
                 .or_insert_with(|| PartitionHead::new(service, symbols));
             let growth = partition.append(seq, frame, scratch);
             generation.bytes += growth.rows;
@@ -203,7 +209,7 @@ impl TenantHead {
         bytes_before..generation.bytes
     }
 
-    /// Closes the open generations and hands them to a flush, those of an earlier failed flush first.
+    /// Closes the open generations and returns all generations to flush. Those of an earlier failed flush come first.
     pub(crate) fn cut(&self) -> Vec<Arc<Generation>> {
         let mut state = self.state.lock();
         for (log, generation) in std::mem::take(&mut state.open) {
@@ -215,28 +221,31 @@ impl TenantHead {
         state.flushing.clone()
     }
 
-    /// The generations are in a committed block: they leave in a while.
-    pub(crate) fn committed(&self, generations: &[Arc<Generation>], version: u64, now: Duration) {
+    /// Marks the generations as committed. They are retained for a short time and then dropped.
+    pub(crate) fn mark_committed(&self, generations: &[Arc<Generation>], version: u64, now: Duration) {
         let mut state = self.state.lock();
         state.flushed_version = version;
         state.flushing.retain(|flushing| !generations.iter().any(|done| Arc::ptr_eq(flushing, done)));
         state.retained.extend(
-            generations.iter().map(|generation| Retained { generation: Arc::clone(generation), committed_at: now }),
+            generations
+                .iter()
+                .map(|generation| RetainedGeneration { generation: Arc::clone(generation), committed_at: now }),
         );
     }
 
-    /// Forgets a log that has been deleted to its last object, because the catalog may now forget its watermark.
+    /// Forgets a log whose last object has been deleted, because the catalog may now drop its watermark.
     pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str) {
         let mut state = self.state.lock();
-        let gone: Vec<Retained> = state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
-        gone.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
-        if state.dropped.remove(log).is_some() || !gone.is_empty() {
+        let removed: Vec<RetainedGeneration> =
+            state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
+        removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
+        if state.dropped.remove(log).is_some() || !removed.is_empty() {
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }
 
-    /// Drops retained generations committed before `cutoff` and the oldest beyond `bytes_max`, and symbols that no rows use and nobody
-    /// used since.
+    /// Drops the retained generations that were committed before `cutoff`, and the oldest ones while they exceed `bytes_max`. Also drops
+    /// symbol tables that have no rows and have not been used since `idle_cutoff`.
     pub(crate) fn drop_retained(
         &self,
         memory: &MemoryAccount,
@@ -246,14 +255,14 @@ impl TenantHead {
     ) {
         let mut state = self.state.lock();
         let mut bytes: u64 = state.retained.iter().map(|retained| retained.generation.bytes).sum();
-        // In order of commits, so the oldest go first.
-        let gone = state.retained.iter().take_while(|retained| {
-            let goes = retained.committed_at <= cutoff || bytes > bytes_max;
+        // The list is in commit order, so the oldest generations are dropped first.
+        let removed = state.retained.iter().take_while(|retained| {
+            let is_expired = retained.committed_at <= cutoff || bytes > bytes_max;
             bytes -= retained.generation.bytes;
-            goes
+            is_expired
         });
-        let gone = gone.count();
-        for Retained { generation, .. } in state.retained.drain(..gone).collect::<Vec<_>>() {
+        let removed = removed.count();
+        for RetainedGeneration { generation, .. } in state.retained.drain(..removed).collect::<Vec<_>>() {
             let dropped = state.dropped.entry(generation.log.clone()).or_default();
             *dropped = generation.to.max(*dropped);
             memory.shrink(generation.bytes);
@@ -267,7 +276,7 @@ impl TenantHead {
         });
     }
 
-    /// First segment of `log` with rows that no committed block holds; `None` if all are covered.
+    /// The first segment of `log` with rows that are not in a committed block, or `None` if all are covered.
     pub(crate) fn first_uncovered(&self, log: &str) -> Option<u64> {
         let state = self.state.lock();
         let open = state.open.get(log).into_iter();
@@ -275,12 +284,12 @@ impl TenantHead {
         open.chain(flushing).filter_map(|generation| generation.first_seq).min()
     }
 
-    /// Up to where this log's rows are cut or committed: what a replay skips.
+    /// The last segment of `log` that is committed or handed to a flush. A replay skips everything up to it.
     pub(crate) fn covered(&self, log: &str) -> u64 {
         self.state.lock().cut.get(log).copied().unwrap_or_default()
     }
 
-    /// Bytes of rows that no committed block holds, and when the oldest of them came.
+    /// The size of the rows that are not in a committed block, and the time at which the oldest of them arrived.
     pub(crate) fn uncommitted(&self) -> (u64, Option<Duration>) {
         let state = self.state.lock();
         let generations = || state.open.values().chain(state.flushing.iter().map(Arc::as_ref));
@@ -288,7 +297,8 @@ impl TenantHead {
     }
 }
 
-/// The symbols that new rows of a service use, and how often they were started anew.
+/// Returns the symbol table for new rows of a service, and how often it has been replaced. A table with `stacks_max` stacks is replaced by
+/// an empty one.
 fn symbols_of(
     live: &mut HashMap<Arc<str>, LiveSymbols>,
     service: &Arc<str>,
@@ -297,15 +307,15 @@ fn symbols_of(
 ) -> (Arc<PartitionSymbols>, u32) {
     let live = live.entry(Arc::clone(service)).or_insert_with(|| LiveSymbols {
         symbols: Arc::default(),
-        rolls: 0,
+        rollovers: 0,
         used_at: now,
     });
     if live.symbols.stack_count() >= stacks_max {
         live.symbols = Arc::default();
-        live.rolls += 1;
+        live.rollovers += 1;
     }
     live.used_at = now;
-    (Arc::clone(&live.symbols), live.rolls)
+    (Arc::clone(&live.symbols), live.rollovers)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Keeps the log open that pushes go to: a new one is begun when it was sealed, and once there is room again after a start on a full disk
-//! (docs/design/log.md#reading-an-open-log).
+//! Keeps a write-ahead log open for pushes. It opens a new log when the current one has been sealed, and when space becomes free after a
+//! start on a full disk (docs/design/log.md#reading-an-open-log).
 //!
-//! A sealed log's rows stay in the head, under its own name, until a block covers them. Nothing is written to the new log before the
-//! head holds all that the sealed one does.
+//! The rows of a sealed log stay in the head, under that log's name, until a block covers them. The new log is not written until the head
+//! contains all rows of the sealed one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,16 +19,16 @@ use crate::append::NEXT_LOG_WAIT;
 use crate::dedup::DedupKey;
 use crate::deps::Registrar;
 use crate::error::IngesterError;
-use crate::open_log::Slot;
+use crate::open_log::LogState;
 use crate::recovery::{load_catalog, replay};
 use crate::shared::Shared;
 
-/// First pause after a log could not be opened; doubled each time.
+/// Delay after the first failure to open a log. It doubles with each further failure.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Longest pause.
+/// Maximum delay between attempts to open a log.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Opens the log, or goes without for now if the disk is full; then hands out the work of keeping it open.
+/// Opens the log, or continues without one if the disk is full. Returns the task that keeps a log open from then on.
 pub(crate) async fn keep_open(
     shared: &Arc<Shared>,
     logs: Arc<dyn LogStore>,
@@ -36,25 +36,25 @@ pub(crate) async fn keep_open(
     config: JournalConfig,
     registrar: Arc<dyn Registrar>,
 ) -> Result<impl Future<Output = ()> + use<>, IngesterError> {
-    let keeper = Keeper { shared: Arc::clone(shared), logs, ingester: ingester.to_owned(), config, registrar };
+    let keeper = LogKeeper { shared: Arc::clone(shared), logs, ingester: ingester.to_owned(), config, registrar };
     match keeper.open().await {
         Ok(journal) => {
-            keeper.take_up_later_logs(&journal).await?;
-            shared.log.set(Slot::Open(journal));
+            keeper.replay_later_logs(&journal).await?;
+            shared.log.set(LogState::Open(journal));
         }
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
             error!(
                 error = &error as &dyn std::error::Error,
                 "no log can be opened: pushes are refused until there is room"
             );
-            shared.log.set(Slot::Opening(error));
+            shared.log.set(LogState::Opening(error));
         }
         Err(error) => return Err(error.into()),
     }
     Ok(keeper.run())
 }
 
-struct Keeper {
+struct LogKeeper {
     shared: Arc<Shared>,
     logs: Arc<dyn LogStore>,
     ingester: String,
@@ -62,7 +62,7 @@ struct Keeper {
     registrar: Arc<dyn Registrar>,
 }
 
-impl Keeper {
+impl LogKeeper {
     async fn open(&self) -> Result<Arc<Journal>, JournalError> {
         let apply = Arc::clone(&self.shared.apply);
         let journal = Journal::start(Arc::clone(&self.logs), &self.ingester, self.config.clone(), apply).await?;
@@ -70,8 +70,9 @@ impl Keeper {
         Ok(Arc::new(journal))
     }
 
-    /// A process with the same name that still runs begins a new log when the replay seals its old one.
-    async fn take_up_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
+    /// Replays logs that appeared during the first replay. If an earlier process with the same name is still running, it opens a new log
+    /// when the replay seals its old one.
+    async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
         let mut later = older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
         later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
@@ -83,11 +84,11 @@ impl Keeper {
         Ok(())
     }
 
-    /// Opens a log in the place of an ended one.
+    /// Opens a new log, and registers in the ring again before it accepts pushes.
     async fn reopen(&self) -> Result<(), IngesterError> {
         let journal = self.open().await?;
         self.registrar.register_anew().await;
-        self.shared.log.set(Slot::Open(journal));
+        self.shared.log.set(LogState::Open(journal));
         Ok(())
     }
 
@@ -108,33 +109,35 @@ impl Keeper {
                     }
                 };
                 error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the log ended: a new one is begun");
-                self.shared.log.set(Slot::Opening(error));
-                // Whatever is durable is in the head when this returns.
+                self.shared.log.set(LogState::Opening(error));
+                // When this returns, every segment that is known to be durable has been applied to the head.
                 journal.close().await;
-                self.until_done("the end of a sealed log is not read yet", || self.take_up(&journal)).await;
+                self.retry_until_ok("the end of a sealed log is not read yet", || self.replay_sealed_tail(&journal))
+                    .await;
                 self.shared.metrics.logs_reopened_total.inc();
             }
-            self.until_done("no log can be opened yet", || self.reopen()).await;
+            self.retry_until_ok("no log can be opened yet", || self.reopen()).await;
         }
     }
 
-    /// Takes what the sealed log holds beyond what was applied: a segment whose put had no answer when the log was sealed.
-    async fn take_up(&self, journal: &Journal) -> Result<(), IngesterError> {
+    /// Replays the end of the sealed log that has not been applied: a segment whose put was still unconfirmed when the log was sealed.
+    async fn replay_sealed_tail(&self, journal: &Journal) -> Result<(), IngesterError> {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
         let epoch = OldEpoch::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
         if let Some(late) = journal.late() {
-            self.settle(&epoch, &late).await?;
+            self.restore_late_ids(&epoch, &late).await?;
         }
         info!(log, applied, profiles = rows, "the sealed log is taken up");
         self.shared.add_old_logs(vec![epoch]);
         Ok(())
     }
 
-    /// What blocks have of a late segment is known as stored from now on: whoever sealed the log may have deleted that segment since.
-    async fn settle(&self, epoch: &OldEpoch, late: &Late) -> Result<(), IngesterError> {
+    /// Adds the profiles of an unconfirmed segment to the dedup window if blocks cover them. The peer that sealed the log may have deleted
+    /// the segment since, so the replay does not find it.
+    async fn restore_late_ids(&self, epoch: &OldEpoch, late: &Late) -> Result<(), IngesterError> {
         let (log, now, mut in_blocks) = (epoch.log_name(), self.shared.clock.monotonic(), false);
         for JournalEntry { tenant, frames } in &late.entries {
             if load_catalog(&self.shared, tenant).await?.covered_of(&log) < late.seq {
@@ -146,20 +149,21 @@ impl Keeper {
             }
         }
         if !in_blocks && epoch.seal().await? == 0 {
-            // Nothing is left that could tell. Whoever waits to write it again gives up meanwhile.
+            // Neither the log nor the catalog shows whether the segment was stored. Wait until the pushes that would repeat it have timed
+            // out, so that they cannot count twice.
             self.shared.clock.sleep(NEXT_LOG_WAIT).await;
         }
         Ok(())
     }
 
-    async fn until_done<F: Future<Output = Result<(), IngesterError>>>(&self, what: &str, work: impl Fn() -> F) {
+    async fn retry_until_ok<F: Future<Output = Result<(), IngesterError>>>(&self, what: &str, work: impl Fn() -> F) {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         while let Err(error) = work().await {
             if backoff.retries() == 0 {
                 warn!(error = &error as &dyn std::error::Error, "{what}");
             }
             if let IngesterError::Journal(error) = error {
-                self.shared.log.set(Slot::Opening(error));
+                self.shared.log.set(LogState::Opening(error));
             }
             self.shared.clock.sleep(backoff.next_pause()).await;
         }

@@ -1,8 +1,13 @@
-//! The ingester: makes frames durable, keeps the recent head in memory, answers for it, and cuts it into blocks.
+//! The ingester makes frames durable, keeps recent rows in memory (the head), answers queries for them, and writes them into blocks.
 //!
-//! Promises: what `append` acknowledged is in the log and in the head (P1, P3); `query` answers exactly the rows above the given
-//! watermarks (P2); queries work on immutable snapshots and hold up no writer; memory and queues are bounded (P5).
-//! It knows nothing of pprof, HTTP or who routes to it: frames come in, partial results go out.
+//! It promises:
+//!
+//! - A frame that `append` has acknowledged is in the write-ahead log and in the head (P1, P3).
+//! - `query` reads exactly the rows above the given watermarks (P2).
+//! - Queries work on immutable snapshots and do not block writers.
+//! - Memory and queues are bounded (P5).
+//!
+//! It does not depend on pprof, HTTP or routing. It receives frames and returns partial results.
 
 mod config;
 mod deps;

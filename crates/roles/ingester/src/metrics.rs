@@ -1,8 +1,8 @@
-//! What the ingester counts.
+//! The metrics of the ingester.
 
 use prometheus::{Histogram, IntCounter, IntGauge, Registry, exponential_buckets};
 
-/// See each field's registration for its name and meaning.
+/// The names and help texts are in [`Metrics::new`].
 #[derive(Debug)]
 pub(crate) struct Metrics {
     pub(crate) profiles_total: IntCounter,

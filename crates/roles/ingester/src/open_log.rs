@@ -1,4 +1,4 @@
-//! The log that pushes go to, or why there is none at the moment. `keep_log` keeps it open.
+//! Holds the log to which pushes are written, or the reason why no log is open. `keep_log` opens the logs.
 
 use std::sync::Arc;
 
@@ -7,19 +7,19 @@ use tokio::sync::watch;
 
 use crate::error::IngesterError;
 
-/// What pushes find.
+/// The current log, which pushes can read and wait for.
 #[derive(Debug, Default)]
 pub(crate) struct OpenLog {
-    slot: watch::Sender<Slot>,
+    slot: watch::Sender<LogState>,
 }
 
-/// The log of this moment.
+/// The state of the current log.
 #[derive(Debug, Default)]
-pub(crate) enum Slot {
-    /// Before `start` is done and after `stop`.
+pub(crate) enum LogState {
+    /// The ingester has not finished starting, or has stopped.
     #[default]
     Closed,
-    /// A new one is being opened; until then pushes get this.
+    /// A new log is being opened. Until then, pushes fail with this error.
     Opening(JournalError),
     Open(Arc<Journal>),
 }
@@ -27,32 +27,32 @@ pub(crate) enum Slot {
 impl OpenLog {
     pub(crate) fn journal(&self) -> Result<Arc<Journal>, IngesterError> {
         match &*self.slot.borrow() {
-            Slot::Closed => Err(IngesterError::ShuttingDown),
-            Slot::Opening(error) => Err(error.clone().into()),
-            Slot::Open(journal) => Ok(Arc::clone(journal)),
+            LogState::Closed => Err(IngesterError::ShuttingDown),
+            LogState::Opening(error) => Err(error.clone().into()),
+            LogState::Open(journal) => Ok(Arc::clone(journal)),
         }
     }
 
-    /// Waits until a log is open that is not `sealed`; `false`: none will be.
+    /// Waits until a log other than `sealed` is open. Returns `false` if the ingester stops first.
     pub(crate) async fn next_after(&self, sealed: &str) -> bool {
         let mut slot = self.slot.subscribe();
-        let is_settled = |slot: &Slot| match slot {
-            Slot::Closed => true,
-            Slot::Opening(_) => false,
-            Slot::Open(journal) => journal.log_name() != sealed,
+        let is_settled = |slot: &LogState| match slot {
+            LogState::Closed => true,
+            LogState::Opening(_) => false,
+            LogState::Open(journal) => journal.log_name() != sealed,
         };
-        slot.wait_for(is_settled).await.is_ok_and(|slot| matches!(*slot, Slot::Open(_)))
+        slot.wait_for(is_settled).await.is_ok_and(|slot| matches!(*slot, LogState::Open(_)))
     }
 
-    /// Takes it away for good.
+    /// Removes the log, so that all later pushes fail.
     pub(crate) fn take(&self) -> Option<Arc<Journal>> {
-        match self.slot.send_replace(Slot::Closed) {
-            Slot::Open(journal) => Some(journal),
-            Slot::Closed | Slot::Opening(_) => None,
+        match self.slot.send_replace(LogState::Closed) {
+            LogState::Open(journal) => Some(journal),
+            LogState::Closed | LogState::Opening(_) => None,
         }
     }
 
-    pub(crate) fn set(&self, slot: Slot) {
+    pub(crate) fn set(&self, slot: LogState) {
         self.slot.send_replace(slot);
     }
 }

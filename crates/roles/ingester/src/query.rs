@@ -1,4 +1,4 @@
-//! Answers from exactly the rows above the caller's watermarks (docs/design/catalog.md#each-row-once).
+//! Answers a query from exactly the rows above its watermarks (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::Symbolised;
@@ -16,7 +16,7 @@ pub(crate) async fn query(shared: &Shared, request: IngesterQuery) -> Result<Par
     answer(shared, &shared.head, request).await
 }
 
-/// From any head, with the means of this ingester.
+/// Runs the query on `head`, which may hold another ingester's rows, with this ingester's cores and symboliser.
 pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
     let source = Symbolised::new(&source, &request.tenant, shared.symboliser.as_ref(), false);

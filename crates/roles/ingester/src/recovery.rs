@@ -1,4 +1,5 @@
-//! What a start finds: logs of older epochs, sealed and replayed into the head before anything is served.
+//! Seals the logs of older epochs and replays them into a head. This happens at startup, before any request is served, and when a lost peer
+//! is recovered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,13 +19,13 @@ use crate::flush_all::flush_all;
 use crate::head::TenantHead;
 use crate::shared::Shared;
 
-/// Catalogs read and blocks opened at once during a start.
+/// Maximum number of tenants whose catalogs and blocks are read concurrently.
 const CONCURRENT_TENANTS: usize = 64;
 
-/// Deletes the old logs that no tenant needs any more; names those of which rows stay. One at a time.
+/// Deletes the old logs whose rows are all in blocks. Returns the names of the logs that still contain rows. Calls must not overlap.
 pub(crate) async fn delete_covered_logs(shared: &Shared, tenants: &[Arc<TenantHead>]) -> Vec<String> {
     let mut with_rows = Vec::new();
-    // Each leaves the list only once it is gone: the caller may go away meanwhile.
+    // Remove a log from the list only after it has been deleted, because this future may be cancelled.
     for epoch in shared.old_logs() {
         let log = epoch.log_name();
         if tenants.iter().any(|tenant| tenant.first_uncovered(&log).is_some()) {
@@ -39,7 +40,7 @@ pub(crate) async fn delete_covered_logs(shared: &Shared, tenants: &[Arc<TenantHe
                     tenant.forget_log(&shared.head.memory, &log);
                 }
             }
-            // The end mark of a log in a bucket stays for a while.
+            // The tombstone of a log in a bucket is kept for `log.tombstone-keep`.
             Ok(false) => {}
             Err(error) => {
                 warn!(log, error = &error as &dyn std::error::Error, "a covered log stays for now");
@@ -50,28 +51,29 @@ pub(crate) async fn delete_covered_logs(shared: &Shared, tenants: &[Arc<TenantHe
     with_rows
 }
 
-/// Whose logs are replayed.
+/// The owner of the logs that are replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Whose {
-    /// This ingester's, which goes on with its ids.
+pub(crate) enum LogOwner {
+    /// This ingester. It restores the profile ids from its recent blocks, so that it recognises retries.
     Own,
-    /// Somebody's who is gone: nobody will push to it again, so that the ids in its blocks are of no use.
+    /// A lost ingester. It receives no more pushes, so the profile ids in its blocks are not needed.
     Peer,
 }
 
-/// Seals and replays every older epoch of an ingester, oldest first. Rows that a committed block covers are skipped; a profile that
-/// lies in two logs (its first push was never acknowledged) is applied once. The logs may go once their rows are in blocks.
+/// Seals and replays every older epoch of an ingester, oldest first. Rows that a committed block covers are skipped. A profile that is in
+/// two logs, because its first push was never acknowledged, is applied once. The returned logs can be deleted once their rows are in
+/// blocks.
 pub(crate) async fn recover(
     shared: &Arc<Shared>,
     logs: &Arc<dyn LogStore>,
     ingester: &str,
-    whose: Whose,
+    owner: LogOwner,
 ) -> Result<Vec<OldEpoch>, IngesterError> {
     let started = shared.clock.monotonic();
     let epochs = older_epochs(logs, ingester, None).await?;
-    let mut there: BTreeSet<String> = epochs.iter().map(OldEpoch::log_name).collect();
-    there.extend(logs_in_bucket(shared, ingester).await?);
-    restore_tenants(shared, ingester, &epochs, &there, whose).await?;
+    let mut existing_logs: BTreeSet<String> = epochs.iter().map(OldEpoch::log_name).collect();
+    existing_logs.extend(logs_in_bucket(shared, ingester).await?);
+    restore_tenants(shared, ingester, &epochs, &existing_logs, owner).await?;
     let mut rows = 0;
     for epoch in &epochs {
         rows += replay(shared, epoch, 0).await?;
@@ -87,26 +89,26 @@ pub(crate) async fn recover(
     Ok(epochs)
 }
 
-/// Seals a log and applies what lies in it beyond `after`; tells how many profiles. Damage is named and set aside: nothing else is lost
-/// by it.
+/// Seals a log and applies its segments after `after`. Returns the number of profiles applied. Damaged parts are reported and skipped, and
+/// the rest is still replayed.
 pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
     epoch.seal().await?;
-    let (mut applied, mut first, mut room) = (0, after == 0, Room::default());
+    let (mut applied, mut first, mut flusher) = (0, after == 0, ReplayFlusher::default());
     let mut segments = epoch.segments(after).await?;
     while let Some(segment) = segments.next().await {
         match segment {
             Ok(segment) => {
                 if first {
-                    check_begin(shared, &log, segment.seq).await?;
+                    check_first_segment(shared, &log, segment.seq).await?;
                 }
                 applied += replay_segment(shared, &log, &segment).await?;
             }
             Err(error @ JournalError::Damaged { .. }) => {
                 warn!(log, error = &error as &dyn std::error::Error, "a damaged log record is excluded");
-                shared.note_damage(&log);
+                shared.record_damage(&log);
             }
-            // Segments are deleted in ascending order: nothing below a gap that blocks cover holds rows that they do not.
+            // Segments are deleted in ascending order, so if blocks cover a gap, they also cover everything below it.
             Err(JournalError::Missing { from, to, .. }) if applied == 0 && is_covered(shared, &log, to).await? => {
                 info!(log, from, to, "a segment below was put into a deleted name: those behind it are covered");
             }
@@ -116,31 +118,31 @@ pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -
                     error = &error as &dyn std::error::Error,
                     "the log is damaged: no block covers what is missing"
                 );
-                shared.note_damage(&log);
+                shared.record_damage(&log);
             }
             Err(JournalError::Vanished { seq, .. }) if is_covered(shared, &log, seq).await? => {
                 info!(log, seq, "a segment was covered by a peer");
             }
-            // Anything else may be gone at the next start; going on would take the rest for replayed.
+            // Other errors may be transient. Continuing would treat the unread segments as replayed.
             Err(error) => return Err(error.into()),
         }
         first = false;
-        room.make(shared).await?;
+        flusher.flush_if_full(shared).await?;
     }
     Ok(applied)
 }
 
-/// Segments go once they are covered, so the first one left says how far the tenants of this log must be covered.
-async fn check_begin(shared: &Arc<Shared>, log: &str, first: u64) -> Result<(), IngesterError> {
-    // Number 1 is empty.
+/// Reports damage if segments before the first remaining one are not covered by blocks. Only covered segments are ever deleted.
+async fn check_first_segment(shared: &Arc<Shared>, log: &str, first: u64) -> Result<(), IngesterError> {
+    // Segment 1 never contains rows.
     if first > 2 && !is_covered(shared, log, first - 1).await? {
         warn!(log, first, "the log is damaged: segments before its first one are missing and no block covers them");
-        shared.note_damage(log);
+        shared.record_damage(log);
     }
     Ok(())
 }
 
-/// Do blocks of any tenant reach up to this segment?
+/// Whether the watermark of any tenant for this log has reached `seq`.
 pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     if shared.known_covered(log) >= seq {
         return Ok(true);
@@ -153,7 +155,7 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
             return Ok(true);
         }
     }
-    // The caller is about to report damage. A chain that the bucket has lost confirms itself, and only a listing shows that.
+    // The caller is about to report damage, so check again with a listing. A catalog with a lost commit looks current to a normal load.
     let mut listed = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
             let state = shared.catalog.load_listed(&tenant).await;
@@ -171,7 +173,7 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
 pub(crate) async fn load_catalog(shared: &Shared, tenant: &TenantId) -> Result<Arc<CatalogState>, IngesterError> {
     let state = shared.catalog.load(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
-    shared.note_covered(&state.covered);
+    shared.record_watermarks(&state.covered);
     Ok(state)
 }
 
@@ -204,34 +206,35 @@ pub(crate) async fn replay_segment(shared: &Arc<Shared>, log: &str, segment: &Se
     Ok(applied)
 }
 
-/// Reads the catalogs of tenants that are met first, many at once.
+/// Opens the tenants that appear for the first time in this segment, and loads their catalogs concurrently.
 async fn open_tenants(shared: &Arc<Shared>, segment: &Segment) -> Result<(), IngesterError> {
-    let met: BTreeSet<&TenantId> = segment.entries.iter().map(|entry| &entry.tenant).collect();
-    let first: Vec<TenantId> = met.into_iter().filter(|tenant| shared.head.tenant(tenant).is_none()).cloned().collect();
+    let in_segment: BTreeSet<&TenantId> = segment.entries.iter().map(|entry| &entry.tenant).collect();
+    let first: Vec<TenantId> =
+        in_segment.into_iter().filter(|tenant| shared.head.tenant(tenant).is_none()).cloned().collect();
     let opened = futures::stream::iter(first).map(|tenant| async move { shared.open_tenant(&tenant).await.map(drop) });
     opened.buffer_unordered(CONCURRENT_TENANTS).try_collect().await
 }
 
-/// Replay goes on whatever the size of the log: what was read is flushed when the memory is nearly full.
+/// Flushes during a replay whenever memory is nearly full, so that a log of any size can be replayed.
 #[derive(Debug, Default)]
-struct Room {
-    /// After a flush that failed, the next is tried when so many bytes are held.
-    not_before: u64,
+struct ReplayFlusher {
+    /// After a failed flush, the size of the head in bytes at which to try again.
+    retry_at_bytes: u64,
 }
 
-impl Room {
-    async fn make(&mut self, shared: &Arc<Shared>) -> Result<(), IngesterError> {
+impl ReplayFlusher {
+    async fn flush_if_full(&mut self, shared: &Arc<Shared>) -> Result<(), IngesterError> {
         let memory = &shared.head.memory;
-        if !memory.is_near_full() || memory.held() < self.not_before {
+        if !memory.is_near_full() || memory.held() < self.retry_at_bytes {
             return Ok(());
         }
         let flushed = flush_all(shared).await;
         shared.drop_retained();
         match flushed {
-            // All of it was in memory before the crash, so it fits, if barely; a full disk must not keep it from being read.
+            // These rows were all in memory before the crash, so they fit, if only just. A full disk must not prevent the replay.
             Err(error) if memory.held() <= memory.max() / 4 * 5 => {
                 warn!(error = &error as &dyn std::error::Error, "no room can be made during the replay; it goes on");
-                self.not_before = memory.held() + memory.max() / 16;
+                self.retry_at_bytes = memory.held() + memory.max() / 16;
                 Ok(())
             }
             flushed => flushed,
@@ -239,26 +242,26 @@ impl Room {
     }
 }
 
-/// Logs of this ingester in the bucket, though it may write to a disk now: the older `log.url` may be set again, and what lies there must be
-/// known as covered then.
+/// Lists this ingester's logs in the bucket, even if it now writes to a disk. Their watermarks must be kept, because the operator may
+/// switch `log.url` back, and their rows would then be replayed a second time.
 async fn logs_in_bucket(shared: &Arc<Shared>, ingester: &str) -> Result<Vec<String>, IngesterError> {
     let epochs = shared.bucket.list_folders(&format!("log/{ingester}/")).await.map_err(JournalError::from)?;
     Ok(epochs.into_iter().map(|epoch| format!("{ingester}/{epoch}")).collect())
 }
 
-/// Reads every tenant's catalog: ids of recent blocks come back into the dedup window, watermarks of logs that are gone leave.
+/// Reads every tenant's catalog, restores the profile ids of recent blocks to the dedup window, and drops the watermarks of deleted logs.
 ///
-/// `there`: names of logs that exist.
+/// `existing_logs` has the names of the logs that still exist.
 async fn restore_tenants(
     shared: &Arc<Shared>,
     ingester: &str,
     epochs: &[OldEpoch],
-    there: &BTreeSet<String>,
-    whose: Whose,
+    existing_logs: &BTreeSet<String>,
+    owner: LogOwner,
 ) -> Result<(), IngesterError> {
     let results: Vec<Result<_, IngesterError>> = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
-            let gone = restore_tenant(shared, ingester, epochs, there, whose, tenant.clone()).await?;
+            let gone = restore_tenant(shared, ingester, epochs, existing_logs, owner, tenant.clone()).await?;
             Ok((tenant, gone))
         })
         .buffer_unordered(CONCURRENT_TENANTS)
@@ -277,7 +280,8 @@ async fn drop_watermarks(
     if candidates.is_empty() {
         return Ok(());
     }
-    // Only a listing after the catalogs were read proves that a log is gone: another process with this name may have begun one meanwhile.
+    // Only a listing made after the catalogs were read proves that a log is deleted. Another process with this name may have opened one
+    // meanwhile.
     let existing = &logs_in_bucket(shared, ingester).await?;
     let drop_gone = |(tenant, mut logs): (TenantId, Vec<String>)| async move {
         logs.retain(|log| !existing.contains(log));
@@ -291,17 +295,17 @@ async fn drop_watermarks(
     Ok(())
 }
 
-/// Returns the logs of this ingester that have a watermark in the tenant's catalog and are not in `there`.
+/// Restores one tenant. Returns the logs of this ingester that have a watermark in its catalog and are not in `existing_logs`.
 async fn restore_tenant(
     shared: &Arc<Shared>,
     ingester: &str,
     epochs: &[OldEpoch],
-    there: &BTreeSet<String>,
-    whose: Whose,
+    existing_logs: &BTreeSet<String>,
+    owner: LogOwner,
     tenant: TenantId,
 ) -> Result<Vec<String>, IngesterError> {
     let mut state = load_catalog(shared, &tenant).await?;
-    match adopt(shared, ingester, epochs, &tenant, &state).await {
+    match adopt_unlisted_blocks(shared, ingester, epochs, &tenant, &state).await {
         Ok(Some(newer)) => state = newer,
         Ok(None) => {}
         // A server must start on a full disk. The sweeper adopts the blocks when there is room.
@@ -310,18 +314,19 @@ async fn restore_tenant(
         }
         Err(error) => return Err(error),
     }
-    if whose == Whose::Own {
+    if owner == LogOwner::Own {
         restore_ids(shared, ingester, &tenant, &state).await;
     }
     let own = format!("{ingester}/");
-    let is_gone = |log: &String| log.starts_with(&own) && !there.contains(log);
+    let is_gone = |log: &String| log.starts_with(&own) && !existing_logs.contains(log);
     Ok(state.covered.keys().filter(|log| is_gone(log)).cloned().collect())
 }
 
-/// Has the catalog repaired if unlisted blocks hold rows of this ingester's logs, and returns the newest state then.
+/// Repairs the catalog if blocks that it does not list hold rows of this ingester's logs. Returns the new state in that case.
 ///
-/// A replay begins at the watermark. If a commit is lost, the log lacks some of the rows above it, and the next block would claim them.
-async fn adopt(
+/// A replay begins at the watermark. If a commit is lost, the log lacks some of the rows above the watermark, and the next block would
+/// claim to cover them.
+async fn adopt_unlisted_blocks(
     shared: &Arc<Shared>,
     ingester: &str,
     epochs: &[OldEpoch],
@@ -333,9 +338,10 @@ async fn adopt(
     let own = format!("{ingester}/");
     found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
     let Some(block) = found.first() else { return Ok(None) };
-    // A log goes only once its rows are covered. A crash amid a flush leaves an unlisted block too, but with its log. A peer that
-    // recovers the same log may have committed the block since the state was read.
-    let is_lost = is_gone_from_logs(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
+    // A log is deleted only after its rows are covered, so an unlisted block without its log points to a lost commit. A crash during a
+    // flush also leaves an unlisted block, but its log remains. Reload the catalog, because a peer that recovers the same log may have
+    // committed the block meanwhile.
+    let is_lost = are_segments_deleted(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
     let repaired = match is_lost {
         true => {
             let evidence = format!("it does not list block {}, whose rows are gone from the log", block.ulid);
@@ -345,18 +351,19 @@ async fn adopt(
     };
     let (adopted, newest) = repaired.map_err(catalog_error)?;
     shared.metrics.blocks_adopted_total.inc_by(adopted.len() as u64);
-    shared.note_covered(&newest.covered);
+    shared.record_watermarks(&newest.covered);
     Ok(Some(newest))
 }
 
-/// Only of logs of our own: a peer may be at work on its.
-async fn is_gone_from_logs(ingester: &str, epochs: &[OldEpoch], block: &BlockMeta) -> Result<bool, IngesterError> {
+/// Whether the log segments from which the block was written have all been deleted. Only the logs of `ingester` are checked, because
+/// checking seals a log, and a peer may still be writing its own.
+async fn are_segments_deleted(ingester: &str, epochs: &[OldEpoch], block: &BlockMeta) -> Result<bool, IngesterError> {
     for range in &block.log_ranges {
         if LogId::parse(&range.log).is_none_or(|id| id.ingester != ingester) {
             return Ok(false);
         }
         if let Some(epoch) = epochs.iter().find(|epoch| epoch.log_name() == range.log)
-            && first_held(epoch).await?.is_some_and(|first| first <= range.to)
+            && first_segment_with_rows(epoch).await?.is_some_and(|first| first <= range.to)
         {
             return Ok(false);
         }
@@ -364,18 +371,18 @@ async fn is_gone_from_logs(ingester: &str, epochs: &[OldEpoch], block: &BlockMet
     Ok(true)
 }
 
-/// Seals the logs of an ingester, and tells whether any of them still holds rows.
+/// Seals the logs of an ingester, and returns whether any of them still holds rows.
 pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Result<bool, IngesterError> {
     for epoch in older_epochs(logs, ingester, None).await? {
-        if first_held(&epoch).await?.is_some() {
+        if first_segment_with_rows(&epoch).await?.is_some() {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// The first segment with rows that a log still holds. Behind damage nobody can tell: 0.
-async fn first_held(epoch: &OldEpoch) -> Result<Option<u64>, IngesterError> {
+/// Seals a log and returns its first remaining segment with rows. Returns 0 if damage comes first, because the damaged part may hold rows.
+async fn first_segment_with_rows(epoch: &OldEpoch) -> Result<Option<u64>, IngesterError> {
     epoch.seal().await?;
     let mut segments = epoch.segments(0).await?;
     while let Some(segment) = segments.next().await {
@@ -389,8 +396,8 @@ async fn first_held(epoch: &OldEpoch) -> Result<Option<u64>, IngesterError> {
     Ok(None)
 }
 
-/// Ids of the profiles in blocks that this ingester cut within the dedup window. A block that cannot be read only weakens the
-/// recognition of retries, so it is logged and passed over.
+/// Restores the profile ids from the blocks that this ingester wrote within the dedup window. An unreadable block only weakens the
+/// detection of retries, so it is logged and skipped.
 async fn restore_ids(shared: &Arc<Shared>, ingester: &str, tenant: &TenantId, state: &CatalogState) {
     let own = format!("{ingester}/");
     let window_ms = shared.config.dedup_window.as_millis() as i64;

@@ -1,4 +1,4 @@
-//! The ingester over gRPC: both ends of `flamelake.ingester.v1`. No logic: each end turns messages into calls of `IngesterApi`.
+//! Client and server of the gRPC service `flamelake.ingester.v1`. Both only convert between messages and calls of `IngesterApi`.
 
 mod client;
 mod server;

@@ -1,4 +1,4 @@
-//! The life of an ingester: replay, log, serve, flush, stop.
+//! The life cycle of an ingester: replay old logs, open a new one, serve requests, flush, and stop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,26 +22,26 @@ use crate::head::memory::default_max;
 use crate::keep_log::keep_open;
 use crate::metrics::Metrics;
 use crate::query;
-use crate::recovery::{self, Whose};
+use crate::recovery::{self, LogOwner};
 use crate::shared::Shared;
 use crate::side_heads::SideHeads;
 
-/// How often heads are looked at for age and size.
+/// How often the age and size of each tenant's head are checked.
 const TICK: Duration = Duration::from_secs(1);
 
 /// A running ingester.
 #[derive(Debug)]
 pub struct Ingester {
     shared: Arc<Shared>,
-    /// Of ingesters that do not answer.
+    /// The rows of unreachable ingesters, read from their logs.
     side_heads: Arc<SideHeads>,
     deps: IngesterDeps,
     has_left_nothing: AtomicBool,
 }
 
 impl Ingester {
-    /// Replays what older epochs left, opens a new log, and starts to work. `id` names this ingester's folder of logs. On a full disk it
-    /// starts without a log, and opens one when there is room again.
+    /// Replays the logs of older epochs, opens a new log, and starts the background tasks. `id` is the name of this ingester's folder of
+    /// logs. On a full disk, it starts without a log and opens one when space becomes free.
     pub async fn start(
         id: &str,
         config: IngesterConfig,
@@ -54,7 +54,7 @@ impl Ingester {
         let max = if config.head_bytes_max.0 == 0 { default_max() } else { config.head_bytes_max.0 };
         metrics.head_bytes_max.set(max as i64);
         let shared = Arc::new(Shared::new(config, max, journal_config.bytes_max.0, &deps, metrics));
-        shared.add_old_logs(recovery::recover(&shared, &deps.logs, id, Whose::Own).await?);
+        shared.add_old_logs(recovery::recover(&shared, &deps.logs, id, LogOwner::Own).await?);
         let keeper =
             keep_open(&shared, Arc::clone(&deps.logs), id, journal_config, Arc::clone(&deps.registrar)).await?;
         let side_heads = Arc::new(SideHeads::default());
@@ -66,19 +66,21 @@ impl Ingester {
         Ok(Self { shared, side_heads, deps, has_left_nothing: AtomicBool::new(false) })
     }
 
-    /// For an ingester that will not come back: refuses new pushes, closes the log, and commits everything. It still answers queries.
+    /// Refuses new pushes, closes the log, and commits all rows to blocks. Use it for an ingester that will not come back. Queries still
+    /// work afterwards.
     pub async fn finish(&self) -> Result<(), IngesterError> {
-        // Most of it while the log still takes what was let in.
+        // Flush most rows first, while the log still accepts the pushes that are in flight.
         flush_all(&self.shared).await?;
         self.stop().await;
         flush_all(&self.shared).await
     }
 
-    /// Finishes, and deletes the logs that this process has written or read. Afterwards the blocks alone hold everything.
+    /// Calls [`finish`](Self::finish), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
+    /// blocks.
     pub async fn finish_without_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());
         self.finish().await?;
-        // Not all logs of this name: a server that has taken over may have the same one.
+        // Do not delete all logs under this name, because a server that has taken over may use the same name.
         let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
         for id in written.filter_map(|log| LogId::parse(&log)) {
             self.shared.add_old_logs(vec![OldEpoch::open(&self.deps.logs, id).await?]);
@@ -90,12 +92,13 @@ impl Ingester {
         Ok(())
     }
 
-    /// Has [`finish_without_logs`](Self::finish_without_logs) succeeded?
+    /// Whether [`finish_without_logs`](Self::finish_without_logs) has succeeded.
     pub fn has_left_nothing(&self) -> bool {
         self.has_left_nothing.load(Ordering::Relaxed)
     }
 
-    /// For a single server: recovers the logs of every other name, because they are its own from before `ring.instance-id` changed.
+    /// Recovers the logs under every name other than `own`. Only for a single server, which wrote them itself before `ring.instance-id`
+    /// changed.
     pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
         for name in self.logged_ingesters().await?.iter().filter(|name| *name != own) {
             if recovery::has_segments(&self.deps.logs, name).await? {
@@ -106,43 +109,44 @@ impl Ingester {
         Ok(())
     }
 
-    /// Seals all logs of an ingester that is gone, turns their uncovered rows into blocks and commits these. Nothing of it comes into
-    /// this ingester's head; at most a quarter of its memory is used. May be repeated; the ingester may come back meanwhile: the catalog
-    /// decides who commits which rows. When this returns, every row is in a block; the logs are deleted later.
+    /// Seals all logs of a lost ingester, writes their uncovered rows into blocks, and commits the blocks. The logs are deleted later.
+    ///
+    /// The rows go through a separate head with a quarter of this ingester's memory limit. The call can be repeated, and the lost ingester
+    /// may come back meanwhile, because the catalog lets only one process commit each row.
     pub async fn recover_peer(&self, id: &str) -> Result<(), IngesterError> {
-        let (own, apart) = (&self.shared, self.apart());
-        let logs = recovery::recover(&apart, &self.deps.logs, id, Whose::Peer).await?;
-        flush_all(&apart).await?;
+        let (own, peer_state) = (&self.shared, self.peer_state());
+        let logs = recovery::recover(&peer_state, &self.deps.logs, id, LogOwner::Peer).await?;
+        flush_all(&peer_state).await?;
         own.add_old_logs(logs);
-        own.take_over_damage(&apart);
+        own.take_over_damage(&peer_state);
         own.metrics.peers_recovered_total.inc();
         Ok(())
     }
 
-    /// An empty head beside this ingester's own, for rows of another one: a quarter of its memory.
-    fn apart(&self) -> Arc<Shared> {
+    /// Creates an empty head for the rows of another ingester, with a quarter of this ingester's memory limit.
+    fn peer_state(&self) -> Arc<Shared> {
         let own = &self.shared;
         let (bytes_max, metrics) = (own.head.memory.max() / 4, Arc::clone(&own.metrics));
         let config = IngesterConfig { dedup_ids_max: own.config.dedup_ids_max / 4, ..own.config.clone() };
         Arc::new(Shared::new(config, bytes_max, own.log_bytes_max, &self.deps, metrics))
     }
 
-    /// Does it write its log to a disk? Then nobody else sees the logs there, and it sees none in the bucket.
-    pub fn sees_own_disk_only(&self) -> bool {
+    /// Whether the log is on a local disk. If so, other ingesters cannot read it, and this one does not read the logs in the bucket.
+    pub fn has_local_log(&self) -> bool {
         self.deps.logs.renews()
     }
 
-    /// Names of all ingesters with anything in their logs.
+    /// The names of all ingesters that have a log.
     pub async fn logged_ingesters(&self) -> Result<Vec<String>, IngesterError> {
         Ok(self.deps.logs.ingesters().await?)
     }
 
-    /// Ends with a bug of ours: something that an ingester cannot be without is gone.
+    /// Returns when an essential background task has ended unexpectedly, which is a bug.
     pub async fn failed(&self) -> SupervisorError {
         self.shared.tasks.failed().await
     }
 
-    /// Refuses new pushes, waits for those under way, and closes the log. What is in the head stays in the log for the next start.
+    /// Refuses new pushes, waits for those in flight, and closes the log. Rows that are not in blocks stay in the log for the next start.
     pub async fn stop(&self) {
         self.shared.stopping.cancel();
         self.shared.tasks.join().await;
@@ -166,11 +170,11 @@ impl IngesterQueryApi for Ingester {
     }
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        if self.sees_own_disk_only() {
+        if self.has_local_log() {
             let error = IngesterError::LogOutOfReach { ingester: missing.to_owned() };
             return Err(StatusError::from_coded(&error));
         }
-        self.side_heads.query(&self.shared, &self.deps.logs, missing, request, || self.apart()).await
+        self.side_heads.query(&self.shared, &self.deps.logs, missing, request, || self.peer_state()).await
     }
 }
 
@@ -191,7 +195,7 @@ impl IngesterAdminApi for Ingester {
     }
 }
 
-/// Ages, sizes and deletions, once a tick or when somebody asks for room.
+/// Flushes due tenants, drops retained rows and updates the gauges. Runs once per tick, and whenever a flush is requested.
 async fn maintain(shared: Arc<Shared>, side_heads: Arc<SideHeads>) {
     loop {
         tokio::select! {
@@ -210,7 +214,7 @@ async fn maintain(shared: Arc<Shared>, side_heads: Arc<SideHeads>) {
     }
 }
 
-/// Deletes logs that are covered, beside all else: it may take long.
+/// Deletes covered logs. This is a separate task, because deleting may take a long time and must not delay flushes.
 async fn clean(shared: Arc<Shared>) {
     loop {
         tokio::select! {
@@ -224,26 +228,27 @@ async fn clean(shared: Arc<Shared>) {
     }
 }
 
-/// Flushes what is old or large; when memory is short, the largest tenant too. Tells whether anything was flushed.
+/// Flushes the tenants whose rows are old or large enough, and the largest tenant if memory or log space is low. Returns whether any flush
+/// succeeded.
 async fn flush_due(shared: &Arc<Shared>) -> bool {
     let now = shared.clock.monotonic();
-    let mut loads: Vec<(u64, Duration, Arc<TenantHead>)> = Vec::new();
+    let mut heads: Vec<(u64, Duration, Arc<TenantHead>)> = Vec::new();
     for tenant in shared.head.tenants() {
         if let (bytes, Some(opened_at)) = tenant.uncommitted() {
-            loads.push((bytes, now.saturating_sub(opened_at), tenant));
+            heads.push((bytes, now.saturating_sub(opened_at), tenant));
         }
     }
     shared
         .metrics
         .oldest_unflushed_seconds
-        .set(loads.iter().map(|(_, age, _)| age.as_secs()).max().unwrap_or(0) as i64);
-    loads.sort_by_key(|(bytes, _, _)| std::cmp::Reverse(*bytes));
-    // Well before the log is full: at `log.bytes-max` pushes are refused.
+        .set(heads.iter().map(|(_, age, _)| age.as_secs()).max().unwrap_or(0) as i64);
+    heads.sort_by_key(|(bytes, _, _)| std::cmp::Reverse(*bytes));
+    // Flush well before the log is full, because pushes are refused at `log.bytes-max`.
     let log_full = shared.journal().is_ok_and(|journal| journal.uncovered_bytes() > shared.log_bytes_max / 2);
     let mut due = Vec::new();
-    for (position, (bytes, age, tenant)) in loads.into_iter().enumerate() {
-        let short = position == 0 && (shared.head.memory.is_near_full() || log_full);
-        let is_due = age >= shared.config.flush_interval || bytes >= shared.config.flush_bytes.0 || short;
+    for (position, (bytes, age, tenant)) in heads.into_iter().enumerate() {
+        let needs_space = position == 0 && (shared.head.memory.is_near_full() || log_full);
+        let is_due = age >= shared.config.flush_interval || bytes >= shared.config.flush_bytes.0 || needs_space;
         if is_due && now >= tenant.retry.lock().not_before {
             due.push(tenant);
         }
@@ -260,7 +265,7 @@ async fn flush_due(shared: &Arc<Shared>) -> bool {
     flushed
 }
 
-/// Everything that was logged before the call goes into blocks, and its log away.
+/// Writes all rows that were logged before the call into blocks, and deletes their log segments.
 async fn purge_log(shared: &Arc<Shared>) -> Result<(), IngesterError> {
     let _one_at_a_time = shared.purging.lock().await;
     let journal = shared.journal()?;
@@ -279,10 +284,10 @@ async fn purge_log(shared: &Arc<Shared>) -> Result<(), IngesterError> {
     }
 }
 
-/// Deletes log segments and old logs whose rows all lie in committed blocks; names old logs that stay.
+/// Deletes the log segments and old logs whose rows are all in committed blocks. Returns the names of old logs that still contain rows.
 async fn delete_covered(shared: &Arc<Shared>) -> Vec<String> {
     let _one_at_a_time = shared.cleaning.lock().await;
-    // Read before the tenants are asked: what is applied meanwhile lies above it.
+    // Read the applied positions before checking the tenants. Segments that are applied in between are then above the deletion limit.
     let epochs = shared.apply.epochs();
     let tenants = shared.head.tenants();
     if let Ok(journal) = shared.journal() {

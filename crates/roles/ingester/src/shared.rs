@@ -1,4 +1,4 @@
-//! What the activities of one ingester share: its head, its log, and what is known of older logs.
+//! The state that the tasks and requests of one ingester share: its head, its log, and what it knows about older logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::apply::ApplyToHead;
+use crate::apply::HeadApplier;
 use crate::config::IngesterConfig;
 use crate::decoded_frames::DecodedBudget;
 use crate::dedup::DedupWindow;
@@ -27,10 +27,10 @@ use crate::head::{Head, TenantHead};
 use crate::metrics::Metrics;
 use crate::open_log::OpenLog;
 
-/// Damaged logs named in answers; more are only counted.
+/// Maximum number of damaged logs that are named in query results. Further ones are only counted.
 const DAMAGED_LOGS_MAX: usize = 100;
 
-/// See the module.
+/// The state of one ingester. A second instance holds the rows of a peer that is recovered or answered for.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) config: IngesterConfig,
@@ -40,27 +40,27 @@ pub(crate) struct Shared {
     pub(crate) catalog: Arc<CatalogStore>,
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) clock: SharedClock,
-    /// One a core, for questions. Tenants take turns.
+    /// Limits running queries to one per core. Tenants take turns.
     pub(crate) cores: FairTurns<TenantId>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) flush_wanted: Arc<Notify>,
     pub(crate) stopping: CancellationToken,
     pub(crate) log: OpenLog,
-    /// Flushes, the cleaner of logs, and the keeper of the log.
+    /// The background tasks that flush, delete covered logs, and keep a log open.
     pub(crate) tasks: Tasks,
-    /// Sealed logs whose rows lie in blocks or in the head: of this ingester, and of those that it recovered.
+    /// Sealed logs of this ingester and of recovered peers. Their rows are in blocks or in the head.
     old_logs: Mutex<Vec<Arc<OldEpoch>>>,
-    /// Covered logs may lie there to be deleted.
+    /// Notified when there may be covered logs to delete.
     pub(crate) clean_wanted: Notify,
-    /// Held by who deletes logs.
+    /// Held while logs are being deleted.
     pub(crate) cleaning: tokio::sync::Mutex<()>,
-    /// How far blocks of any tenant cover each log, as far as this process has read. It never sinks.
+    /// Per log, the highest watermark that this process has read in any tenant's catalog. It never decreases.
     covered: Mutex<BTreeMap<String, u64>>,
-    /// One purge at a time.
+    /// Held during a purge of the log.
     pub(crate) purging: tokio::sync::Mutex<()>,
-    /// Logs with damage that this process met: what they held is missing in every answer.
+    /// The logs in which this process found damage. Their lost rows may be missing from any query result.
     damaged_logs: Mutex<BTreeSet<String>>,
-    pub(crate) apply: Arc<ApplyToHead>,
+    pub(crate) apply: Arc<HeadApplier>,
     pub(crate) decoded_budget: DecodedBudget,
     pub(crate) log_bytes_max: u64,
 }
@@ -76,7 +76,7 @@ impl Shared {
         let memory = MemoryAccount::new(head_bytes_max);
         let head = Arc::new(Head::new(memory, config.tenants_max, config.partition_stacks_max));
         let flush_wanted = Arc::new(Notify::new());
-        let apply = Arc::new(ApplyToHead::new(
+        let apply = Arc::new(HeadApplier::new(
             Arc::clone(&head),
             Arc::clone(&deps.clock),
             Arc::clone(&metrics),
@@ -114,7 +114,7 @@ impl Shared {
         self.log.journal()
     }
 
-    /// Sealed logs that may go once all of their rows are in blocks.
+    /// Adds sealed logs, which are deleted once all their rows are in blocks.
     pub(crate) fn add_old_logs(&self, epochs: Vec<OldEpoch>) {
         let mut known = self.old_logs.lock();
         for epoch in epochs {
@@ -129,13 +129,13 @@ impl Shared {
         self.old_logs.lock().clone()
     }
 
-    /// Nothing of it is left.
+    /// Stops tracking a log that has been deleted completely.
     pub(crate) fn forget_old_log(&self, log: &str) {
         self.old_logs.lock().retain(|epoch| epoch.log_name() != log);
     }
 
-    /// Watermarks of a tenant's catalog.
-    pub(crate) fn note_covered(&self, watermarks: &BTreeMap<String, u64>) {
+    /// Records the watermarks of a tenant's catalog.
+    pub(crate) fn record_watermarks(&self, watermarks: &BTreeMap<String, u64>) {
         let mut covered = self.covered.lock();
         for (log, through) in watermarks {
             let known = covered.entry(log.clone()).or_default();
@@ -143,13 +143,13 @@ impl Shared {
         }
     }
 
-    /// Blocks hold rows of this log up to here, at least.
+    /// The highest segment of this log that blocks are known to cover.
     pub(crate) fn known_covered(&self, log: &str) -> u64 {
         self.covered.lock().get(log).copied().unwrap_or_default()
     }
 
-    /// Something of a log is set aside; who logs it, says what.
-    pub(crate) fn note_damage(&self, log: &str) {
+    /// Records that part of a log was skipped as damaged. The caller logs the details.
+    pub(crate) fn record_damage(&self, log: &str) {
         self.metrics.log_damage_total.inc();
         let mut damaged = self.damaged_logs.lock();
         if damaged.len() < DAMAGED_LOGS_MAX {
@@ -157,12 +157,12 @@ impl Shared {
         }
     }
 
-    /// For answers: what they leave out.
+    /// One warning per damaged log, for query results.
     pub(crate) fn damaged_logs(&self) -> Vec<String> {
         self.damaged_logs.lock().iter().map(|log| format!("log {log}: damaged")).collect()
     }
 
-    /// The tenant's head; at the first meeting its catalog is read, so that older plans can be told.
+    /// Returns the tenant's head. On first use it loads the tenant's catalog, so that queries with older plans can be detected.
     pub(crate) async fn open_tenant(&self, tenant: &TenantId) -> Result<Arc<TenantHead>, IngesterError> {
         if let Some(known) = self.head.tenant(tenant) {
             return Ok(known);
@@ -172,21 +172,22 @@ impl Shared {
         self.head.open_tenant(tenant, state.version, &state.covered)
     }
 
-    /// Damage that another ingester's logs have stays known here: it is missing in every answer.
+    /// Adopts the damaged logs found while recovering a peer, so that query results keep reporting them.
     pub(crate) fn take_over_damage(&self, of: &Self) {
         let damaged = std::mem::take(&mut *of.damaged_logs.lock());
         self.damaged_logs.lock().extend(damaged.into_iter().take(DAMAGED_LOGS_MAX));
     }
 
-    /// Committed rows leave memory after a while, at once when memory is short.
+    /// Drops committed rows after `ingester.retain-after-commit`, or immediately if memory is low.
     pub(crate) fn drop_retained(&self) {
         let now = self.clock.monotonic();
         let memory = &self.head.memory;
         let retain = if memory.is_near_full() { Duration::ZERO } else { self.config.retain_after_commit };
-        // Symbols are worth keeping over a flush or two: a cold partition costs about twice a warm one.
+        // Keep symbols for two flush intervals, because appending to an empty symbol table costs about twice as much.
         let idle = if memory.is_near_full() { Duration::ZERO } else { self.config.flush_interval * 2 };
         for tenant in self.head.tenants() {
-            // A plan that is older than what was dropped is made anew by the querier; that is better than memory that grows with the rate.
+            // Cap the retained rows, so that memory does not grow with the push rate. The querier plans again if a query needs dropped
+            // rows.
             let bytes_max = self.config.flush_bytes.0;
             tenant.drop_retained(memory, now.saturating_sub(retain), bytes_max, now.saturating_sub(idle));
         }

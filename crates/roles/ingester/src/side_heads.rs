@@ -1,11 +1,12 @@
-//! Answers in the place of an ingester that does not answer itself, from its log in the bucket.
+//! Answers queries for an unreachable ingester by reading its log in the bucket.
 //!
-//! Every acknowledged push is a finished object, and a listing shows it. So whoever lists the log after a question has come knows all that the
-//! answer must hold, whether the owner is dead, slow or asleep; nothing is sealed and nothing is committed. What was read stays in a head of its own
-//! beside this ingester's, and the next question reads on from there.
+//! Every acknowledged push is in a finished object. A listing made after the query arrived therefore shows all rows that the result must
+//! contain, whether the owner is dead, slow or suspended. The log is not sealed, and no blocks are committed. The rows stay in a
+//! separate *side head*, and the next query continues reading where the last one stopped.
 //!
-//! The owner may go on meanwhile: it commits blocks and deletes what they cover. Then rows above the caller's watermarks may be gone from the log.
-//! The catalog tells, read after the log: unless its watermarks for this log are the caller's, the question is refused and planned anew.
+//! Meanwhile the owner may commit blocks and delete the segments that they cover, so rows above the query's watermarks may be missing from
+//! the log. To detect this, the catalog is read after the log. If its watermarks for this ingester differ from those of the query, the
+//! query is refused and planned again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,64 +26,64 @@ use crate::query;
 use crate::recovery::{is_covered, replay_segment};
 use crate::shared::Shared;
 
-/// A head that nobody has asked for this long is dropped; a log that did not fit is tried again after it.
+/// A side head is dropped when it has not been queried for this duration. A log that was too large is tried again after the same time.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// The heads of all ingesters that this one answers for.
+/// The side heads, by the name of the unreachable ingester.
 #[derive(Debug, Default)]
-pub(crate) struct SideHeads(Mutex<BTreeMap<String, Side>>);
+pub(crate) struct SideHeads(Mutex<BTreeMap<String, SideHeadState>>);
 
 #[derive(Debug)]
-enum Side {
+enum SideHeadState {
     Head(Arc<SideHead>),
-    /// Since when.
+    /// The log did not fit into memory at this time.
     TooLarge(Duration),
 }
 
 #[derive(Debug)]
 struct SideHead {
     shared: Arc<Shared>,
-    /// Readings of the log that have begun.
-    begun: AtomicU64,
-    /// One reads at a time; the others wait for what it finds.
-    progress: tokio::sync::Mutex<Progress>,
-    asked_at: Mutex<Duration>,
+    /// The number of passes over the log that have started.
+    passes_started: AtomicU64,
+    /// Only one query reads the log at a time. The others wait and use its result.
+    progress: tokio::sync::Mutex<ReadProgress>,
+    queried_at: Mutex<Duration>,
 }
 
 #[derive(Debug, Default)]
-struct Progress {
-    /// Number of the last reading that came to the end of the log.
-    done: u64,
-    /// Up to which segment each log is in the head.
+struct ReadProgress {
+    /// The number of the last pass that reached the end of the log.
+    last_complete_pass: u64,
+    /// Per log, the last segment that is in the head.
     read: BTreeMap<String, u64>,
-    /// Logs that had a successor when they were read to their end: nothing is ever added to them.
-    whole: BTreeSet<String>,
-    /// The log does not fit.
+    /// Logs that already had a successor when they were read to the end. They cannot grow any more.
+    finished_logs: BTreeSet<String>,
+    /// The log does not fit into memory.
     is_too_large: bool,
 }
 
 impl SideHeads {
-    /// Bytes that all of them hold.
+    /// The memory of all side heads, in bytes.
     fn held(&self) -> u64 {
-        let held = |side: &Side| match side {
-            Side::Head(side) => side.shared.head.memory.held(),
-            Side::TooLarge(_) => 0,
+        let held = |side: &SideHeadState| match side {
+            SideHeadState::Head(side) => side.shared.head.memory.held(),
+            SideHeadState::TooLarge(_) => 0,
         };
         self.0.lock().values().map(held).sum()
     }
 
-    /// Drops heads that nobody asks for: their ingesters are back, or their rows are in blocks.
+    /// Drops the heads that are no longer queried, because their ingesters are back or their rows are in blocks.
     pub(crate) fn drop_idle(&self, now: Duration) {
         self.0.lock().retain(|_, side| {
             let since = match side {
-                Side::Head(side) => *side.asked_at.lock(),
-                Side::TooLarge(since) => *since,
+                SideHeadState::Head(side) => *side.queried_at.lock(),
+                SideHeadState::TooLarge(since) => *since,
             };
             now.saturating_sub(since) < IDLE
         });
     }
 
-    fn of(
+    fn get_or_create(
         &self,
         missing: &str,
         now: Duration,
@@ -91,19 +92,19 @@ impl SideHeads {
         let mut heads = self.0.lock();
         let side = heads.entry(missing.to_owned()).or_insert_with(|| {
             info!(ingester = missing, "answers for another ingester from its log");
-            let (shared, begun, progress) = (open(), AtomicU64::new(0), tokio::sync::Mutex::default());
-            Side::Head(Arc::new(SideHead { shared, begun, progress, asked_at: Mutex::default() }))
+            let (shared, passes_started, progress) = (open(), AtomicU64::new(0), tokio::sync::Mutex::default());
+            SideHeadState::Head(Arc::new(SideHead { shared, passes_started, progress, queried_at: Mutex::default() }))
         });
         match side {
-            Side::Head(side) => {
-                *side.asked_at.lock() = now;
+            SideHeadState::Head(side) => {
+                *side.queried_at.lock() = now;
                 Ok(Arc::clone(side))
             }
-            Side::TooLarge(_) => Err(IngesterError::LogTooLarge { ingester: missing.to_owned() }),
+            SideHeadState::TooLarge(_) => Err(IngesterError::LogTooLarge { ingester: missing.to_owned() }),
         }
     }
 
-    /// The answer of `missing`. `open` makes an empty head whose memory is the bound of all of them.
+    /// Answers a query for the ingester `missing`. `open` creates an empty head, whose memory limit applies to all side heads together.
     pub(crate) async fn query(
         &self,
         own: &Shared,
@@ -113,56 +114,56 @@ impl SideHeads {
         open: impl FnOnce() -> Arc<Shared>,
     ) -> Result<PartialAnswer, StatusError> {
         let to_status = |error: IngesterError| StatusError::from_coded(&error);
-        let side = self.of(missing, own.clock.monotonic(), open).map_err(to_status)?;
-        if !self.read_on(&side, logs, missing).await.map_err(to_status)? {
-            // The query is planned again, and finds a new head.
+        let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
+        if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {
+            // Discard the head. The query is planned again and then builds a new one.
             self.0.lock().remove(missing);
             let (tenant, version) = (request.tenant, request.catalog_version);
             return Err(to_status(IngesterError::StaleCatalog { tenant, version }));
         }
-        // After the log: what was deleted from it until then is covered by what is read now.
+        // Check after reading the log, so that the catalog covers every segment that was deleted before or during the read.
         check_watermarks(own, missing, &request).await.map_err(to_status)?;
         own.metrics.answers_for_others_total.inc();
         query::answer(own, &side.shared.head, request).await
     }
 
-    /// Returns once all is in the head that the log held at the call. False if the head has rows of a log that is gone: the catalog may
-    /// have forgotten its watermark, so they would count twice.
-    async fn read_on(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
-        let begun = side.begun.load(Ordering::Acquire);
+    /// Reads the log until the head has all rows that it held at the time of the call. Returns `false` if the head has rows of a deleted
+    /// log. The catalog may have dropped that log's watermark, so those rows would count twice.
+    async fn catch_up(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
+        let passes_started = side.passes_started.load(Ordering::Acquire);
         let mut progress = side.progress.lock().await;
         if progress.is_too_large {
             return Err(IngesterError::LogTooLarge { ingester: missing.to_owned() });
         }
-        // Somebody has begun after this call, and read to the end.
-        if progress.done > begun {
+        // Another pass started after this call and has reached the end of the log.
+        if progress.last_complete_pass > passes_started {
             return Ok(true);
         }
-        let turn = side.begun.fetch_add(1, Ordering::AcqRel) + 1;
+        let pass = side.passes_started.fetch_add(1, Ordering::AcqRel) + 1;
         let epochs = older_epochs(logs, missing, None).await?;
         if progress.read.keys().any(|log| epochs.iter().all(|epoch| epoch.log_name() != *log)) {
             return Ok(false);
         }
         for (position, epoch) in epochs.iter().enumerate() {
             let log = epoch.log_name();
-            if progress.whole.contains(&log) {
+            if progress.finished_logs.contains(&log) {
                 continue;
             }
             self.read_epoch(side, epoch, &mut progress, missing).await?;
             if position + 1 < epochs.len() {
-                progress.whole.insert(log);
+                progress.finished_logs.insert(log);
             }
         }
-        progress.done = turn;
+        progress.last_complete_pass = pass;
         Ok(true)
     }
 
-    /// What was read counts even if the caller goes away in the middle.
+    /// Reads the new segments of one log. Progress is saved after each segment, so it survives a cancelled query.
     async fn read_epoch(
         &self,
         side: &SideHead,
         epoch: &OldEpoch,
-        progress: &mut Progress,
+        progress: &mut ReadProgress,
         missing: &str,
     ) -> Result<(), IngesterError> {
         let log = epoch.log_name();
@@ -173,7 +174,7 @@ impl SideHeads {
                     replay_segment(&side.shared, &log, &segment).await?;
                     progress.read.insert(log.clone(), segment.seq);
                 }
-                // Deleted because blocks cover it. Else it is damage, which the recovery of this log names.
+                // The segment was deleted because blocks cover it. An uncovered gap is damage, which the recovery of this log reports.
                 Err(JournalError::Missing { to: seq, .. } | JournalError::Vanished { seq, .. })
                     if is_covered(&side.shared, &log, seq).await? => {}
                 Err(error) => return Err(error.into()),
@@ -184,7 +185,7 @@ impl SideHeads {
                     ingester = missing,
                     "the log of another ingester is too large to answer from: queries wait for its recovery"
                 );
-                self.0.lock().insert(missing.to_owned(), Side::TooLarge(side.shared.clock.monotonic()));
+                self.0.lock().insert(missing.to_owned(), SideHeadState::TooLarge(side.shared.clock.monotonic()));
                 return Err(IngesterError::LogTooLarge { ingester: missing.to_owned() });
             }
         }
@@ -192,10 +193,10 @@ impl SideHeads {
     }
 }
 
-/// Are the caller's watermarks of these logs still the newest?
+/// Fails unless the query's watermarks for the logs of `missing` are still current.
 async fn check_watermarks(own: &Shared, missing: &str, request: &IngesterQuery) -> Result<(), IngesterError> {
     let tenant: &TenantId = &request.tenant;
-    // With a listing, because a chain of commits with a lost version looks current, and would hide blocks whose segments are deleted.
+    // Load with a listing, because a chain of commits with a lost version looks current. It would hide blocks whose segments are deleted.
     let state = own.catalog.load_listed(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {

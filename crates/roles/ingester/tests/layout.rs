@@ -1,5 +1,5 @@
-//! Promise P2 and P8: the same profiles, cut into head and blocks in random ways, over flushes, restarts and retries, give the same
-//! answers as a plain sum over what was pushed.
+//! Tests promises P2 and P8. Random flushes, restarts and retries spread the same profiles over head and blocks in different ways. Every
+//! result must equal a plain sum of what was pushed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ use rand::rngs::StdRng;
 const TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const START_MS: i64 = 1_700_000_000_000;
 
-/// An ingester on a folder of its own, with what a restart needs.
+/// An ingester with its own log folder, and everything needed to restart it.
 struct World {
     folder: tempfile::TempDir,
     bucket: Bucket,
@@ -74,7 +74,7 @@ impl World {
         self.ingester = Some(ingester);
     }
 
-    /// The folder is locked until the last thread of the stopped log has let go of it.
+    /// Opens the log store, with retries. The folder stays locked until the last thread of the stopped log has released it.
     async fn logs(&self, journal: &JournalConfig) -> Arc<dyn LogStore> {
         for _ in 0..1000 {
             match open_log_store(journal, &self.bucket, Arc::clone(&self.clock), &Registry::new()) {
@@ -101,8 +101,8 @@ impl World {
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     }
 
-    /// Asks the head and all blocks, as a querier would.
-    async fn ask(&self, query: &PartialQuery) -> Vec<PartialResult> {
+    /// Queries the head and all blocks, as a querier would.
+    async fn query_all(&self, query: &PartialQuery) -> Vec<PartialResult> {
         let state = self.catalog.load(&tenant()).await.unwrap();
         let watermarks =
             state.covered.iter().map(|(log, through)| Watermark { log: log.clone(), through: *through }).collect();
@@ -148,7 +148,7 @@ fn random_frame(rng: &mut StdRng, number: u128) -> Frame {
     builder.build()
 }
 
-/// What the pushed frames add up to: stack text to value of the second column.
+/// Sums the second value column of the pushed frames by stack.
 fn expected(frames: &[Frame]) -> BTreeMap<String, i64> {
     let mut sums = BTreeMap::new();
     for frame in frames {
@@ -176,7 +176,7 @@ fn selection() -> Selection {
 
 async fn check(world: &World, pushed: &[Frame]) {
     let mut tree = Tree::default();
-    for part in world.ask(&PartialQuery::Tree { selection: selection(), filter: SampleFilter::default() }).await {
+    for part in world.query_all(&PartialQuery::Tree { selection: selection(), filter: SampleFilter::default() }).await {
         let PartialResult::Tree(part) = part else { panic!("a tree") };
         tree.merge(&part);
     }
@@ -196,7 +196,7 @@ async fn check(world: &World, pushed: &[Frame]) {
         exemplars: ExemplarKind::None,
     });
     let mut sum = 0;
-    for part in world.ask(&query).await {
+    for part in world.query_all(&query).await {
         let PartialResult::TimeSeries(series) = part else { panic!("a time series") };
         sum += series.iter().flat_map(|series| &series.points).map(|point| point.sum).sum::<i64>();
     }
@@ -204,7 +204,7 @@ async fn check(world: &World, pushed: &[Frame]) {
     check_functions(world, &want).await;
 }
 
-/// Each part lists its functions; all parts together sum them as the tree does.
+/// Checks that the function totals, merged over all partial results, match those of the tree.
 async fn check_functions(world: &World, want: &Tree) {
     let query = PartialQuery::FunctionSeries(FunctionSeriesQuery {
         selection: selection(),
@@ -214,7 +214,7 @@ async fn check_functions(world: &World, want: &Tree) {
         step_ms: 60_000,
     });
     let mut all = FunctionSeries::default();
-    for part in world.ask(&query).await {
+    for part in world.query_all(&query).await {
         let PartialResult::FunctionSeries(part) = part else { panic!("functions") };
         all.merge(part);
     }
@@ -245,7 +245,7 @@ async fn any_layout_gives_the_same_answers() {
             match rng.random_range(0..10) {
                 0 | 1 => world.ingester().flush(None).await.unwrap(),
                 2 => world.restart().await,
-                // A retry: stored once.
+                // A retry, which must be stored only once.
                 3 if !pushed.is_empty() => world.push(&[pushed[rng.random_range(0..pushed.len())].clone()]).await,
                 _ => {
                     let frames = vec![random_frame(&mut rng, number * 2), random_frame(&mut rng, number * 2 + 1)];
@@ -263,7 +263,7 @@ async fn any_layout_gives_the_same_answers() {
 
 #[tokio::test]
 async fn rows_beyond_the_limit_become_a_block_at_once() {
-    // It stands still, so nothing that looks every second ever looks.
+    // The clock never advances, so the periodic check cannot be what triggers the flush.
     let clock = FakeClock::at_unix_nanos(START_MS * 1_000_000).shared();
     let config = IngesterConfig { flush_bytes: ByteSize(1), ..IngesterConfig::default() };
     let world = World::with(clock, config).await;

@@ -1,4 +1,4 @@
-//! The ingester behind a socket answers as the one in memory does; calls end when their caller is gone.
+//! Tests that an ingester returns the same results over gRPC as in memory, and that calls are cancelled with their caller.
 #![allow(missing_docs)]
 
 use std::net::SocketAddr;
@@ -58,7 +58,7 @@ fn tenant() -> TenantId {
     TenantId::parse("t").unwrap()
 }
 
-fn question() -> IngesterQuery {
+fn query_request() -> IngesterQuery {
     let selection = Selection {
         profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
         selector: Selector::all(),
@@ -88,33 +88,33 @@ async fn a_remote_ingester_is_as_good_as_a_local_one() {
     assert_eq!(outcomes[0], Ok(()));
     assert_eq!(outcomes[1].as_ref().unwrap_err().code, ErrorCode::InvalidArgument);
 
-    let (near, far) = (local.query(question()).await.unwrap(), remote.query(question()).await.unwrap());
+    let (near, far) = (local.query(query_request()).await.unwrap(), remote.query(query_request()).await.unwrap());
     assert_eq!((tree(&near), &near.stats), (tree(&far), &far.stats));
     assert_eq!(far.stats.samples, 1);
 
     remote.flush(Some(tenant())).await.unwrap();
-    // Planned on the version before the flush: still answered from memory, on either side.
-    assert_eq!(tree(&remote.query(question()).await.unwrap()), tree(&near));
+    // A query planned before the flush is still answered from memory, both locally and remotely.
+    assert_eq!(tree(&remote.query(query_request()).await.unwrap()), tree(&near));
     local.stop().await;
 }
 
 #[tokio::test]
 async fn whoever_is_not_there_is_unavailable() {
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], free_port()));
-    let error = remote(address, PeerConfig::default()).query(question()).await.unwrap_err();
+    let error = remote(address, PeerConfig::default()).query(query_request()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable, "{error}");
     assert!(error.message.contains(&address.to_string()), "{error}");
-    // Surely not stored: a distributor may ask another one.
+    // The frames were certainly not stored, so a distributor may try another ingester.
     let append = AppendRequest::new(tenant(), Vec::new());
     let error = remote(address, PeerConfig::default()).append(append).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::FailedPrecondition, "{error}");
-    let error = remote("not an address", PeerConfig::default()).query(question()).await.unwrap_err();
+    let error = remote("not an address", PeerConfig::default()).query(query_request()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::InvalidArgument, "{error}");
 }
 
-/// Never answers; counts the questions that it was asked and those that were given up.
+/// An ingester that never answers. It counts the queries that were started and those that were cancelled.
 #[derive(Default)]
-struct Slow {
+struct HangingIngester {
     asked: Arc<AtomicUsize>,
     given_up: Arc<AtomicUsize>,
 }
@@ -128,14 +128,14 @@ impl Drop for Guard {
 }
 
 #[async_trait]
-impl IngesterAppendApi for Slow {
+impl IngesterAppendApi for HangingIngester {
     async fn append(&self, _: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         Ok(Vec::new())
     }
 }
 
 #[async_trait]
-impl IngesterQueryApi for Slow {
+impl IngesterQueryApi for HangingIngester {
     async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         let _guard = Guard(Arc::clone(&self.given_up));
@@ -148,7 +148,7 @@ impl IngesterQueryApi for Slow {
 }
 
 #[async_trait]
-impl IngesterAdminApi for Slow {
+impl IngesterAdminApi for HangingIngester {
     async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
         Ok(())
     }
@@ -169,17 +169,17 @@ async fn until(count: &AtomicUsize, wanted: usize) {
 
 #[tokio::test]
 async fn a_call_that_nobody_waits_for_stops() {
-    let slow = Slow::default();
+    let slow = HangingIngester::default();
     let (asked, given_up) = (Arc::clone(&slow.asked), Arc::clone(&slow.given_up));
     let address = serve(Arc::new(slow)).await;
     let patient = remote(address, PeerConfig::default());
-    let call = tokio::spawn(async move { patient.query(question()).await });
+    let call = tokio::spawn(async move { patient.query(query_request()).await });
     until(&asked, 1).await;
     call.abort();
     until(&given_up, 1).await;
 
     let hasty = remote(address, PeerConfig { query_timeout: Duration::from_millis(50), ..PeerConfig::default() });
-    let error = hasty.query(question()).await.unwrap_err();
+    let error = hasty.query(query_request()).await.unwrap_err();
     assert!(matches!(error.code, ErrorCode::DeadlineExceeded | ErrorCode::Unavailable), "{error}");
     until(&given_up, 2).await;
 }
@@ -190,10 +190,10 @@ async fn too_much_is_refused() {
     let local = ingester(&folder).await;
     let address = serve(Arc::clone(&local) as _).await;
     let small = remote(address, PeerConfig { message_bytes_max: ByteSize(1), ..PeerConfig::default() });
-    let error = small.query(question()).await.unwrap_err();
+    let error = small.query(query_request()).await.unwrap_err();
     assert!(matches!(error.code, ErrorCode::ResourceExhausted | ErrorCode::OutOfRange), "{error}");
-    // An append that the answer does not match is no success.
-    let outcomes = remote(serve(Arc::new(Slow::default())).await, PeerConfig::default())
+    // An append fails if the response has the wrong number of outcomes.
+    let outcomes = remote(serve(Arc::new(HangingIngester::default())).await, PeerConfig::default())
         .append(AppendRequest::new(tenant(), vec!["x".into()]))
         .await;
     assert_eq!(outcomes.unwrap_err().code, ErrorCode::Internal);

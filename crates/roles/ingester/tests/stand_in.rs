@@ -1,4 +1,5 @@
-//! One ingester answers for another from its log, while that one is dead, alive, flushing or restarted: all rows above the watermarks, once.
+//! Tests that one ingester can answer for another from its log, while the other is dead, alive, flushing or restarted. Every row above the
+//! watermarks must count once.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
@@ -62,7 +63,7 @@ impl Process {
         self.ingester.append(request).await.unwrap().remove(0).unwrap();
     }
 
-    /// A question as a querier plans it now: which services have rows in no block?
+    /// Plans a query on the current catalog, as a querier would. It lists the services with rows that are not yet in a block.
     async fn plan(&self) -> IngesterQuery {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap();
         let selection = Selection { profile_type: None, selector: Selector::all(), range };
@@ -73,7 +74,7 @@ impl Process {
         IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query }
     }
 
-    async fn ask_for(&self, missing: &str, request: IngesterQuery) -> Result<String, StatusError> {
+    async fn query_for_peer(&self, missing: &str, request: IngesterQuery) -> Result<String, StatusError> {
         let answer = self.ingester.query_for(missing, request).await?;
         let PartialResult::Strings(found) = answer.result else { panic!("strings") };
         Ok(found.into_iter().collect::<Vec<_>>().join(" "))
@@ -85,32 +86,32 @@ async fn answers_for_the_living_and_the_dead() {
     let bucket = Bucket::in_memory();
     let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
     two.push("own").await;
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "");
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     for service in ["a", "b"] {
         one.push(service).await;
     }
     let before = two.plan().await;
-    assert_eq!(two.ask_for("one", before.clone()).await.unwrap(), "a b", "what is acknowledged is seen");
-    assert_eq!(two.ask_for("one", before.clone()).await.unwrap(), "a b", "and is read once");
-    // It lives, and flushes: its log may be gone below what the old plan knows.
+    assert_eq!(two.query_for_peer("one", before.clone()).await.unwrap(), "a b", "what is acknowledged is seen");
+    assert_eq!(two.query_for_peer("one", before.clone()).await.unwrap(), "a b", "and is read once");
+    // The owner is alive and flushes, so its log may no longer have the rows that the old plan needs.
     one.ingester.flush(None).await.unwrap();
-    assert_eq!(two.ask_for("one", before).await.unwrap_err().code, ErrorCode::FailedPrecondition);
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "");
+    assert_eq!(two.query_for_peer("one", before).await.unwrap_err().code, ErrorCode::FailedPrecondition);
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     one.push("c").await;
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "c");
-    // Dead, and back with a second log.
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "c");
+    // The owner dies, and comes back with a second log.
     drop(one);
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "c");
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "c");
     let one = Process::in_bucket("one", &bucket).await;
     one.push("d").await;
     let three = Process::in_bucket("three", &bucket).await;
     for stand_in in [&two, &three] {
-        assert_eq!(stand_in.ask_for("one", stand_in.plan().await).await.unwrap(), "c d");
+        assert_eq!(stand_in.query_for_peer("one", stand_in.plan().await).await.unwrap(), "c d");
     }
     drop(one);
-    // Recovered by one while the other still has it in memory.
+    // One ingester recovers the log while the other still has its rows in a side head.
     three.ingester.recover_peer("one").await.unwrap();
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "");
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     assert_eq!(two.catalog.load(&tenant()).await.unwrap().blocks.len(), 2);
 }
 
@@ -124,7 +125,7 @@ async fn many_questions_at_once_read_the_log_together() {
         one.push(&service).await;
         expected.push(service);
         let plan = two.plan().await;
-        let answers = futures::future::join_all((0..8).map(|_| two.ask_for("one", plan.clone()))).await;
+        let answers = futures::future::join_all((0..8).map(|_| two.query_for_peer("one", plan.clone()))).await;
         for answer in answers {
             assert_eq!(answer.unwrap(), expected.join(" "));
         }
@@ -140,12 +141,12 @@ async fn who_cannot_answer_says_so() {
     }
     let small = Process::start("small", &bucket, "bucket", 20_000).await;
     for _ in 0..2 {
-        let error = small.ask_for("one", small.plan().await).await.unwrap_err();
+        let error = small.query_for_peer("one", small.plan().await).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::ResourceExhausted, "{error}");
     }
     let dir = tempfile::tempdir().unwrap();
     let on_disk = Process::start("disk", &bucket, &format!("file://{}", dir.path().display()), 64 << 20).await;
-    let error = on_disk.ask_for("one", on_disk.plan().await).await.unwrap_err();
+    let error = on_disk.query_for_peer("one", on_disk.plan().await).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unimplemented, "an empty answer would be wrong: {error}");
 }
 
@@ -154,7 +155,7 @@ async fn rows_of_a_log_that_is_gone_are_not_answered_twice() {
     let bucket = Bucket::in_memory();
     let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
     one.push("a").await;
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "a");
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "a");
     one.ingester.finish().await.unwrap();
     // Days later, the last object of the log is deleted and the catalog drops its watermark.
     for object in bucket.list("log/one/").await.unwrap() {
@@ -163,8 +164,8 @@ async fn rows_of_a_log_that_is_gone_are_not_answered_twice() {
     let drop_logs = one.catalog.load(&tenant()).await.unwrap().covered.keys().cloned().collect();
     one.catalog.commit(&tenant(), Commit { drop_logs, ..Commit::default() }).await.unwrap();
 
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap_err().code, ErrorCode::FailedPrecondition);
-    assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "", "the rows are in a block");
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap_err().code, ErrorCode::FailedPrecondition);
+    assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "", "the rows are in a block");
 }
 
 #[tokio::test]
@@ -175,7 +176,7 @@ async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
         one.push("a").await;
         one.ingester.flush(None).await.unwrap();
         let before = two.plan().await;
-        assert_eq!(two.ask_for("one", before.clone()).await.unwrap(), "");
+        assert_eq!(two.query_for_peer("one", before.clone()).await.unwrap(), "");
         one.push("b").await;
         let segment = bucket.list("log/one/").await.unwrap().pop().unwrap().key;
         let bytes = bucket.get(&segment).await.unwrap();
@@ -188,11 +189,11 @@ async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
             // A put that timed out arrives after all. The deleted segments are now a gap in the middle of the log.
             bucket.put(&segment, bytes).await.unwrap();
         }
-        // The stand-in has read version 1 of three. Without version 2, only a listing shows it the newer blocks.
+        // The stand-in has read version 1 of 3. Without version 2, only a listing finds the newer blocks.
         bucket.delete(&bucket.list("tenants/t/catalog/").await.unwrap()[1].key).await.unwrap();
 
-        let error = two.ask_for("one", before).await.unwrap_err();
+        let error = two.query_for_peer("one", before).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::FailedPrecondition, "{error}");
-        assert_eq!(two.ask_for("one", two.plan().await).await.unwrap(), "e");
+        assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "e");
     }
 }

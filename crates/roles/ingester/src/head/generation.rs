@@ -1,4 +1,4 @@
-//! A generation: the rows of one tenant from one log with `from < seq <= to`, by partition. It becomes one block.
+//! A generation: the rows of one tenant from one log with `from < seq <= to`, grouped by partition. A flush writes it into a block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::rows::{Chunk, NewProfile, SeriesHead};
 
-/// Symbols of one service; they outlive generations, so that a warm head pays for a stack once.
+/// The symbol table of one service. It outlives generations, so that a recurring stack is interned only once.
 #[derive(Debug, Default)]
 pub(crate) struct PartitionSymbols(Mutex<SymbolTable>);
 
@@ -35,7 +35,7 @@ impl PartitionSymbols {
         self.0.lock().memory_bytes() as u64
     }
 
-    /// Interns a frame's stacks; tells by how many bytes the table grew.
+    /// Interns the stacks of a frame. Returns the number of bytes by which the table grew.
     fn intern(&self, frame: &Frame, stacks: &mut Vec<u32>) -> u64 {
         let mut table = self.0.lock();
         let before = table.memory_bytes();
@@ -44,12 +44,12 @@ impl PartitionSymbols {
     }
 }
 
-/// By how many bytes an append made the head grow.
+/// The bytes that an append added to the head.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Growth {
-    /// Rows and series: given back when the generation goes.
+    /// Bytes of rows and series, which are released when the generation is dropped.
     pub(crate) rows: u64,
-    /// Symbols: given back when the partition's symbols go.
+    /// Bytes of symbols, which are released when the symbol table is dropped.
     pub(crate) symbols: u64,
 }
 
@@ -72,9 +72,9 @@ pub(crate) struct PartitionHead {
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
     stacks: Vec<u32>,
-    /// Stacks in the upper halves, samples in the lower ones: one number sorts faster than two.
+    /// The stack id in the upper 32 bits and the sample index in the lower 32 bits, because one integer sorts faster than a pair.
     order: Vec<u64>,
-    /// Those of `order` with a value in the column at hand.
+    /// The entries of `order` whose value in the current column is not zero.
     kept: Vec<u64>,
     new: NewProfile,
 }
@@ -93,7 +93,7 @@ impl PartitionHead {
         }
     }
 
-    /// Is there a profile above this position of the log?
+    /// Whether any profile comes from a log segment after `above`.
     pub(crate) fn has_rows_above(&self, above: u64) -> bool {
         let newest = |chunk: &Chunk| chunk.seqs.last().copied().unwrap_or(0);
         above == 0 || self.series.iter().any(|series| series.chunks.iter().any(|chunk| newest(chunk) > above))
@@ -139,7 +139,7 @@ impl PartitionHead {
 }
 
 impl Scratch {
-    /// Orders a group's samples by their stack in the partition.
+    /// Sorts the samples of a group by their stack id in the partition.
     fn order_samples(&mut self, frame: &Frame, group: &Group) {
         self.order.clear();
         let samples = group.samples_start..group.samples_end;
@@ -148,15 +148,15 @@ impl Scratch {
         self.order.sort_unstable();
     }
 
-    /// Collects one value column of the ordered samples, zeros left out. `false` if nothing is left: such a type stores nothing
-    /// (docs/compatibility/ingest.md#series-and-their-types).
+    /// Collects the non-zero values of one column of the sorted samples. Returns `false` if all are zero, in which case the sample type is
+    /// not stored (docs/compatibility/ingest.md#series-and-their-types).
     fn gather(&mut self, frame: &Frame, column: usize) -> bool {
         let columns = frame.sample_types.len();
         let new = &mut self.new;
         new.clear();
         let sample = |at: &u64| *at as u32 as usize;
         let value = |at: &u64| frame.sample_values[sample(at) * columns + column];
-        // Without a branch: in a heap profile, zeros follow no pattern.
+        // The loop is branch-free, because the zeros of a heap profile are unpredictable.
         self.kept.resize(self.order.len(), 0);
         let (kept, mut count) = (&mut self.kept[..], 0);
         for at in &self.order {
@@ -186,22 +186,22 @@ impl Scratch {
     }
 }
 
-/// See the module.
+/// The rows of one tenant from a contiguous range of segments of one log.
 #[derive(Debug)]
 pub(crate) struct Generation {
-    /// `<ingester>/<epoch>`.
+    /// The name of the log, `<ingester>/<epoch>`.
     pub(crate) log: String,
-    /// Exclusive start: what the catalog covers of this log when this generation is committed.
+    /// Exclusive start of the range: the watermark that the catalog should have for this log when this generation is committed.
     pub(crate) from: u64,
     /// Last applied segment with rows of this tenant.
     pub(crate) to: u64,
-    /// First segment with rows, for the deletion of older ones.
+    /// First segment with rows of this generation. It and later segments must be kept until the generation is committed.
     pub(crate) first_seq: Option<u64>,
-    /// When its first row came, monotonic.
+    /// Monotonic time at which the first row arrived.
     pub(crate) opened_at: Option<Duration>,
     /// Bytes of rows, without symbols.
     pub(crate) bytes: u64,
-    /// By service, and by how often its symbols were started anew.
+    /// Keyed by service name and by the number of times that the service's symbol table has been replaced.
     pub(crate) partitions: BTreeMap<(Arc<str>, u32), PartitionHead>,
 }
 

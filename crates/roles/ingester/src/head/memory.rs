@@ -1,13 +1,14 @@
-//! What the head holds, counted in bytes, with a bound (promise P5).
+//! Accounts for the memory of the head and enforces its limit (promise P5).
 //!
-//! Room is *reserved* before a segment is put, so that what was made durable always fits; applying turns it into *held*.
+//! Memory is *reserved* before a segment is written, so that durable rows always fit. When the segment is applied, its rows count
+//! as *held*.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::IngesterError;
 
-/// One count for the whole ingester.
+/// The memory of the head, summed over all tenants.
 #[derive(Debug)]
 pub(crate) struct MemoryAccount {
     held: AtomicU64,
@@ -20,7 +21,7 @@ impl MemoryAccount {
         Arc::new(Self { held: AtomicU64::new(0), reserved: AtomicU64::new(0), max })
     }
 
-    /// Reserves room, or says how full it is.
+    /// Reserves memory, or fails with the current usage if the limit would be exceeded.
     pub(crate) fn reserve(self: &Arc<Self>, bytes: u64) -> Result<Reservation, IngesterError> {
         let reserved = self.reserved.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let reservation = Reservation { account: Arc::clone(self), bytes };
@@ -41,18 +42,18 @@ impl MemoryAccount {
         self.held.load(Ordering::Relaxed)
     }
 
-    /// The bound.
+    /// The limit in bytes.
     pub(crate) fn max(&self) -> u64 {
         self.max
     }
 
-    /// Is it time to drop retained rows and to flush early?
+    /// Whether more than three quarters of the limit are in use. The ingester then drops retained rows and flushes early.
     pub(crate) fn is_near_full(&self) -> bool {
         self.held() + self.reserved.load(Ordering::Relaxed) > self.max / 4 * 3
     }
 }
 
-/// Room that is given back when dropped.
+/// Reserved memory, which is released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     account: Arc<MemoryAccount>,
@@ -65,7 +66,7 @@ impl Drop for Reservation {
     }
 }
 
-/// A quarter of what this process may use, where nobody says how much it is.
+/// The limit if none has been configured: a quarter of the memory available to this process, and at least 64 MiB.
 pub(crate) fn default_max() -> u64 {
     const UNKNOWN_BYTES: u64 = 4 << 30;
     (flamelake_runtime::memory::available_bytes().unwrap_or(UNKNOWN_BYTES) / 4).max(64 << 20)

@@ -1,22 +1,22 @@
-//! The rows of one series in chunks: columnar, append-only, shared with snapshots by copy-on-write of the last chunk only.
+//! Stores the rows of one series in columnar, append-only chunks. Snapshots share the chunks, and a write copies at most the last one.
 //!
-//! Invariant: the samples of a profile lie in one chunk, so that a reader gets them as one slice.
+//! Invariant: all samples of a profile are in one chunk, so that a reader gets them as one slice.
 
 use std::sync::Arc;
 
 use flamelake_model::Labels;
 use flamelake_model::rows::ProfileRow;
 
-/// A full chunk is never written again; a snapshot makes at most this many samples be copied by the next write.
+/// A full chunk is never modified, so the first write after a snapshot copies at most this many samples.
 const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
 
-/// Some profiles of a series, in order of arrival.
+/// Consecutive profiles of a series, in order of arrival.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chunk {
     /// Their sample ranges index the columns below.
     pub(crate) profiles: Vec<ProfileRow>,
-    /// Log position of each profile.
+    /// The log segment of each profile.
     pub(crate) seqs: Vec<u64>,
     pub(crate) stacks: Vec<u32>,
     pub(crate) values: Vec<i64>,
@@ -26,10 +26,10 @@ pub(crate) struct Chunk {
     pub(crate) traces: Vec<[u8; 16]>,
 }
 
-/// One profile's share in a series, as it is appended. Samples ascend by stack.
+/// The samples that one profile adds to one series, sorted by stack id.
 #[derive(Debug, Default)]
 pub(crate) struct NewProfile {
-    /// Its sample range is set by the chunk.
+    /// The chunk fills in the sample range.
     pub(crate) row: Option<ProfileRow>,
     pub(crate) stacks: Vec<u32>,
     pub(crate) values: Vec<i64>,
@@ -74,7 +74,7 @@ impl Chunk {
     }
 }
 
-/// Doubles a column as vectors do, but not beyond what fits into a chunk.
+/// Doubles the capacity of a column as `Vec` does, but not beyond the size of a chunk.
 fn make_room<T>(column: &mut Vec<T>, more: usize) {
     let needed = column.len() + more;
     if needed > column.capacity() {
@@ -82,7 +82,7 @@ fn make_room<T>(column: &mut Vec<T>, more: usize) {
     }
 }
 
-/// Appends an optional column: it starts to exist, padded with "none", with the first profile that has it.
+/// Appends to an optional column. The column stays empty until the first profile has it, and is padded with zeros for all other profiles.
 fn pad<T: Clone + Default>(column: &mut Vec<T>, rows_before: usize, new: &[T], new_rows: usize) {
     if column.is_empty() && new.is_empty() {
         return;
@@ -106,7 +106,7 @@ impl SeriesHead {
         Self { labels, chunks: Vec::new(), min_time_ns: i64::MAX, max_time_ns: i64::MIN }
     }
 
-    /// Appends a profile; tells by how many bytes the series grew.
+    /// Appends a profile. Returns the number of bytes by which the series grew.
     pub(crate) fn append(&mut self, seq: u64, new: &NewProfile) -> usize {
         let Some(row) = new.row else { return 0 };
         self.min_time_ns = self.min_time_ns.min(row.time_ns);
@@ -120,7 +120,7 @@ impl SeriesHead {
         chunk.bytes() - before
     }
 
-    /// Memory of a series without rows.
+    /// Estimated memory of the series itself, excluding its rows.
     pub(crate) fn base_bytes(&self) -> usize {
         size_of::<Self>() + 64 + self.labels.iter().map(|l| 64 + l.name.len() + l.value.len()).sum::<usize>()
     }

@@ -1,4 +1,4 @@
-//! An immutable view of the rows that a query must see: those above the watermarks, as one [`ProfileSource`].
+//! An immutable view of the rows above a query's watermarks, as one [`ProfileSource`].
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,14 +15,14 @@ use super::TenantHead;
 use super::generation::{Generation, PartitionHead, PartitionSymbols};
 use super::rows::{Chunk, SeriesHead};
 
-/// See the module.
+/// The rows of one tenant that a query reads. It shares its chunks with the head, and is scanned outside the tenant's lock.
 pub(crate) struct HeadSnapshot {
     partitions: Vec<SnapshotPartition>,
 }
 
 struct SnapshotPartition {
     info: PartitionInfo,
-    /// Rows at or below it are in blocks; 0 = the whole generation lies above.
+    /// Rows up to this segment are in blocks and are skipped. 0 = all rows of the generation are visible.
     above: u64,
     series: Vec<SeriesHead>,
     entries: OnceLock<Arc<[SeriesEntry]>>,
@@ -30,7 +30,8 @@ struct SnapshotPartition {
 }
 
 impl TenantHead {
-    /// Snapshots the rows above `through(log)` that may lie between the two instants. `None` if some of them have left memory already.
+    /// Takes a snapshot of the rows above `through(log)`, from the partitions that overlap the time range `rows`. Returns `None` if some of
+    /// them are no longer in memory.
     pub(crate) fn snapshot(
         &self,
         catalog_version: u64,
@@ -87,7 +88,7 @@ fn info(partition: &PartitionHead, part: u32) -> PartitionInfo {
 }
 
 impl HeadSnapshot {
-    /// The answer of an ingester that never met the tenant.
+    /// The snapshot for a tenant that this ingester has never seen.
     pub(crate) fn empty() -> Self {
         Self { partitions: Vec::new() }
     }
@@ -163,7 +164,7 @@ fn entry(series: &SeriesHead) -> SeriesEntry {
 }
 
 impl SnapshotPartition {
-    /// Calls `run` for each longest run of neighbouring profiles that the query sees.
+    /// Calls `run` for each maximal run of adjacent profiles that are in the time range and above the watermark.
     fn runs(
         &self,
         series: &[u32],
@@ -194,7 +195,7 @@ impl SnapshotPartition {
     }
 }
 
-/// One run as a batch of its own: sample ranges are counted from the run's first sample.
+/// Turns a run into a batch whose sample ranges are relative to the first sample of the run.
 fn batch<'a>(
     series: u32,
     chunk: &'a Chunk,
@@ -221,7 +222,7 @@ fn batch<'a>(
     }
 }
 
-/// A watermark lookup over a request's list.
+/// Builds a lookup from log name to watermark. It returns 0 for a log that is not listed.
 pub(crate) fn watermark_lookup<'a>(watermarks: impl IntoIterator<Item = (&'a str, u64)>) -> impl Fn(&str) -> u64 {
     let by_log: HashMap<String, u64> = watermarks.into_iter().map(|(log, through)| (log.to_owned(), through)).collect();
     move |log| by_log.get(log).copied().unwrap_or_default()

@@ -1,4 +1,4 @@
-//! What a panic amid a segment leaves behind, and any number of services.
+//! Tests of the head: its state after a panic in the middle of a segment, and very many services.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -30,7 +30,7 @@ fn apply(head: &Head, tenant: &TenantHead, seq: u64, frames: &[Frame]) {
     tenant.apply(head, LOG, seq, frames, Duration::ZERO, &mut Scratch::default());
 }
 
-/// A bug while rows are applied must not take those that were acknowledged before, nor let their log be deleted (promise P1).
+/// A panic while rows are applied must neither lose rows that were acknowledged earlier nor allow their log to be deleted (promise P1).
 #[test]
 fn a_panic_amid_a_segment_leaves_earlier_rows_and_keeps_the_log() {
     let (head, tenant) = head();
@@ -54,7 +54,7 @@ fn a_first_segment_that_panics_keeps_its_log() {
     assert_eq!(tenant.first_uncovered(LOG), Some(2));
 }
 
-/// Blocks number partitions in 16 bits; a head may hold more, and each answers for itself.
+/// Blocks number their partitions with 16 bits. A head may have more partitions, and each index must still find the right one.
 #[tokio::test]
 async fn more_partitions_than_a_block_can_number() {
     const SERVICES: u32 = 70_000;

@@ -1,4 +1,4 @@
-//! The calling end.
+//! The gRPC client of the ingester.
 
 use async_trait::async_trait;
 use flamelake_api::AnswerAssembler;
@@ -23,7 +23,7 @@ pub struct RemoteIngester {
 type Answer = Result<tonic::Response<tonic::Streaming<AnswerChunk>>, tonic::Status>;
 
 impl RemoteIngester {
-    /// The ingester at `host:port`. Nothing is sent yet.
+    /// Creates a client for the ingester at `host:port`. It connects on the first call.
     pub fn new(address: &str, peers: Peers) -> Self {
         Self { address: address.to_owned(), peers }
     }
@@ -67,7 +67,7 @@ impl IngesterAppendApi for RemoteIngester {
         let request = peer::request(message, self.peers.config().append_timeout);
         let answer = self.client()?.append(request).await.map_err(|status| {
             let error = self.error(&status);
-            // Nothing has left this process: another ingester may take it.
+            // The request was never sent, so the distributor can safely try another ingester.
             if peer::is_not_sent(&status) {
                 StatusError::new(ErrorCode::FailedPrecondition, error.message)
             } else {

@@ -1,4 +1,4 @@
-//! The serving end.
+//! The gRPC server of the ingester.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use flamelake_rpc::peer;
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 
-/// Answers for an ingester of this process.
+/// Serves the gRPC methods of an ingester in this process.
 pub struct IngesterRpc {
     ingester: Arc<dyn IngesterApi>,
 }
@@ -25,7 +25,7 @@ impl std::fmt::Debug for IngesterRpc {
     }
 }
 
-/// The service, for `flamelake_rpc::App::grpc`. Messages of more than `bytes_max` are refused.
+/// Builds the service for `flamelake_rpc::App::grpc`. It refuses messages larger than `bytes_max`.
 pub fn ingester_service(ingester: Arc<dyn IngesterApi>, bytes_max: usize) -> IngesterServiceServer<IngesterRpc> {
     IngesterServiceServer::new(IngesterRpc { ingester }).max_decoding_message_size(bytes_max)
 }

@@ -1,4 +1,4 @@
-//! Commits that are gone without a trace: the blocks hold what the log does no more, and count again after a start.
+//! Tests lost commits. Their blocks hold rows that the log no longer has, and must be visible again after a restart.
 
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_object_storage::Bucket;

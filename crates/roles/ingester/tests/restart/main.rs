@@ -1,4 +1,4 @@
-//! An ingester goes on after others have touched its log, and after commits are lost.
+//! Tests that an ingester continues after peers have sealed or recovered its log, and after commits are lost.
 #![allow(missing_docs)]
 
 mod process;

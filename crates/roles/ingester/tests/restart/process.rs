@@ -1,4 +1,4 @@
-//! An ingester on a shared bucket, and what queriers read of it.
+//! A test ingester on a shared bucket, with a check of what a querier would read from it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl Process {
         self.ingester.append(AppendRequest::new(tenant(), vec![bytes.into()])).await?.remove(0)
     }
 
-    /// The names and sums in head and blocks, as a querier would merge them.
+    /// Checks the function names and totals in head and blocks, merged as a querier would merge them.
     pub(crate) async fn check(&self, numbers: std::ops::Range<u64>) {
         let selection = Selection {
             profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),

@@ -1,4 +1,4 @@
-//! A log that a peer has sealed: the ingester begins a new one by itself, keeps answering, and no row is lost or counted twice.
+//! Tests logs that a peer has sealed. The ingester opens a new log, keeps answering queries, and neither loses nor duplicates a row.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -35,7 +35,7 @@ async fn a_sealed_ingester_begins_a_new_log_by_itself() {
             number += 1;
         }
         seal_from_outside(&bucket).await;
-        // The push that meets the end mark waits for the next log, as do those behind it.
+        // The push that finds the tombstone waits for the next log, and so do the pushes behind it.
         for _ in 0..4 {
             process.push(number).await.unwrap();
             number += 1;
@@ -53,7 +53,7 @@ async fn a_sealed_ingester_begins_a_new_log_by_itself() {
     Process::start(&bucket).await.check(0..number).await;
 }
 
-/// The process was taken for dead: a peer has sealed its log and put its rows into a block before it wakes up.
+/// A peer considers the process dead, seals its log and writes its rows into a block before the process resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_a_peer_has_put_into_blocks_count_once() {
     let bucket = Bucket::in_memory();
@@ -74,15 +74,15 @@ async fn rows_that_a_peer_has_put_into_blocks_count_once() {
     process.check(0..9).await;
 }
 
-/// A clock that is months ahead as soon as there is an object.
+/// A clock that jumps months ahead as soon as an object exists.
 #[derive(Debug)]
-struct MonthsLater {
+struct JumpingClock {
     clock: SharedClock,
     store: Arc<InMemory>,
     object: Mutex<Option<String>>,
 }
 
-impl Clock for MonthsLater {
+impl Clock for JumpingClock {
     fn unix_nanos(&self) -> i64 {
         let key = self.object.lock().clone();
         let is_there =
@@ -99,13 +99,13 @@ impl Clock for MonthsLater {
     }
 }
 
-/// The process slept between the put of a segment and its answer. When it wakes, a peer has made blocks of the segment and deleted it, so
-/// the log does not say any more that the push is stored. Found by the simulation.
+/// The process is suspended between the put of a segment and its response. Meanwhile a peer writes the segment into blocks and deletes it,
+/// so the log no longer shows that the push is stored. Found by the simulation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
     let (store, faults) = (Arc::new(InMemory::new()), Faults::default());
     let clock =
-        Arc::new(MonthsLater { clock: SystemClock::shared(), store: Arc::clone(&store), object: Mutex::default() });
+        Arc::new(JumpingClock { clock: SystemClock::shared(), store: Arc::clone(&store), object: Mutex::default() });
     let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::once(), BucketDeps::default());
     let faulty = FaultyStore::new(Arc::clone(&store) as _, faults.clone());
     let own = Bucket::from_store(Arc::new(faulty), RetryPolicy::once(), BucketDeps::default());
@@ -114,7 +114,7 @@ async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
     let epoch = process.logs.epochs("one").await.unwrap().pop().unwrap();
     let segment = format!("log/one/{epoch}/{:020}", 3);
     *clock.object.lock() = Some(segment.clone());
-    // It cannot look at its log until the peer is done.
+    // Prevent the process from listing its log until the peer has finished.
     faults.next(Operation::List, usize::MAX, Fault::Fail);
     let peer = async {
         while bucket.head(&segment).await.unwrap().is_none() {
@@ -133,8 +133,8 @@ async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
     process.check(0..3).await;
 }
 
-/// A put that landed long after its timeout: the name had been written by the next attempt, covered and deleted meanwhile. Found by the
-/// simulation.
+/// A put completes long after its timeout. Meanwhile a retry has written the same segment, and it has been covered and deleted. Found by
+/// the simulation.
 #[tokio::test]
 async fn a_covered_segment_that_is_put_again_is_no_damage() {
     let bucket = Bucket::in_memory();

@@ -74,7 +74,7 @@ async fn rows_of_a_deleted_log_count_once_after_its_watermark_is_dropped() {
     second.check(0..1).await;
 }
 
-/// The process has read version 1. It sees no version 2, because that one is lost, so only a listing shows it version 3.
+/// The process has read version 1. Version 2 is lost, so only a listing finds version 3.
 #[tokio::test(start_paused = true)]
 async fn a_flush_of_several_logs_notices_a_lost_commit() {
     let bucket = Bucket::in_memory();
