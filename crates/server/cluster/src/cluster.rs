@@ -1,4 +1,4 @@
-//! This process as a member of the ring: when it joins, and how it goes.
+//! This process as a member of the ring: how it joins and how it leaves.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,42 +10,42 @@ use flamelake_ring::{Instance, MemberId, Ring, RingError, RingHandle, State};
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
 
-use crate::gate::{Gate, Gated, GatedAlone};
+use crate::gate::{Gate, GatedIngester, GatedSingleIngester};
 use crate::members::RingMembers;
 use crate::recovery::Recoverer;
 use crate::registration::Registration;
 use crate::remote::Remote;
 
-/// A process that stops tells the others for no longer than this; then its lease tells them.
-const TELL_WITHIN: Duration = Duration::from_secs(5);
-/// Who has left answers queries that began before for so long.
+/// How long a stopping process tries to update the ring. If that fails, the other members notice when its lease expires.
+const RING_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member that has left the ring keeps answering queries that started before it left.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// How this process is a member.
+/// How this process takes part in the cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// There is no other process, so nobody takes what this one refuses, and nobody is told that it leaves.
+    /// True for a single server. No other process can accept the pushes that it refuses, or needs to know that it leaves.
     pub is_alone: bool,
-    /// At SIGTERM everything is committed and the process leaves the ring. Else its log waits for the next start.
+    /// If true, the process commits all rows and leaves the ring at SIGTERM. If false, its log is kept for the next start.
     pub leaves_at_stop: bool,
-    /// How long that commit may take.
+    /// How long committing all rows at shutdown may take.
     pub commit_within: Duration,
-    /// How long the ring believes that a silent process lives.
+    /// How long the ring considers a process alive after its last lease renewal.
     pub lease_ttl: Duration,
 }
 
-/// What it works with.
+/// The dependencies of a [`Cluster`].
 #[derive(Debug)]
 pub struct ClusterDeps {
-    /// Who is a member.
+    /// The list of members.
     pub ring: Ring,
-    /// The way to the others.
+    /// The connections to other members.
     pub remote: Arc<dyn Remote>,
-    /// Time.
+    /// The source of time for timeouts and retries.
     pub clock: SharedClock,
 }
 
-/// The ring, and this process in it.
+/// The ring, and this process's membership in it.
 #[derive(Debug)]
 pub struct Cluster {
     config: ClusterConfig,
@@ -54,15 +54,15 @@ pub struct Cluster {
     members: Arc<RingMembers>,
     registration: Arc<Registration>,
     gate: Gate,
-    /// At SIGTERM.
+    /// Whether the process leaves the ring at SIGTERM.
     leaves: AtomicBool,
-    /// False if the process ends because a part has failed.
-    is_asked_to_stop: AtomicBool,
+    /// False if the process stops because one of its parts has failed.
+    is_stop_requested: AtomicBool,
     clock: SharedClock,
 }
 
 impl Cluster {
-    /// Knows the members, and is none yet.
+    /// Creates the cluster state. The process can see the members, but has not joined yet.
     pub fn new(config: ClusterConfig, instance: Instance, deps: ClusterDeps) -> Self {
         let ClusterDeps { ring, remote, clock } = deps;
         let gate = Gate::default();
@@ -79,7 +79,7 @@ impl Cluster {
         );
         Self {
             leaves: AtomicBool::new(config.leaves_at_stop),
-            is_asked_to_stop: AtomicBool::new(false),
+            is_stop_requested: AtomicBool::new(false),
             config,
             ring,
             instance,
@@ -90,44 +90,45 @@ impl Cluster {
         }
     }
 
-    /// For whoever looks things up.
+    /// A handle for reading the ring.
     pub fn handle(&self) -> RingHandle {
         self.ring.handle()
     }
 
-    /// The name of this process.
+    /// The id of this process in the ring.
     pub fn own_id(&self) -> &MemberId {
         &self.instance.id
     }
 
-    /// Whom its roles call.
+    /// Finds the members that the roles of this process call.
     pub fn members(&self) -> Arc<RingMembers> {
         Arc::clone(&self.members)
     }
 
-    /// Is there no other process?
+    /// Whether this is a single server.
     pub fn is_alone(&self) -> bool {
         self.config.is_alone
     }
 
-    /// What registers its ingester again.
+    /// The hook with which the ingester registers again after its log was sealed.
     pub fn registrar(&self) -> Arc<dyn Registrar> {
         Arc::clone(&self.registration) as _
     }
 
-    /// The ingester of this process behind its door: pushes pass only while it is registered. The roles of this process find it from now on.
+    /// Wraps this process's ingester in a gate, which lets pushes pass only while it is registered. Also makes it available to the other
+    /// roles of this process.
     pub fn admit(&self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
         let gate = self.gate.clone();
         let gated: Arc<dyn IngesterApi> = if self.config.is_alone {
-            Arc::new(GatedAlone { inner: ingester, gate })
+            Arc::new(GatedSingleIngester { inner: ingester, gate })
         } else {
-            Arc::new(Gated { inner: ingester, gate, ring: self.handle() })
+            Arc::new(GatedIngester { inner: ingester, gate, ring: self.handle() })
         };
         self.members.set_ingester(Arc::clone(&gated));
         gated
     }
 
-    /// Recovers the logs of lost ingesters with the one of this process.
+    /// Creates the task that uses this process's ingester to recover the logs of lost ingesters.
     pub(crate) fn recoverer(&self, ingester: &Arc<Ingester>) -> Recoverer {
         Recoverer {
             ring: self.handle(),
@@ -138,95 +139,109 @@ impl Cluster {
         }
     }
 
-    /// Registers, tells everybody, and takes work from then on.
+    /// Registers in the ring, waits until the other members know this process, and then accepts work.
     pub(crate) async fn join(&self) -> Result<(), RingError> {
         let membership = self.ring.join(self.instance.clone(), State::Joining).await?;
         self.registration.begin(membership).await;
         Ok(())
     }
 
-    /// Ends when another process has taken this one's id.
+    /// Returns when another process has registered with this process's id.
     pub async fn superseded(&self) {
         self.registration.superseded().await;
     }
 
-    /// Takes no new work; the others send it elsewhere.
+    /// Stops accepting pushes and changes the state to `LEAVING`, so that other members send their work elsewhere.
     pub async fn retire(&self) {
-        self.gate.shut();
-        bounded(&self.clock, "tell that this process leaves", TELL_WITHIN, self.registration.set_state(State::Leaving))
-            .await;
+        self.gate.close();
+        run_with_timeout(
+            &self.clock,
+            "tell that this process leaves",
+            RING_UPDATE_TIMEOUT,
+            self.registration.set_state(State::Leaving),
+        )
+        .await;
     }
 
-    /// Everything is committed at the stop, whatever the configuration says; or not.
+    /// Sets whether the process commits all rows and leaves the ring when it stops. This overrides the configuration.
     pub fn prepare_to_leave(&self, leaves: bool) {
         self.leaves.store(leaves, Ordering::Relaxed);
     }
 
-    /// Will it leave at the stop?
+    /// Whether the process will leave the ring when it stops.
     pub fn leaves_at_stop(&self) -> bool {
         self.leaves.load(Ordering::Relaxed)
     }
 
-    /// Unix milliseconds since when it takes no pushes.
+    /// The time in Unix milliseconds since which the ingester is read-only, or `None` if it accepts pushes.
     pub fn read_only_since_ms(&self) -> Option<i64> {
         self.gate.read_only_since_ms()
     }
 
-    /// Takes no pushes any more, or takes them again; tells since when.
+    /// Switches read-only mode on or off. Returns the time in Unix milliseconds since which it is on.
     pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         self.registration.set_read_only(read_only).await
     }
 
-    /// The last thing before the ports close, if this process leaves for good.
+    /// Leaves the ring if this process is to leave permanently. This is the last step before the ports close.
     pub(crate) async fn leave_at_stop(&self, ingester: Option<&Arc<Ingester>>) {
-        self.is_asked_to_stop.store(true, Ordering::Relaxed);
+        self.is_stop_requested.store(true, Ordering::Relaxed);
         if self.leaves_at_stop() {
             self.leave(ingester, LINGER).await;
         }
     }
 
-    /// Closes the log, after the ports have closed. A single server first writes everything into blocks: no peer would read its log, and
-    /// its next start may have other settings. After a failure it does not, because the head may be incomplete.
+    /// Closes the log, after the ports have closed.
+    ///
+    /// A single server first writes all rows into blocks, because no peer would read its log and its next start may have other settings. It
+    /// skips that after a failure, because the head may be incomplete.
     pub(crate) async fn stop_ingester(&self, ingester: &Ingester) {
-        if self.config.is_alone && self.is_asked_to_stop.load(Ordering::Relaxed) {
+        if self.config.is_alone && self.is_stop_requested.load(Ordering::Relaxed) {
             let what = "write all rows into blocks; the next start reads them from the log";
-            bounded(&self.clock, what, self.config.commit_within, ingester.finish_without_logs()).await;
+            run_with_timeout(&self.clock, what, self.config.commit_within, ingester.finish_without_logs()).await;
         }
         ingester.stop().await;
     }
 
-    /// How long [`stop_ingester`](Self::stop_ingester) may write blocks.
+    /// How long [`stop_ingester`](Self::stop_ingester) may spend writing blocks.
     pub(crate) fn commit_within(&self) -> Duration {
         self.config.commit_within
     }
 
-    /// Commits what the ingester holds, closes its log, and is no member any more; still answers for `linger`. Else, `false`: it stays a
-    /// member, and its log is read by the next start or by a peer.
+    /// Commits the ingester's rows, closes its log, leaves the ring, and keeps answering queries for `linger`. Returns `false` on failure.
+    /// The process then stays a member, and its next start or a peer reads its log.
     pub async fn leave(&self, ingester: Option<&Arc<Ingester>>, linger: Duration) -> bool {
         if let Some(ingester) = ingester
-            && !bounded(&self.clock, "commit everything before leaving", self.config.commit_within, ingester.finish())
-                .await
+            && !run_with_timeout(
+                &self.clock,
+                "commit everything before leaving",
+                self.config.commit_within,
+                ingester.finish(),
+            )
+            .await
         {
             return false;
         }
         if self.config.is_alone {
             return true;
         }
-        let left = bounded(&self.clock, "leave the ring", TELL_WITHIN, self.registration.leave()).await;
+        let left =
+            run_with_timeout(&self.clock, "leave the ring", RING_UPDATE_TIMEOUT, self.registration.leave()).await;
         if left {
             self.clock.sleep(linger).await;
         }
         left
     }
 
-    /// The last thing: who is a member still tells that it does not live.
-    pub(crate) async fn part(&self) {
-        bounded(&self.clock, "tell that this process is gone", TELL_WITHIN, self.registration.pause()).await;
+    /// Removes this process's liveness key if it is still a member. This is the last step of a shutdown.
+    pub(crate) async fn end_liveness(&self) {
+        run_with_timeout(&self.clock, "tell that this process is gone", RING_UPDATE_TIMEOUT, self.registration.pause())
+            .await;
     }
 }
 
-/// True if it was done.
-async fn bounded<E: std::fmt::Display>(
+/// Runs `work` with a timeout, and logs a warning if it fails. Returns whether it succeeded.
+async fn run_with_timeout<E: std::fmt::Display>(
     clock: &SharedClock,
     what: &str,
     within: Duration,

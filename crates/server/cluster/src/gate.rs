@@ -1,4 +1,5 @@
-//! The door of the ingester of this process: pushes pass only while it is registered, and answers tell which ring it knows.
+//! The gate in front of this process's ingester. It lets pushes pass only while the ingester is registered, and adds the epoch of the ring
+//! to query results.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -11,29 +12,29 @@ use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_ring::RingHandle;
 
-/// Shared by who registers and who answers.
+/// Whether pushes may pass. The registration sets this state, and the request path reads it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gate(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
     registered: AtomicBool,
-    /// Unix milliseconds; 0 = takes pushes.
+    /// Unix milliseconds. 0 = not read-only.
     read_only_since_ms: AtomicI64,
 }
 
 impl Gate {
-    /// Every query asks this ingester now.
+    /// Lets pushes pass. Call it only once every new query includes this ingester.
     pub(crate) fn open(&self) {
         self.0.registered.store(true, Ordering::Release);
     }
 
-    /// It joins or leaves.
-    pub(crate) fn shut(&self) {
+    /// Refuses pushes while the ingester joins or leaves the ring.
+    pub(crate) fn close(&self) {
         self.0.registered.store(false, Ordering::Release);
     }
 
-    /// An operator wants no more pushes here, since when.
+    /// Sets the time at which an operator made the ingester read-only, or clears it.
     pub(crate) fn set_read_only(&self, since_ms: Option<i64>) {
         self.0.read_only_since_ms.store(since_ms.unwrap_or(0), Ordering::Release);
     }
@@ -42,7 +43,7 @@ impl Gate {
         Some(self.0.read_only_since_ms.load(Ordering::Acquire)).filter(|since| *since != 0)
     }
 
-    /// Why a push does not pass.
+    /// Fails with the reason if pushes may not pass.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
         let refused = |why: &str| Err(StatusError::new(ErrorCode::FailedPrecondition, format!("this ingester {why}")));
         match (self.0.registered.load(Ordering::Acquire), self.read_only_since_ms()) {
@@ -53,14 +54,15 @@ impl Gate {
     }
 }
 
-/// The same for a process without a ring: nobody else takes what it refuses, so clients shall come again. It joins and leaves with its ports.
-pub(crate) struct GatedAlone {
+/// The gated ingester of a single server. No other ingester can accept a refused push, so it returns `unavailable` to make clients retry.
+/// It checks only read-only mode, because its ports open and close instead of a registration.
+pub(crate) struct GatedSingleIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
     pub(crate) gate: Gate,
 }
 
 #[async_trait]
-impl IngesterAppendApi for GatedAlone {
+impl IngesterAppendApi for GatedSingleIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         match self.gate.read_only_since_ms() {
             Some(_) => {
@@ -72,7 +74,7 @@ impl IngesterAppendApi for GatedAlone {
 }
 
 #[async_trait]
-impl IngesterQueryApi for GatedAlone {
+impl IngesterQueryApi for GatedSingleIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.inner.query(request).await
     }
@@ -83,7 +85,7 @@ impl IngesterQueryApi for GatedAlone {
 }
 
 #[async_trait]
-impl IngesterAdminApi for GatedAlone {
+impl IngesterAdminApi for GatedSingleIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.inner.flush(tenant).await
     }
@@ -93,24 +95,24 @@ impl IngesterAdminApi for GatedAlone {
     }
 }
 
-/// See the module.
-pub(crate) struct Gated {
+/// The gated ingester of a cluster member.
+pub(crate) struct GatedIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
     pub(crate) gate: Gate,
     pub(crate) ring: RingHandle,
 }
 
 #[async_trait]
-impl IngesterAppendApi for Gated {
+impl IngesterAppendApi for GatedIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        // Refused means surely not stored: another ingester may take it.
+        // A refusal guarantees that the frames were not stored, so the distributor may try another ingester.
         self.gate.check()?;
         self.inner.append(request).await
     }
 }
 
 #[async_trait]
-impl IngesterQueryApi for Gated {
+impl IngesterQueryApi for GatedIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.inner.query(request).await?;
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.epoch());
@@ -125,7 +127,7 @@ impl IngesterQueryApi for Gated {
 }
 
 #[async_trait]
-impl IngesterAdminApi for Gated {
+impl IngesterAdminApi for GatedIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.inner.flush(tenant).await
     }
@@ -146,17 +148,17 @@ mod tests {
 
     use super::*;
 
-    struct Stores;
+    struct AcceptingIngester;
 
     #[async_trait]
-    impl IngesterAppendApi for Stores {
+    impl IngesterAppendApi for AcceptingIngester {
         async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
             Ok(vec![Ok(()); request.frames.len()])
         }
     }
 
     #[async_trait]
-    impl IngesterQueryApi for Stores {
+    impl IngesterQueryApi for AcceptingIngester {
         async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
             Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
         }
@@ -167,7 +169,7 @@ mod tests {
     }
 
     #[async_trait]
-    impl IngesterAdminApi for Stores {
+    impl IngesterAdminApi for AcceptingIngester {
         async fn flush(&self, _: Option<TenantId>) -> Result<(), StatusError> {
             Ok(())
         }
@@ -180,7 +182,7 @@ mod tests {
     #[tokio::test]
     async fn a_process_without_a_ring_can_be_read_only_too() {
         let gate = Gate::default();
-        let gated = GatedAlone { inner: Arc::new(Stores), gate: gate.clone() };
+        let gated = GatedSingleIngester { inner: Arc::new(AcceptingIngester), gate: gate.clone() };
         let append = || {
             let frames = vec![bytes::Bytes::new()];
             gated.append(AppendRequest::new(TenantId::anonymous(), frames))
@@ -198,7 +200,7 @@ mod tests {
         let ring = Ring::over(Arc::new(MemoryStore::new()), RingConfig::default(), deps);
         let ring = ring.await.unwrap();
         let gate = Gate::default();
-        let gated = Gated { inner: Arc::new(Stores), gate: gate.clone(), ring: ring.handle() };
+        let gated = GatedIngester { inner: Arc::new(AcceptingIngester), gate: gate.clone(), ring: ring.handle() };
         let append = || gated.append(AppendRequest::new(TenantId::anonymous(), vec![bytes::Bytes::new()]));
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
         gate.open();
@@ -207,7 +209,7 @@ mod tests {
         assert_eq!(append().await.unwrap_err().message, "this ingester is read-only");
         gate.set_read_only(None);
         assert_eq!(append().await.unwrap().len(), 1);
-        gate.shut();
+        gate.close();
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
         let selection = Selection {
             profile_type: None,

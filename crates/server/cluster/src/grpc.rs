@@ -1,4 +1,4 @@
-//! The members of a real cluster, over gRPC.
+//! Reaches the members of a real cluster over gRPC.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use flamelake_ring::Member;
 use flamelake_rpc::peer::Peers;
 use flamelake_store_gateway::RemoteStoreGateway;
 
-use crate::note::{noted, view};
+use crate::member_rpc::{noted, view};
 use crate::remote::Remote;
 use crate::ring_view::{KnownIngester, RingView};
 
-/// See the module.
+/// The implementation of [`Remote`] that the server uses.
 #[derive(Clone, Debug)]
 pub struct GrpcRemote(Peers);
 
 impl GrpcRemote {
-    /// Calls over these connections.
+    /// Creates a remote that uses these connections.
     pub fn new(peers: Peers) -> Self {
         Self(peers)
     }

@@ -1,8 +1,8 @@
-//! The life of a process in a cluster: in which order it starts and stops, when others may rely on it, whom its roles call, and who recovers the
-//! log of an ingester that is lost.
+//! The life cycle of a process in a cluster: the order in which it starts and stops, and its registration in the ring. This crate also
+//! finds the members that the roles call, and recovers the logs of lost ingesters.
 //!
-//! The server and the simulation are both built on it. What leaves the process goes through [`Remote`], time through a clock.
-//! Knows no settings, no ports and no routes.
+//! The server and the simulation both use it. All calls to other processes go through [`Remote`], and all time comes from a clock. It does
+//! not depend on settings, ports or routes.
 
 mod life;
 mod cluster;
@@ -13,12 +13,12 @@ mod ring_view;
 mod recovery;
 mod remote;
 mod grpc;
-mod note;
+mod member_rpc;
 
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
 pub use grpc::GrpcRemote;
 pub use life::{Life, LifeError};
+pub use member_rpc::member_service;
 pub use members::RingMembers;
-pub use note::member_service;
 pub use remote::Remote;
 pub use ring_view::{KnownIngester, RingView};

@@ -1,19 +1,20 @@
-//! The one order in which a process starts and stops. The server and the simulation go through it alike.
+//! The order in which a process starts and stops. The server and the simulation both follow it.
 //!
-//! Start:
-//! 1. Ports open at once; they tell how the start goes ([`Life::port`]).
-//! 2. The ring is read, and the process watches it ([`Life::ring`]).
-//! 3. Roles are built. An ingester has read its older logs then, and is watched ([`Life::ingester`]).
-//! 4. Everything that works in the background begins ([`Life::background`]).
-//! 5. The process joins the ring, and takes pushes from then on ([`Life::run`]).
+//! Startup:
+//! 1. The ports open immediately and report the progress of the start ([`Life::port`]).
+//! 2. The process reads the ring and watches it for changes ([`Life::ring`]).
+//! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`Life::ingester`]).
+//! 4. The background tasks start ([`Life::background`]).
+//! 5. The process joins the ring and starts accepting pushes ([`Life::run`]).
 //!
-//! Stop, each step after the one before has ended or used up its time:
-//! 1. No new pushes: the others send them elsewhere. A process that leaves for good commits everything and is no member any more.
-//! 2. Whoever watches the health of this process hears that it goes ([`Life::tell`]).
-//! 3. Ports let nobody in and finish what is under way.
-//! 4. The log gets its end mark. A single server commits everything first, and deletes its log.
-//! 5. Background work ends.
-//! 6. The others hear that a process that is still a member does not live.
+//! Shutdown, in which each step begins when the previous one has finished or timed out:
+//! 1. The process refuses new pushes, so distributors send them elsewhere. If it leaves permanently, it commits all rows and leaves the
+//!    ring.
+//! 2. Health watchers are notified that the process is stopping ([`Life::tell`]).
+//! 3. The ports stop accepting connections and finish the requests in flight.
+//! 4. The log is closed with a tombstone. A single server first commits all rows and deletes its log.
+//! 5. The background tasks stop.
+//! 6. If the process is still a member, it removes its liveness key.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,69 +28,69 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 
-/// Steps 2 to 6 of the stop: the highest stage stops first.
-const TOLD: usize = 4;
+/// The supervisor stages for steps 2 to 6 of the shutdown. The highest stage stops first.
+const NOTIFY: usize = 4;
 const PORTS: usize = 3;
 const INGESTER: usize = 2;
 const BACKGROUND: usize = 1;
 const RING: usize = 0;
 
-/// Beyond the time that something needs by itself.
+/// Extra time that a task gets to stop, beyond its own deadline.
 const MARGIN: Duration = Duration::from_secs(2);
-/// For work that can be taken up again at any point.
-const BACKGROUND_WITHIN: Duration = Duration::from_secs(30);
-/// For pushes that wait for the log, and its end mark.
-const LOG_WITHIN: Duration = Duration::from_secs(60);
+/// How long a background task may take to stop. Its work can be resumed from any point.
+const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long pending pushes and the tombstone may take to be written to the log.
+const LOG_TIMEOUT: Duration = Duration::from_secs(60);
 
-type Never = Result<(), Infallible>;
+type NeverFails = Result<(), Infallible>;
 
-/// Why a process ended though nobody asked it to.
+/// Why a process stopped although no shutdown was requested.
 #[derive(Debug, thiserror::Error)]
 pub enum LifeError {
-    /// It cannot become a member.
+    /// The process could not join the ring.
     #[error(transparent)]
     Join(#[from] RingError),
-    /// Something that it cannot be without is gone.
+    /// An essential task has failed.
     #[error(transparent)]
     Part(#[from] SupervisorError),
 }
 
-/// Everything that runs in a process, under one supervisor: nothing is missing unnoticed.
+/// Runs all tasks of a process under one supervisor, so that the failure of any task is noticed.
 #[derive(Debug)]
 pub struct Life(Supervisor);
 
 impl Life {
-    /// Nothing runs yet.
+    /// Creates a supervisor without tasks.
     pub fn new(clock: SharedClock) -> Self {
         Self(Supervisor::new(clock))
     }
 
-    /// A step of the start, given up when something that runs already fails.
+    /// Runs a step of the startup, and cancels it if a task that is already running fails.
     pub async fn unless_failed<T>(&mut self, step: impl Future<Output = T>) -> Result<T, SupervisorError> {
         self.0.unless_failed(step).await
     }
 
-    /// A port, served until the token is cancelled; then requests under way get `drain`.
+    /// Serves a port until the token is cancelled. Requests in flight then have the duration `drain` to finish.
     pub fn port<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
         drain: Duration,
         serve: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) {
-        self.0.stage(PORTS).task(name, drain + MARGIN, |stop| endless(serve(stop)));
+        self.0.stage(PORTS).task(name, drain + MARGIN, |stop| infallible(serve(stop)));
     }
 
-    /// The place in the ring, as soon as the ring is read.
+    /// Supervises the ring and ends this process's liveness at shutdown. Call it as soon as the ring has been read.
     pub fn ring(&mut self, cluster: &Arc<Cluster>) {
-        let (parting, ring) = (Arc::clone(cluster), cluster.handle());
-        self.0.stage(RING).on_stop("place in the ring", BACKGROUND_WITHIN, async move { parting.part().await });
+        let (member, ring) = (Arc::clone(cluster), cluster.handle());
+        self.0.stage(RING).on_stop("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
         self.0.stage(RING).task("ring", MARGIN, |stop| until_failed(stop, async move { ring.failed().await }));
     }
 
-    /// The ingester of this process. It also recovers the logs of lost ones.
+    /// Supervises this process's ingester, and starts the task that recovers the logs of lost ingesters.
     pub fn ingester(&mut self, ingester: &Arc<Ingester>, cluster: &Arc<Cluster>) {
         let (stopping, failing) = (Arc::clone(ingester), Arc::clone(ingester));
-        let (within, member) = (LOG_WITHIN + cluster.commit_within(), Arc::clone(cluster));
+        let (within, member) = (LOG_TIMEOUT + cluster.commit_within(), Arc::clone(cluster));
         self.0.stage(INGESTER).on_stop("log", within, async move { member.stop_ingester(&stopping).await });
         let failed = async move { failing.failed().await };
         self.0.stage(INGESTER).task("ingester", MARGIN, |stop| until_failed(stop, failed));
@@ -97,40 +98,40 @@ impl Life {
         self.background("recovery of lost ingesters", |stop| recoverer.run(stop));
     }
 
-    /// Something that works until the token is cancelled.
+    /// Starts a background task that runs until the token is cancelled.
     pub fn background<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
         work: impl FnOnce(CancellationToken) -> F,
     ) {
-        self.0.stage(BACKGROUND).task(name, BACKGROUND_WITHIN, |stop| endless(work(stop)));
+        self.0.stage(BACKGROUND).task(name, BACKGROUND_TIMEOUT, |stop| infallible(work(stop)));
     }
 
-    /// What tells others that this process goes.
+    /// Adds a notification that runs at shutdown, before the ports close.
     pub fn tell(&mut self, name: &'static str, tell: impl Future<Output = ()> + Send + 'static) {
-        self.0.stage(TOLD).on_stop(name, MARGIN, tell);
+        self.0.stage(NOTIFY).on_stop(name, MARGIN, tell);
     }
 
-    /// Joins the ring, is `ready`, works until it is `asked` to stop, and stops.
+    /// Joins the ring, calls `ready`, runs until `shutdown` completes, and then stops all tasks in order.
     pub async fn run(
         mut self,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
         ready: impl FnOnce(),
-        asked: impl Future<Output = ()>,
+        shutdown: impl Future<Output = ()>,
     ) -> Result<(), LifeError> {
         self.unless_failed(cluster.join()).await??;
         ready();
-        let farewell = async {
-            asked.await;
+        let leave = async {
+            shutdown.await;
             cluster.retire().await;
             cluster.leave_at_stop(ingester).await;
         };
-        Ok(self.0.run_until(farewell).await?)
+        Ok(self.0.run_until(leave).await?)
     }
 }
 
-async fn endless(work: impl Future<Output = ()>) -> Never {
+async fn infallible(work: impl Future<Output = ()>) -> NeverFails {
     work.await;
     Ok(())
 }
@@ -161,7 +162,7 @@ mod tests {
     async fn cluster(leaves_at_stop: bool) -> Arc<Cluster> {
         let clock = SystemClock::shared();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
-        // The only member goes: a ring would doubt that for two minutes.
+        // The only member leaves. By default, the ring would distrust the empty list for two minutes.
         let config = RingConfig { drop_grace: Duration::ZERO, ..RingConfig::default() };
         let ring = Ring::over(Arc::new(MemoryStore::new()), config, deps).await.unwrap();
         let second = Duration::from_secs(1);
@@ -178,17 +179,18 @@ mod tests {
         Arc::new(Cluster::new(config, instance, ClusterDeps { ring, remote, clock }))
     }
 
-    /// What happened, each with whether the process was a member then; and whether it is one after the end.
-    async fn story(leaves_at_stop: bool) -> (Vec<(&'static str, bool)>, bool) {
+    /// Runs a process and returns its events, each with whether it was a member at that time. Also returns whether it is a member at the
+    /// end.
+    async fn run_events(leaves_at_stop: bool) -> (Vec<(&'static str, bool)>, bool) {
         let cluster = cluster(leaves_at_stop).await;
         let is_member = {
             let (ring, id) = (cluster.handle(), cluster.own_id().clone());
             move || ring.snapshot().get(&id).is_some()
         };
-        let diary = Arc::new(Mutex::new(Vec::new()));
+        let events = Arc::new(Mutex::new(Vec::new()));
         let note = {
-            let (diary, is_member) = (Arc::clone(&diary), is_member.clone());
-            move |what: &'static str| diary.lock().push((what, is_member()))
+            let (events, is_member) = (Arc::clone(&events), is_member.clone());
+            move |what: &'static str| events.lock().push((what, is_member()))
         };
         let until_stopped = |what: &'static str| {
             let note = note.clone();
@@ -203,17 +205,17 @@ mod tests {
         life.background("work", until_stopped("work"));
         let told = note.clone();
         life.tell("news", async move { told("news") });
-        let (ready, asked) = (note.clone(), note.clone());
-        life.run(&cluster, None, || ready("ready"), async move { asked("asked") }).await.unwrap();
-        let story = diary.lock().clone();
-        (story, is_member())
+        let (ready, shutdown) = (note.clone(), note.clone());
+        life.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();
+        let run_events = events.lock().clone();
+        (run_events, is_member())
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_process_is_a_member_before_it_is_ready_and_stops_in_order() {
         let stays = [("ready", true), ("asked", true), ("news", true), ("port", true), ("work", true)];
-        assert_eq!(story(false).await, (stays.to_vec(), true));
+        assert_eq!(run_events(false).await, (stays.to_vec(), true));
         let leaves = [("ready", true), ("asked", true), ("news", false), ("port", false), ("work", false)];
-        assert_eq!(story(true).await, (leaves.to_vec(), false));
+        assert_eq!(run_events(true).await, (leaves.to_vec(), false));
     }
 }

@@ -1,4 +1,4 @@
-//! Whom the roles of this process call, as the ring has it: roles that run here in memory, the others over gRPC.
+//! Uses the ring to find the members that the roles of this process call. Local roles are called in memory, and all others over gRPC.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -21,32 +21,34 @@ use ulid::Ulid;
 use crate::remote::Remote;
 use crate::ring_view::RingView;
 
-/// Members that are named for one block, or in the place of a missing ingester, best first.
+/// Maximum number of candidates to read a block or to answer for a missing ingester.
 const CANDIDATES: usize = 3;
-/// How long a query waits for news of the ring that somebody else has heard already.
-const CATCH_UP_WITHIN: Duration = Duration::from_secs(5);
-/// How long a request waits while no member of a role is at work. Less than the default `distributor.push.timeout`, so the error names the cause.
-const AT_WORK_WITHIN: Duration = Duration::from_secs(3);
-/// A process that does not tell whom it knows in this time is as good as gone.
-const THERE_WITHIN: Duration = Duration::from_secs(1);
-/// Etcd mostly tells in a moment; then the ingesters are asked.
-const ETCD_TELLS_WITHIN: Duration = Duration::from_millis(300);
+/// How long a query waits to learn of a ring epoch that an ingester already knows.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request waits while a role has no available member. It is less than the default `distributor.push.timeout`, so that the error
+/// names the cause.
+const AVAILABLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// An ingester that does not return its view of the ring within this time is considered unreachable.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to wait for etcd before fetching the ring from the ingesters. Updates from etcd usually arrive much sooner.
+const ETCD_WAIT: Duration = Duration::from_millis(300);
 
-/// Who takes care of the log of an ingester that is missing, best first. A log in the bucket is out of reach for those who write to a disk.
+/// The ingesters that can take over the log of a missing one, in order of preference. Those that write to a disk cannot read a log in the
+/// bucket.
 pub(crate) fn heirs(snapshot: &ring::Snapshot, missing: &str) -> Vec<Arc<ring::Member>> {
     let mut members = snapshot.ingesters_for(RingKey::of_member(missing), snapshot.members().len());
     members.retain(|member| member.log_is_shared() && member.id.as_str() != missing);
     members
 }
 
-/// See the module. The roles of this process are told once they are built.
+/// Resolves members of the ring to the APIs of their roles. The local ingester and store-gateway are added once they are built.
 pub struct RingMembers {
     ring: RingHandle,
     own: MemberId,
     remote: Arc<dyn Remote>,
     clock: SharedClock,
-    /// What an ingester told while etcd did not; of use while it is newer than the ring.
-    heard: Mutex<Option<RingView>>,
+    /// A view fetched from an ingester while etcd was behind. It is used as long as it is newer than the ring.
+    fetched_view: Mutex<Option<RingView>>,
     ingester: OnceLock<Arc<dyn IngesterApi>>,
     gateway: OnceLock<Arc<dyn StoreGatewayApi>>,
 }
@@ -59,31 +61,39 @@ impl fmt::Debug for RingMembers {
 
 impl RingMembers {
     pub(crate) fn new(ring: RingHandle, own: MemberId, remote: Arc<dyn Remote>, clock: SharedClock) -> Self {
-        Self { ring, own, remote, clock, heard: Mutex::new(None), ingester: OnceLock::new(), gateway: OnceLock::new() }
+        Self {
+            ring,
+            own,
+            remote,
+            clock,
+            fetched_view: Mutex::new(None),
+            ingester: OnceLock::new(),
+            gateway: OnceLock::new(),
+        }
     }
 
-    /// The ingester of this process.
+    /// Sets the local ingester, which is then called in memory.
     pub(crate) fn set_ingester(&self, ingester: Arc<dyn IngesterApi>) {
-        // Set once: whoever builds the role is the only caller.
+        // This cannot fail, because it is called only once, when the role is built.
         let _ = self.ingester.set(ingester);
     }
 
-    /// The store-gateway of this process.
+    /// Sets the local store-gateway, which is then called in memory.
     pub fn set_gateway(&self, gateway: Arc<dyn StoreGatewayApi>) {
         let _ = self.gateway.set(gateway);
     }
 
-    /// Does this process evaluate the recording rules of a tenant? Two may think so while the ring changes.
+    /// Whether this process evaluates the tenant's recording rules. While the ring changes, this may be true in two processes.
     pub fn evaluates_rules_of(&self, tenant: &TenantId) -> bool {
         self.ring.snapshot().querier_of(tenant).is_some_and(|member| member.id == self.own)
     }
 
-    /// Does this process merge the blocks of a tenant? Two may think so while the ring changes.
+    /// Whether this process merges the tenant's blocks. While the ring changes, this may be true in two processes.
     pub fn merges_blocks_of(&self, tenant: &TenantId) -> bool {
         self.ring.snapshot().compactor_of(tenant).is_some_and(|member| member.id == self.own)
     }
 
-    /// Forgets connections to those who are no members any more.
+    /// Closes the connections to processes that are no longer members.
     pub(crate) fn close_old_connections(&self) {
         let (snapshot, view) = (self.ring.snapshot(), self.view());
         self.remote.keep_only(&|address| {
@@ -92,39 +102,41 @@ impl RingMembers {
         });
     }
 
-    /// The newest that is known of the ingesters.
+    /// The newest known list of ingesters, from etcd or from an ingester.
     fn view(&self) -> RingView {
         let snapshot = self.ring.snapshot();
-        let heard = self.heard.lock().clone().filter(|heard| heard.epoch > snapshot.epoch());
-        heard.unwrap_or_else(|| RingView::of(&snapshot))
+        let fetched_view =
+            self.fetched_view.lock().clone().filter(|fetched_view| fetched_view.epoch > snapshot.epoch());
+        fetched_view.unwrap_or_else(|| RingView::of(&snapshot))
     }
 
-    /// Asks the ingesters for a ring that is as new as this; true if one has it.
-    async fn hear(&self, epoch: u64) -> bool {
+    /// Fetches a view of at least `epoch` from any ingester. Returns whether one had it.
+    async fn fetch_view(&self, epoch: u64) -> bool {
         let known = self.view().ingesters;
-        let mut asked: FuturesUnordered<_> = known.iter().map(|ingester| self.remote.view(ingester)).collect();
-        while let Some(answer) = asked.next().await {
+        let mut requests: FuturesUnordered<_> = known.iter().map(|ingester| self.remote.view(ingester)).collect();
+        while let Some(answer) = requests.next().await {
             if let Ok(view) = answer
                 && view.epoch >= epoch
             {
                 info!(epoch = view.epoch, "the ring is taken from an ingester: etcd does not tell");
-                *self.heard.lock() = Some(view);
+                *self.fetched_view.lock() = Some(view);
                 return true;
             }
         }
         false
     }
 
-    /// A member is ready a moment before this process hears of it, and one whose lease has expired is mostly back at once.
-    async fn until_any(&self, role: Role, is_at_work: fn(&Seen) -> bool) {
-        let has_one = |snapshot: &ring::Snapshot| snapshot.with_role(role).any(is_at_work);
+    /// Waits briefly for an available member of the role. A member is ready slightly before this process learns of it, and one whose lease
+    /// has expired usually comes back immediately.
+    async fn until_any(&self, role: Role, is_available: fn(&Seen) -> bool) {
+        let has_one = |snapshot: &ring::Snapshot| snapshot.with_role(role).any(is_available);
         if has_one(&self.ring.snapshot()) {
             return;
         }
         tokio::select! {
             biased;
             _ = self.ring.until(has_one) => {}
-            () = self.clock.sleep(AT_WORK_WITHIN) => {}
+            () = self.clock.sleep(AVAILABLE_TIMEOUT) => {}
         }
     }
 
@@ -175,8 +187,8 @@ impl QueryTargets for RingMembers {
 
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError> {
         let from_ingesters = async {
-            self.clock.sleep(ETCD_TELLS_WITHIN).await;
-            if !self.hear(epoch).await {
+            self.clock.sleep(ETCD_WAIT).await;
+            if !self.fetch_view(epoch).await {
                 std::future::pending::<()>().await;
             }
         };
@@ -184,7 +196,7 @@ impl QueryTargets for RingMembers {
             biased;
             _ = self.ring.until(|snapshot| snapshot.epoch() >= epoch) => Ok(()),
             () = from_ingesters => Ok(()),
-            () = self.clock.sleep(CATCH_UP_WITHIN) => Err(StatusError::unavailable(format!(
+            () = self.clock.sleep(CATCH_UP_TIMEOUT) => Err(StatusError::unavailable(format!(
                 "an ingester knows epoch {epoch} of the ring, this process only {}: neither etcd nor an ingester tells it more",
                 self.view().epoch
             ))),
@@ -210,7 +222,7 @@ impl QueryTargets for RingMembers {
         tokio::select! {
             biased;
             answer = self.remote.view(&known) => answer.is_ok(),
-            () = self.clock.sleep(THERE_WITHIN) => false,
+            () = self.clock.sleep(PROBE_TIMEOUT) => false,
         }
     }
 

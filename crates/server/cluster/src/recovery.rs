@@ -1,4 +1,4 @@
-//! Lost ingesters: one of the others turns what lies in their logs into blocks and removes them from the ring (docs/design/log.md#recovery).
+//! Recovers lost ingesters. Another ingester writes their logs into blocks and removes them from the ring (docs/design/log.md#recovery).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,12 +12,13 @@ use tracing::{info, warn};
 
 use crate::members::{RingMembers, heirs};
 
-/// How often it is looked who is lost.
+/// How often the ring is checked for lost ingesters.
 const TICK: Duration = Duration::from_millis(500);
-/// How often the logs are listed for those of nobody.
+/// How often the logs are listed to find those that belong to no member.
 const LIST_EVERY: Duration = Duration::from_secs(60);
 
-/// See the module. Whose turn it is, the ring says; two at once cost work, never data.
+/// The background task that recovers lost ingesters. The ring decides which ingester does it. If two do it at once, they waste work but
+/// neither lose nor duplicate data.
 pub(crate) struct Recoverer {
     pub(crate) ring: RingHandle,
     pub(crate) own: MemberId,
@@ -27,7 +28,7 @@ pub(crate) struct Recoverer {
 }
 
 impl Recoverer {
-    /// Works until stopped.
+    /// Runs until the token is cancelled.
     pub(crate) async fn run(self, stop: CancellationToken) {
         stop.run_until_cancelled(self.watch()).await;
     }
@@ -39,19 +40,19 @@ impl Recoverer {
             self.clock.sleep(TICK).await;
             self.members.close_old_connections();
             for member in self.ring.lost() {
-                if member.log_is_shared() && self.is_ours(member.id.as_str()) {
+                if member.log_is_shared() && self.is_heir_of(member.id.as_str()) {
                     self.recover(&member).await;
                 }
             }
             if self.clock.monotonic().saturating_sub(listed) >= LIST_EVERY {
                 listed = self.clock.monotonic();
-                self.look_for_orphans(&mut orphans).await;
+                self.recover_orphans(&mut orphans).await;
             }
         }
     }
 
-    /// The next ingester on the ring does it.
-    fn is_ours(&self, lost: &str) -> bool {
+    /// Whether this process is the first heir of the lost ingester, and therefore recovers it.
+    fn is_heir_of(&self, lost: &str) -> bool {
         heirs(&self.ring.snapshot(), lost).first().is_some_and(|member| member.id == self.own)
     }
 
@@ -68,8 +69,8 @@ impl Recoverer {
         }
     }
 
-    /// Logs of those who are no members, for instance because etcd was wiped while they were down.
-    async fn look_for_orphans(&self, orphans: &mut Orphans) {
+    /// Recovers logs whose owners are not members, for example because etcd was wiped while they were down.
+    async fn recover_orphans(&self, orphans: &mut Orphans) {
         let found = match self.ingester.logged_ingesters().await {
             Ok(found) => found,
             Err(error) => {
@@ -84,13 +85,13 @@ impl Recoverer {
         let is_member =
             |name: &str| MemberId::parse(name).is_ok_and(|id| id == self.own || snapshot.get(&id).is_some());
         for name in orphans.due(found.into_iter().filter(|name| !is_member(name)).collect()) {
-            if !self.ingester.sees_own_disk_only() && !self.is_ours(&name) {
+            if !self.ingester.has_local_log() && !self.is_heir_of(&name) {
                 continue;
             }
             match self.ingester.recover_peer(&name).await {
                 Ok(()) => info!(ingester = name, "the logs of an ingester that is not in the ring are recovered"),
                 Err(error) => {
-                    orphans.again(&name);
+                    orphans.retry(&name);
                     warn!(
                         ingester = name,
                         error = &error as &dyn std::error::Error,
@@ -102,12 +103,14 @@ impl Recoverer {
     }
 }
 
-/// Whose logs were seen without a member: a process that just starts must not be disturbed, and nobody is looked at twice.
+/// The names of logs without a member, and whether each has been recovered. A name must be seen in two listings, so that a starting process
+/// is not disturbed. Each is recovered only once.
 #[derive(Debug, Default)]
 struct Orphans(BTreeMap<String, bool>);
 
 impl Orphans {
-    /// Those that were seen in the round before already and are not done.
+    /// Takes the names of a new listing. Returns those that were in the previous listing too and are not recovered yet, and marks them as
+    /// recovered.
     fn due(&mut self, now: BTreeSet<String>) -> Vec<String> {
         self.0.retain(|name, _| now.contains(name));
         let mut due = Vec::new();
@@ -124,8 +127,8 @@ impl Orphans {
         due
     }
 
-    /// Not done after all.
-    fn again(&mut self, name: &str) {
+    /// Marks a name as not recovered, so that it is due again.
+    fn retry(&mut self, name: &str) {
         self.0.insert(name.to_owned(), false);
     }
 }
@@ -141,9 +144,9 @@ mod tests {
         assert!(orphans.due(seen(&["a"])).is_empty());
         assert_eq!(orphans.due(seen(&["a", "b"])), ["a"]);
         assert_eq!(orphans.due(seen(&["a", "b"])), ["b"]);
-        orphans.again("a");
+        orphans.retry("a");
         assert_eq!(orphans.due(seen(&["a", "b"])), ["a"]);
-        // Was a member in between.
+        // `a` was a member for one listing, so it starts over.
         assert!(orphans.due(seen(&["b"])).is_empty());
         assert!(orphans.due(seen(&["a", "b"])).is_empty());
     }

@@ -1,4 +1,4 @@
-//! The entry of this process in the ring, from JOINING to gone.
+//! Manages this process's entry in the ring, from `JOINING` until it has left.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use ulid::Ulid;
 use crate::gate::Gate;
 use crate::remote::Remote;
 
-/// Between two tries to reach etcd or a member.
+/// Delay between attempts to reach etcd or a member.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Members that do not answer are waited for no longer than so many lives of a lease: by then they are dead for everybody, or an ingester
-/// tells them of this one (`IngesterSet::epoch`).
+/// How many lease lifetimes to wait for members that do not answer. By then they are either considered dead by all members, or they learn
+/// of this process from an ingester (`IngesterSet::epoch`).
 const LEASES: u32 = 3;
 
-/// See the module.
+/// Changes this process's state in the ring, and opens and closes the gate accordingly.
 #[derive(Debug)]
 pub(crate) struct Registration {
     ring: RingHandle,
@@ -32,7 +32,7 @@ pub(crate) struct Registration {
     remote: Arc<dyn Remote>,
     clock: SharedClock,
     lease_ttl: Duration,
-    /// None before it joins and after it has left.
+    /// `None` before the process joins and after it has left.
     membership: Mutex<Option<Membership>>,
     superseded: OnceCell<CancellationToken>,
 }
@@ -51,17 +51,17 @@ impl Registration {
         Self { ring, id, incarnation, gate, remote, clock, lease_ttl, membership, superseded }
     }
 
-    /// Takes the fresh registration over and leads it to ACTIVE.
+    /// Takes a new membership in the state `JOINING`, announces it to the other members, and makes it `ACTIVE`.
     pub(crate) async fn begin(&self, membership: Membership) {
         let token = membership.superseded_token();
         let _ = self.superseded.set(token);
         let mut slot = self.membership.lock().await;
         let membership = slot.insert(membership);
-        self.tell_everybody().await;
+        self.announce_to_all().await;
         self.activate(membership).await;
     }
 
-    /// Ends when another process has taken this one's id; never before it has joined.
+    /// Returns when another process has registered with this process's id. Never returns if it is called before this process has joined.
     pub(crate) async fn superseded(&self) {
         match self.superseded.get() {
             Some(token) => token.cancelled().await,
@@ -76,7 +76,7 @@ impl Registration {
         }
     }
 
-    /// Unix milliseconds since when it takes no pushes; `None` = it takes them.
+    /// Switches read-only mode on or off. Returns the time in Unix milliseconds since which it is on.
     pub(crate) async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return Ok(None) };
@@ -85,7 +85,7 @@ impl Registration {
         Ok(since)
     }
 
-    /// No member any more.
+    /// Removes this process from the ring.
     pub(crate) async fn leave(&self) -> Result<(), RingError> {
         match self.membership.lock().await.take() {
             Some(membership) => membership.leave().await,
@@ -93,7 +93,7 @@ impl Registration {
         }
     }
 
-    /// A member without liveness, if it is one still.
+    /// Removes the liveness key but keeps the membership. Does nothing if the process has already left.
     pub(crate) async fn pause(&self) -> Result<(), RingError> {
         match self.membership.lock().await.take() {
             Some(membership) => membership.pause().await,
@@ -101,21 +101,22 @@ impl Registration {
         }
     }
 
-    /// The gate opens first: a distributor can hear from etcd that this process is active before this process does.
+    /// Becomes `ACTIVE`. The gate opens first, because a distributor may see the new state in etcd before this process gets the
+    /// confirmation.
     async fn activate(&self, membership: &Membership) {
         let superseded = membership.superseded_token();
         if superseded.is_cancelled() {
             return;
         }
         self.gate.open();
-        self.patiently(|| membership.set_state(State::Active)).await;
+        self.retry_until_done(|| membership.set_state(State::Active)).await;
         if superseded.is_cancelled() {
-            self.gate.shut();
+            self.gate.close();
         }
     }
 
-    /// Until it is done, or this process has lost its id and ends anyway.
-    async fn patiently<F: Future<Output = Result<(), RingError>>>(&self, work: impl Fn() -> F) {
+    /// Retries until `work` succeeds, or until this process has lost its id and is about to exit.
+    async fn retry_until_done<F: Future<Output = Result<(), RingError>>>(&self, work: impl Fn() -> F) {
         loop {
             match work().await {
                 Ok(()) | Err(RingError::Superseded { .. }) => return,
@@ -125,27 +126,27 @@ impl Registration {
         }
     }
 
-    /// Ends once every member that lives has noted the ring with this process in it.
-    async fn tell_everybody(&self) {
+    /// Returns once every healthy member has seen a ring that includes this process, or after a timeout.
+    async fn announce_to_all(&self) {
         let is_in = |snapshot: &flamelake_ring::Snapshot| {
             snapshot.get(&self.id).is_some_and(|seen| seen.member.incarnation == self.incarnation)
         };
         let snapshot = self.ring.until(is_in).await;
-        // Kept from the registration before.
+        // Read-only mode carries over from the previous registration.
         self.gate.set_read_only(snapshot.get(&self.id).and_then(|seen| seen.member.read_only_since_ms));
         let others = snapshot.members().iter().filter(|seen| seen.member.id != self.id && seen.healthy);
-        let tell = join_all(others.map(|seen| self.tell(&seen.member, snapshot.epoch())));
+        let announce = join_all(others.map(|seen| self.announce(&seen.member, snapshot.epoch())));
         tokio::select! {
             biased;
-            _ = tell => info!(epoch = snapshot.epoch(), "all members know this process"),
+            _ = announce => info!(epoch = snapshot.epoch(), "all members know this process"),
             () = self.clock.sleep(self.lease_ttl.max(self.ring.lease_ttl()) * LEASES) => {
                 warn!(epoch = snapshot.epoch(), "some members did not answer; they learn of this process from the ingesters");
             }
         }
     }
 
-    async fn tell(&self, member: &Member, epoch: u64) {
-        // Who asks no ingester and answers for none need not know.
+    async fn announce(&self, member: &Member, epoch: u64) {
+        // Only queriers and ingesters need to know, because only they query ingesters or answer for them.
         if !member.has_role(Role::Querier) && !member.has_role(Role::Ingester) {
             return;
         }
@@ -164,11 +165,11 @@ impl Registration {
 #[async_trait]
 impl Registrar for Registration {
     async fn register_anew(&self) {
-        self.gate.shut();
+        self.gate.close();
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return };
-        self.patiently(|| membership.set_state(State::Joining)).await;
-        self.tell_everybody().await;
+        self.retry_until_done(|| membership.set_state(State::Joining)).await;
+        self.announce_to_all().await;
         self.activate(membership).await;
     }
 }
@@ -183,7 +184,7 @@ mod tests {
     use super::*;
     use crate::GrpcRemote;
 
-    /// A write to etcd that has failed or is not answered yet may have reached the distributors all the same.
+    /// A write to etcd that has failed or is still unconfirmed may nevertheless have reached the distributors.
     #[tokio::test(start_paused = true)]
     async fn pushes_pass_before_the_store_confirms_the_active_state() {
         let (store, clock, gate) = (MemoryStore::new(), SystemClock::shared(), Gate::default());

@@ -1,4 +1,4 @@
-//! What leaves the process: roles and members elsewhere. The server reaches them over gRPC, the simulation over a network of its own.
+//! The interface to other processes. The server implements it with gRPC, and the simulation with its own network.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -10,21 +10,21 @@ use flamelake_ring::Member;
 
 use crate::ring_view::{KnownIngester, RingView};
 
-/// See the module.
+/// Reaches the roles and members that run in other processes.
 #[async_trait]
 pub trait Remote: Debug + Send + Sync {
-    /// The ingester of this name at this address (`host:port`).
+    /// A client for the ingester with this name at `address` (`host:port`).
     fn ingester(&self, name: &str, address: &str) -> Arc<dyn IngesterApi>;
 
-    /// The store-gateway of a member.
+    /// A client for the store-gateway of a member.
     fn gateway(&self, member: &Member) -> Arc<dyn StoreGatewayApi>;
 
-    /// The epoch of the ring that a member has noted: `epoch`, if the member reaches it soon.
+    /// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
     async fn noted(&self, member: &Member, epoch: u64) -> Result<u64, StatusError>;
 
-    /// The ingesters that another member knows.
+    /// Fetches an ingester's view of the ring.
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError>;
 
-    /// Closes the connections to all other addresses.
+    /// Closes the connections to all addresses for which `is_member` is false.
     fn keep_only(&self, is_member: &dyn Fn(&str) -> bool);
 }

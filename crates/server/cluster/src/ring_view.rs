@@ -1,27 +1,27 @@
-//! What one process knows of the ingesters in the ring, as it tells the others.
+//! One process's view of the ingesters in the ring, in the form in which members exchange it.
 
 use flamelake_ring::{self as ring, Role};
 
-/// An ingester, and where it is called.
+/// The name and address of an ingester.
 #[derive(Clone, Debug)]
 pub struct KnownIngester {
-    /// Its id in the ring.
+    /// The member id in the ring.
     pub name: String,
-    /// `host:port`.
+    /// The address of its internal port, as `host:port`.
     pub address: String,
 }
 
 /// The ingesters of the ring at one epoch.
 #[derive(Clone, Debug)]
 pub struct RingView {
-    /// Grows with every change of the ring.
+    /// The version of the ring, which increases with every change.
     pub epoch: u64,
-    /// All of them.
+    /// All ingesters, in any state.
     pub ingesters: Vec<KnownIngester>,
 }
 
 impl RingView {
-    /// What a process knows that has this snapshot.
+    /// Extracts the view from a snapshot of the ring.
     pub fn of(snapshot: &ring::Snapshot) -> Self {
         let ingester = |seen: &ring::Seen| KnownIngester {
             name: seen.member.id.to_string(),

@@ -1,5 +1,7 @@
-//! Members tell each other which epoch of the ring they have noted, and whom they know (`flamelake.member.v1`): nobody takes pushes before the others
-//! know it, and who does not hear from etcd hears from the ingesters.
+//! Client and server of `flamelake.member.v1`, through which members report their epoch of the ring and the ingesters that they know.
+//!
+//! A joining ingester uses it to wait until the other members know it, before it accepts pushes. A process that gets no updates from etcd
+//! uses it to fetch the ring from the ingesters.
 
 use std::time::Duration;
 
@@ -14,30 +16,30 @@ use tonic::{Request, Response, Status};
 
 use crate::ring_view::{KnownIngester, RingView};
 
-/// How long a member waits for the caller's epoch before it says what it has.
-const NOTE_WITHIN: Duration = Duration::from_secs(1);
-const CALL_WITHIN: Duration = Duration::from_secs(2);
+/// How long a member waits to reach the caller's epoch before it returns its current one.
+const EPOCH_WAIT: Duration = Duration::from_secs(1);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The answering end.
+/// The gRPC server.
 #[derive(Debug)]
-struct NoteRpc {
+struct MemberRpc {
     ring: RingHandle,
     clock: SharedClock,
 }
 
-/// The service, for the internal port.
+/// Builds the service for the internal port.
 pub fn member_service(ring: RingHandle, clock: SharedClock) -> MemberServiceServer<impl MemberService> {
-    MemberServiceServer::new(NoteRpc { ring, clock })
+    MemberServiceServer::new(MemberRpc { ring, clock })
 }
 
 #[tonic::async_trait]
-impl MemberService for NoteRpc {
+impl MemberService for MemberRpc {
     async fn note(&self, request: Request<v1::NoteRequest>) -> Result<Response<v1::NoteResponse>, Status> {
         let (request, _) = peer::accept(request)?;
         tokio::select! {
             biased;
             _ = self.ring.until(|snapshot| snapshot.epoch() >= request.epoch) => {}
-            () = self.clock.sleep(NOTE_WITHIN) => {}
+            () = self.clock.sleep(EPOCH_WAIT) => {}
         }
         Ok(Response::new(v1::NoteResponse { epoch: self.ring.epoch() }))
     }
@@ -50,18 +52,18 @@ impl MemberService for NoteRpc {
     }
 }
 
-/// The epoch that a member has noted, `epoch` if it comes to it soon.
+/// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
 pub(crate) async fn noted(peers: &Peers, member: &Member, epoch: u64) -> Result<u64, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&member.address)?);
-    let request = peer::request(v1::NoteRequest { epoch }, CALL_WITHIN);
+    let request = peer::request(v1::NoteRequest { epoch }, CALL_TIMEOUT);
     let answer = client.note(request).await.map_err(|status| peer::call_error(member.id.as_str(), &status))?;
     Ok(answer.into_inner().epoch)
 }
 
-/// The ingesters that another one knows.
+/// Fetches an ingester's view of the ring.
 pub(crate) async fn view(peers: &Peers, of: &KnownIngester) -> Result<RingView, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&of.address)?);
-    let request = peer::request(v1::ViewRequest {}, CALL_WITHIN);
+    let request = peer::request(v1::ViewRequest {}, CALL_TIMEOUT);
     let answer = client.view(request).await.map_err(|status| peer::call_error(&of.name, &status))?.into_inner();
     let ingester = |v1::Ingester { id, address }| KnownIngester { name: id, address };
     Ok(RingView { epoch: answer.epoch, ingesters: answer.ingesters.into_iter().map(ingester).collect() })
