@@ -1,8 +1,8 @@
-//! What does a profile of each format cost, from body to frame, beside the same profile as gzipped pprof? With an ingester that costs
-//! nothing. `<content>/<format>` and `<content>/<format>-as-pprof` are to be compared; recordings of others come from the shared corpus.
+//! Measures the cost of each format from request body to frame, with an ingester that does nothing. Compare `<content>/<format>` with
+//! `<content>/<format>-as-pprof`, which is the same profile as gzipped pprof. JFR and OTLP inputs come from the shared corpus.
 //!
-//! `ROUNDS=20 ONLY=stacks/tree formats` does that one so many times and nothing else: two runs under callgrind, with different rounds,
-//! tell the instructions of one round, which a busy machine does not change.
+//! `ROUNDS=20 ONLY=stacks/tree formats` runs only that case, 20 times. The difference between two callgrind runs with different `ROUNDS`
+//! gives the instructions per round, which do not depend on the load of the machine.
 #![allow(missing_docs, reason = "criterion's macros")]
 
 use std::fmt::Write as _;
@@ -22,7 +22,7 @@ use flamelake_testkit::wire::varint;
 use flamelake_testkit::{FakeClock, shared_file};
 use tokio::runtime::Runtime;
 
-/// As in the server.
+/// The same allocator as in the server.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -30,10 +30,10 @@ const STACKS: usize = 1000;
 const DEPTH: usize = 25;
 
 #[derive(Debug)]
-struct Nowhere;
+struct NullIngester;
 
 #[async_trait]
-impl IngesterAppendApi for Nowhere {
+impl IngesterAppendApi for NullIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         Ok(vec![Ok(()); request.frames.len()])
     }
@@ -50,14 +50,14 @@ fn distributor() -> Arc<Distributor> {
     let deps = DistributorDeps {
         clock: FakeClock::default().shared(),
         limits: Arc::new(Arc::new(limits())),
-        ingester: Arc::new(Nowhere),
+        ingester: Arc::new(NullIngester),
         distributors: Distributors::alone(),
         registry: prometheus::Registry::new(),
     };
     Distributor::new(DistributorConfig::default(), deps).expect("a fresh registry")
 }
 
-/// Stacks that share their upper half, as those of a server do; sorted, each once.
+/// Sorted, distinct stacks that share the half nearest to the root, as those of a server do.
 fn stacks() -> Vec<Vec<String>> {
     let mut seed = 7_u64;
     let mut next = move || {
@@ -80,7 +80,7 @@ fn folded(stacks: &[Vec<String>], count: &str) -> Bytes {
     stacks.iter().fold(String::new(), |text, stack| text + &stack.join(";") + count + "\n").into()
 }
 
-/// A node a frame: the children of `stacks` at this depth, which share what stands before it.
+/// Writes the `tree` format, with one node per stack frame. All `stacks` have the same first `depth` frames.
 fn tree(out: &mut Vec<u8>, name: &str, stacks: &[Vec<String>], depth: usize) {
     let own = u64::from(stacks.iter().any(|stack| stack.len() == depth));
     let children: Vec<&[Vec<String>]> = stacks.chunk_by(|a, b| a.get(depth) == b.get(depth)).collect();
@@ -93,7 +93,7 @@ fn tree(out: &mut Vec<u8>, name: &str, stacks: &[Vec<String>], depth: usize) {
     }
 }
 
-/// The same with separators in the names: a node of a trie is a piece of folded text.
+/// Writes the `trie` format. It is a tree whose node names are pieces of folded text, so they include the separators.
 fn trie(stacks: &[Vec<String>]) -> Bytes {
     let piece = |depth: usize, name: &String| if depth == 0 { name.clone() } else { format!(";{name}") };
     let pieces: Vec<Vec<String>> =
@@ -122,7 +122,7 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
     text.into()
 }
 
-/// A body and how it is read.
+/// Decodes one request body.
 type Read = Box<dyn Fn() -> Vec<PushSeries>>;
 
 fn by_ingest(query: &'static str, body: Bytes) -> Read {
@@ -150,7 +150,7 @@ fn contents() -> Vec<(&'static str, &'static str, Read)> {
     contents
 }
 
-/// The pprof messages as agents send them.
+/// Converts the profiles to gzipped pprof, as agents send it.
 fn packed(mut series: Vec<PushSeries>) -> Vec<PushSeries> {
     for profile in series.iter_mut().flat_map(|series| &mut series.profiles) {
         let pprof = std::mem::take(&mut profile.content).into_pprof();

@@ -1,4 +1,4 @@
-//! How many profiles a second does one distributor prepare, from gzip to frame, with an ingester that costs nothing?
+//! Measures how many profiles per second one distributor turns from gzipped pprof into frames, with an ingester that does nothing.
 #![allow(missing_docs, reason = "criterion's macros")]
 
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use flamelake_testkit::profile::gunzip;
 use flamelake_testkit::{FakeClock, ProfileBuilder, shared_file};
 
 #[derive(Debug)]
-struct Nowhere;
+struct NullIngester;
 
 #[async_trait]
-impl IngesterAppendApi for Nowhere {
+impl IngesterAppendApi for NullIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         Ok(vec![Ok(()); request.frames.len()])
     }
@@ -29,7 +29,7 @@ fn distributor() -> Arc<Distributor> {
     let deps = DistributorDeps {
         clock: FakeClock::default().shared(),
         limits: Arc::new(Arc::new(limits)),
-        ingester: Arc::new(Nowhere),
+        ingester: Arc::new(NullIngester),
         distributors: Distributors::alone(),
         registry: prometheus::Registry::new(),
     };

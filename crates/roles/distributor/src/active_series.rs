@@ -1,8 +1,8 @@
-//! How many series a tenant pushes at a time (`max_global_series_per_tenant`, docs/compatibility/ingest.md#active-series): a bound on label values that
-//! grow without end, which cost memory and planning wherever the series go.
+//! Limits the active series of a tenant (`max_global_series_per_tenant`, docs/compatibility/ingest.md#active-series). This stops labels
+//! with unbounded values, which cost memory and planning time in every later component.
 //!
-//! A tenant's agents come to every distributor in turn, so each counts all of them by itself. A series is active until it was not pushed
-//! for five to ten minutes.
+//! A tenant's agents reach every distributor in turn, so each distributor counts all series by itself. A series stays active for five to
+//! ten minutes after its last push.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -11,42 +11,42 @@ use flamelake_model::TenantId;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
-/// Half of how long a series stays active.
-const HALF: Duration = Duration::from_secs(300);
+/// The length of one counting period. A series is active if it was pushed in the current or the previous period.
+const PERIOD: Duration = Duration::from_secs(300);
 
 /// The active series of all tenants that have a limit.
 #[derive(Debug)]
 pub(crate) struct ActiveSeries {
     clock: SharedClock,
-    tenants: Mutex<HashMap<TenantId, Seen>>,
+    tenants: Mutex<HashMap<TenantId, RecentSeries>>,
 }
 
-/// Hashes of labels; no more than the limit in each half.
+/// The label hashes of a tenant's series in the current and the previous period. Neither set exceeds the limit.
 #[derive(Debug)]
-struct Seen {
+struct RecentSeries {
     since: Duration,
-    now: HashSet<u64>,
-    before: HashSet<u64>,
+    current: HashSet<u64>,
+    previous: HashSet<u64>,
 }
 
-impl Seen {
-    fn turn(&mut self, now: Duration) {
+impl RecentSeries {
+    fn rotate(&mut self, now: Duration) {
         let passed = now.saturating_sub(self.since);
-        if passed >= HALF {
-            self.before = std::mem::take(&mut self.now);
+        if passed >= PERIOD {
+            self.previous = std::mem::take(&mut self.current);
             self.since = now;
         }
-        if passed >= 2 * HALF {
-            self.before.clear();
+        if passed >= 2 * PERIOD {
+            self.previous.clear();
         }
     }
 
     fn is_active(&self, series: u64) -> bool {
-        self.now.contains(&series) || self.before.contains(&series)
+        self.current.contains(&series) || self.previous.contains(&series)
     }
 
     fn count(&self) -> usize {
-        self.now.len() + self.before.difference(&self.now).count()
+        self.current.len() + self.previous.difference(&self.current).count()
     }
 }
 
@@ -55,28 +55,29 @@ impl ActiveSeries {
         Self { clock, tenants: Mutex::default() }
     }
 
-    /// Takes all series of a profile, or none and tells how many are active, if it would bring new ones beyond `max`. 0 = no limit.
+    /// Admits all series of a profile. If its new series would exceed `max`, admits none and returns the number of active series. 0 = no
+    /// limit.
     pub(crate) fn admit(&self, tenant: &TenantId, max: usize, series: &[u64]) -> Result<(), usize> {
         if max == 0 {
             return Ok(());
         }
         let now = self.clock.monotonic();
         let mut tenants = self.tenants.lock();
-        let seen = tenants.entry(tenant.clone()).or_insert_with(|| Seen {
+        let recent = tenants.entry(tenant.clone()).or_insert_with(|| RecentSeries {
             since: now,
-            now: HashSet::new(),
-            before: HashSet::new(),
+            current: HashSet::new(),
+            previous: HashSet::new(),
         });
-        seen.turn(now);
-        let new = series.iter().filter(|series| !seen.is_active(**series)).count();
-        // Counted only where it may matter: known series are the common case.
+        recent.rotate(now);
+        let new = series.iter().filter(|series| !recent.is_active(**series)).count();
+        // Counting is expensive, so skip it in the common case that all series are known.
         if new > 0 {
-            let active = seen.count();
+            let active = recent.count();
             if active + new > max {
                 return Err(active);
             }
         }
-        seen.now.extend(series);
+        recent.current.extend(series);
         Ok(())
     }
 }
@@ -97,12 +98,12 @@ mod tests {
         assert_eq!(active.admit(&tenant, 3, &[1, 2]), Ok(()));
         assert_eq!(active.admit(&tenant, 3, &[3, 4]), Err(2), "all of a profile or nothing");
         assert_eq!(active.admit(&tenant, 3, &[3]), Ok(()));
-        clock.advance(HALF);
+        clock.advance(PERIOD);
         assert_eq!(active.admit(&tenant, 3, &[1, 2]), Ok(()), "known series pass");
         assert_eq!(active.admit(&tenant, 3, &[5]), Err(3));
-        clock.advance(HALF);
+        clock.advance(PERIOD);
         assert_eq!(active.admit(&tenant, 3, &[5]), Ok(()), "3 was not pushed for ten minutes");
-        clock.advance(3 * HALF);
+        clock.advance(3 * PERIOD);
         assert_eq!(active.admit(&tenant, 3, &[6, 7, 8]), Ok(()));
         assert_eq!(active.admit(&tenant, 0, &[9, 10, 11]), Ok(()), "0 = no limit");
     }

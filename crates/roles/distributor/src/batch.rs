@@ -1,10 +1,10 @@
-//! What any ingest protocol turns its request into: series of profiles, nothing judged yet.
+//! The form into which every ingest protocol converts its request: series of profiles that are not yet validated.
 
 use flamelake_formats::PushSeries;
 
 /// One request of one tenant.
 #[derive(Clone, Debug, Default)]
 pub struct PushBatch {
-    /// In the order of the request: error texts count from 0.
+    /// The series in request order. Error messages refer to them by index, starting at 0.
     pub series: Vec<PushSeries>,
 }

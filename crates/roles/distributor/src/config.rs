@@ -1,4 +1,4 @@
-//! Keys of the distributor. Limits of tenants are `flamelake_config::Limits`.
+//! Configuration keys of the distributor. Per-tenant limits are in `flamelake_config::Limits`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What each service of a tenant costs: profiles, bytes, samples and time of decoding. Of this process, since its start, and bounded.
+//! Tracks the cost of each service: profiles, bytes, samples and decoding time. The totals cover this process since its start.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,25 +7,25 @@ use flamelake_model::TenantId;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-/// Services of all tenants together; those beyond are counted as `other`.
+/// Maximum number of tracked services over all tenants. Further services are counted as `other`.
 const SERVICES_MAX: usize = 10_000;
 const OTHER: &str = "other";
 
-/// Sums of one service.
+/// The totals of one service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Cost {
     pub(crate) service_name: String,
-    /// That were stored.
+    /// Profiles that were passed on to ingesters.
     pub(crate) profiles: u64,
-    /// Uncompressed, with labels.
+    /// Uncompressed bytes, including labels.
     pub(crate) bytes: u64,
-    /// After normalisation.
+    /// Samples after normalisation.
     pub(crate) samples: u64,
-    /// Of one thread.
+    /// Decoding time, summed over all threads.
     pub(crate) decode_seconds: f64,
 }
 
-/// Shared by all that store.
+/// The costs of all services, by tenant.
 #[derive(Debug, Default)]
 pub(crate) struct Costs {
     services: Mutex<Services>,
@@ -57,8 +57,8 @@ impl Costs {
         cost.decode_seconds += took.as_secs_f64();
     }
 
-    /// Those of a tenant, most bytes first.
-    pub(crate) fn of(&self, tenant: &TenantId) -> Vec<Cost> {
+    /// The costs of a tenant's services, sorted by bytes in descending order.
+    pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Cost> {
         let services = self.services.lock();
         let mut costs: Vec<Cost> =
             services.tenants.get(tenant).into_iter().flat_map(|own| own.values().cloned()).collect();
@@ -77,14 +77,14 @@ mod tests {
         costs.add(&tenant, "small", 1, 1, Duration::from_millis(500));
         costs.add(&tenant, "large", 5, 2, Duration::ZERO);
         costs.add(&tenant, "small", 2, 3, Duration::from_millis(500));
-        let told: Vec<_> =
-            costs.of(&tenant).into_iter().map(|one| (one.service_name, one.profiles, one.bytes)).collect();
-        assert_eq!(told, [("large".to_owned(), 1, 5), ("small".to_owned(), 2, 3)]);
-        assert_eq!(costs.of(&TenantId::parse("b").unwrap()), []);
+        let listed: Vec<_> =
+            costs.for_tenant(&tenant).into_iter().map(|one| (one.service_name, one.profiles, one.bytes)).collect();
+        assert_eq!(listed, [("large".to_owned(), 1, 5), ("small".to_owned(), 2, 3)]);
+        assert_eq!(costs.for_tenant(&TenantId::parse("b").unwrap()), []);
         for at in 0..SERVICES_MAX + 10 {
             costs.add(&tenant, &format!("s{at}"), 1, 1, Duration::ZERO);
         }
-        let told = costs.of(&tenant);
-        assert_eq!((told.len(), &told[0].service_name[..], told[0].profiles), (SERVICES_MAX + 1, OTHER, 12));
+        let listed = costs.for_tenant(&tenant);
+        assert_eq!((listed.len(), &listed[0].service_name[..], listed[0].profiles), (SERVICES_MAX + 1, OTHER, 12));
     }
 }

@@ -1,13 +1,13 @@
-//! How many distributors there are: among them a tenant's rate is divided.
+//! The number of distributors, among which a tenant's rate limit is divided.
 
 use std::sync::Arc;
 
-/// Counts the distributors that share a tenant's rate now; 0 counts as one.
+/// Returns the current number of distributors. A result of 0 is treated as 1.
 #[derive(Clone)]
 pub struct Distributors(pub Arc<dyn Fn() -> usize + Send + Sync>);
 
 impl Distributors {
-    /// This one has all of it.
+    /// The count for a distributor that is the only one.
     pub fn alone() -> Self {
         Self(Arc::new(|| 1))
     }

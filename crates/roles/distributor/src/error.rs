@@ -1,4 +1,4 @@
-//! Why a profile or a whole push was refused, and under which reason it is counted (docs/compatibility/ingest.md#refusals).
+//! Why a profile or a whole push was refused, and the reason under which it is counted (docs/compatibility/ingest.md#refusals).
 
 use flamelake_model::{Coded, ErrorCode, StatusError};
 use flamelake_pprof::{DecodeError, RejectReason};
@@ -10,44 +10,45 @@ pub enum Reason {
     MissingLabels,
     /// More labels than allowed.
     MaxLabelNamesPerSeries,
-    /// A bad name or value.
+    /// A label name or value is invalid.
     InvalidLabels,
     /// A name longer than allowed.
     LabelNameTooLong,
     /// A value longer than allowed.
     LabelValueTooLong,
-    /// A name that comes twice.
+    /// A label name occurs twice.
     DuplicateLabelNames,
-    /// Not a pprof, or one that contradicts itself.
+    /// The profile cannot be decoded or is inconsistent.
     MalformedProfile,
-    /// Too old or too new.
+    /// The profile's time is too far in the past or the future.
     NotInIngestionWindow,
     /// One profile is larger than allowed.
     ProfileSizeLimit,
-    /// All profiles of the request are larger than allowed.
+    /// The profiles of the request together are larger than allowed.
     BodySizeLimitExceeded,
     /// More samples than allowed.
     SamplesLimit,
     /// More labels on a sample than allowed.
     SampleLabelsLimit,
-    /// The tenant sends too fast.
+    /// The tenant has exceeded its ingestion rate.
     RateLimited,
-    /// A rule of the tenant's drops the series: no error.
+    /// A relabelling rule of the tenant dropped the series. The push succeeds.
     DroppedByRelabelRules,
-    /// A rule of the tenant's keeps only a share of such profiles: no error.
+    /// A sampling rule of the tenant dropped the profile. The push succeeds.
     DroppedBySamplingRules,
-    /// Something in the body is no part of a profile; the rest is stored: no error.
+    /// Part of the body could not be used, and the rest is stored. The push succeeds.
     PartlyLeftOut,
-    /// Negative values count as 0: no error. Of a profile with others, only the message tells.
+    /// Negative values were treated as 0. The push succeeds. If the profile has positive values too, only a message is recorded, and the
+    /// profile is not counted as discarded.
     NegativeValues,
     /// The tenant has too many active series.
     SeriesLimit,
-    /// This process has too much in hand.
+    /// This process has reached `distributor.inflight-bytes-max`.
     InflightBytes,
 }
 
 impl Reason {
-    /// As it stands in metrics.
+    /// The label value in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::MissingLabels => "missing_labels",
@@ -92,27 +93,27 @@ impl From<RejectReason> for Reason {
     }
 }
 
-/// What a push can end with.
+/// Why a push failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PushError {
-    /// Refused by a rule or a limit; counted as discarded.
+    /// A rule or a limit refused the profile. It is counted as discarded.
     #[error("{message}")]
     Rejected {
-        /// Which.
+        /// The reason under which it is counted.
         reason: Reason,
-        /// What is wrong with it.
+        /// The explanation for the client.
         message: String,
     },
-    /// The request holds nothing to store.
+    /// The request contains no profiles.
     #[error("no profiles received")]
     NoProfiles,
-    /// The ingester refused or failed: its code and text. Not counted as discarded: a retry may pass.
+    /// The ingester refused the push or failed. It is not counted as discarded, because a retry may succeed.
     #[error("{0}")]
     Storage(StatusError),
 }
 
 impl PushError {
-    /// Under what it is counted; `None` for failures that say nothing about the profile.
+    /// The reason under which the error is counted, or `None` if the profile itself is not the cause.
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Self::Rejected { reason, .. } => Some(*reason),

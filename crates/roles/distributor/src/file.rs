@@ -1,4 +1,4 @@
-//! A file of any format as series: by the decoders of `formats`, or by that of OTLP, whose messages are a protocol too.
+//! Decodes a profile file of any format into series. OTLP files use the same decoder as OTLP requests.
 
 use bytes::Bytes;
 use flamelake_formats::otlp::RawExport;
@@ -9,13 +9,13 @@ use prost::Message as _;
 
 use crate::otlp;
 
-/// Field of a pprof message.
+/// The number of the field `time_nanos` in a pprof message.
 const TIME_NANOS: u32 = 9;
 
-/// Reads a body. `stated` is what its sender says that it is.
+/// Decodes a file. `stated` is the format that the sender declared, if any.
 ///
 /// # Errors
-/// See [`Refused`].
+/// The file is malformed, has an unknown format, or exceeds a limit.
 pub fn read_file(
     body: &Bytes,
     content_type: &str,
@@ -35,12 +35,12 @@ pub fn read_file(
     };
     let batch =
         otlp::decode_batch(&request, false, source.from_ns).map_err(|error| Refused::Malformed(error.message))?;
-    let series = batch.series.into_iter().map(|series| named(series, source)).collect::<Vec<_>>();
+    let series = batch.series.into_iter().map(|series| apply_request_params(series, source)).collect::<Vec<_>>();
     Ok(series.into())
 }
 
-/// Whoever sends a file says whose it is; the other labels of the file stay.
-fn named(mut series: PushSeries, source: &Source) -> PushSeries {
+/// Applies the sender's service name, labels and time to an OTLP series. Other labels from the file are kept.
+fn apply_request_params(mut series: PushSeries, source: &Source) -> PushSeries {
     let mut set = |name: &str, value: &str| {
         series.labels.retain(|(other, _)| other != name);
         series.labels.push((name.to_owned(), value.to_owned()));
@@ -51,7 +51,7 @@ fn named(mut series: PushSeries, source: &Source) -> PushSeries {
     }
     for profile in series.profiles.iter_mut().filter(|_| source.is_now) {
         let mut pprof = std::mem::take(&mut profile.content).into_pprof().to_vec();
-        // Of a field that comes twice the last counts.
+        // In protobuf, the last occurrence of a field wins, so appending overrides the time.
         append_field(&mut pprof, TIME_NANOS, FieldValue::Int(source.from_ns as u64));
         profile.content = Content::Pprof(pprof.into());
     }

@@ -1,4 +1,5 @@
-//! `POST /ingest` (docs/compatibility/ingest.md#post-ingest): the body becomes a batch, as the message of `Push` does; the same path takes it on.
+//! `POST /ingest` (docs/compatibility/ingest.md#post-ingest). The body is converted to a batch, which then takes the same path as that of
+//! `Push`.
 
 mod costs;
 mod discarded;
@@ -29,7 +30,7 @@ use crate::{Distributor, PushBatch};
 
 /// The routes of `/ingest`, `/api/v1/discarded` and `/api/v1/costs` for the public port.
 pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
-    let told =
+    let reports =
         discarded::route(Arc::clone(&distributor), tenancy).merge(costs::route(Arc::clone(&distributor), tenancy));
     let handler = any(move |request: Request| {
         let distributor = Arc::clone(&distributor);
@@ -40,39 +41,39 @@ pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
             }
         }
     });
-    Router::new().route("/ingest", handler.clone()).route("/pyroscope/ingest", handler).merge(told)
+    Router::new().route("/ingest", handler.clone()).route("/pyroscope/ingest", handler).merge(reports)
 }
 
-/// Of a body that is too large, read only to be able to answer.
+/// How much of an oversized body is read and discarded, so that the client receives the error response.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
 
-/// A request that succeeded. The answer has a body only if not everything was stored.
+/// The result of a successful request. The response has a body only if something was skipped.
 #[derive(Debug, Serialize)]
-struct Stored {
-    /// Profiles.
+struct IngestResponse {
+    /// The number of stored profiles.
     stored: usize,
-    /// Sentences about the others, and about parts of profiles.
+    /// Messages about skipped profiles and skipped parts of profiles.
     skipped: Vec<String>,
 }
 
-impl Stored {
+impl IngestResponse {
     fn answer(self) -> Response {
         if self.skipped.is_empty() { StatusCode::OK.into_response() } else { Json(self).into_response() }
     }
 }
 
-/// A refusal, how it is answered and under what it is counted.
-struct Denied {
+/// A refused request, with its HTTP status and the reason under which it is counted.
+struct Rejection {
     status: StatusCode,
     reason: Reason,
     message: String,
     bytes: u64,
-    /// The application's name, once it is known.
+    /// The service name, or empty if it is not known yet.
     service: String,
 }
 
 impl Distributor {
-    async fn ingest(&self, tenancy: Tenancy, request: Request) -> Result<Stored, HttpError> {
+    async fn ingest(&self, tenancy: Tenancy, request: Request) -> Result<IngestResponse, HttpError> {
         let (parts, body) = request.into_parts();
         let tenants = tenancy.tenants(&parts.headers)?;
         let tenant = tenants.single()?;
@@ -80,16 +81,16 @@ impl Distributor {
             return Err(HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "send profiles with POST"));
         }
         let limits = self.limits.for_tenant(tenant);
-        let body = self.body(tenant, body, &parts.headers, &limits).await?;
-        let body = self.unpacked(tenant, body, &parts.headers, &limits).await?;
-        let content_type = text(&parts.headers);
+        let body = self.receive_body(tenant, body, &parts.headers, &limits).await?;
+        let body = self.decompress_body(tenant, body, &parts.headers, &limits).await?;
+        let content_type = content_type(&parts.headers);
         let now_ns = self.clock.unix_nanos();
         let (source, format) =
             query::parse(parts.uri.query().unwrap_or_default(), content_type, now_ns).map_err(|message| {
                 let bytes = body.len() as u64;
-                self.denied(
+                self.reject(
                     tenant,
-                    Denied {
+                    Rejection {
                         status: StatusCode::BAD_REQUEST,
                         reason: Reason::InvalidLabels,
                         message,
@@ -99,11 +100,11 @@ impl Distributor {
                 )
             })?;
         let (service, bytes) = (source.app.app.clone(), body.len() as u64);
-        let Decoded { series, skipped } = self.decoded(tenant, source, format, content_type, body, &limits).await?;
+        let Decoded { series, skipped } = self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
         if !series.is_empty() {
             self.push(tenant, PushBatch { series }).await.map_err(|error| match error.code {
-                ErrorCode::InvalidArgument if !is_text(format, content_type) => {
+                ErrorCode::InvalidArgument if !is_stacks_only(format, content_type) => {
                     HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error.message)
                 }
                 _ => HttpError::from(error),
@@ -111,12 +112,12 @@ impl Distributor {
         }
         for message in &skipped {
             let (reason, bytes) = (Reason::PartlyLeftOut, if stored == 0 { bytes } else { 0 });
-            self.metrics.discarded(tenant, Discarded { reason, profiles: 1, bytes, service: &service, message });
+            self.metrics.record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service: &service, message });
         }
-        Ok(Stored { stored, skipped })
+        Ok(IngestResponse { stored, skipped })
     }
 
-    async fn decoded(
+    async fn decode_body(
         &self,
         tenant: &TenantId,
         source: Source,
@@ -129,25 +130,25 @@ impl Distributor {
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
             let text = "too many bytes of profiles are in work (distributor.inflight-bytes-max); try again";
             let (reason, service) = (Reason::InflightBytes, &source.app.app[..]);
-            self.metrics.discarded(tenant, Discarded { reason, profiles: 1, bytes, service, message: text });
+            self.metrics.record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service, message: text });
             HttpError::from(StatusError::new(ErrorCode::ResourceExhausted, text))
         })?;
         let service = source.app.app.clone();
-        let (is_text, content_type, limits) =
-            (is_text(format, content_type), content_type.to_owned(), decode_limits(limits));
+        let (is_stacks_only, content_type, limits) =
+            (is_stacks_only(format, content_type), content_type.to_owned(), decode_limits(limits));
         let work = move || read_file(&body, &content_type, format, &source, limits);
         self.workers.decode(tenant, bytes, work).await?.map_err(|refused| {
             let status = match &refused {
-                Refused::UnknownType(_) | Refused::Limit { .. } if is_text => StatusCode::BAD_REQUEST,
+                Refused::UnknownType(_) | Refused::Limit { .. } if is_stacks_only => StatusCode::BAD_REQUEST,
                 _ => StatusCode::UNPROCESSABLE_ENTITY,
             };
             let (reason, message) = (refused.reason().into(), refused.to_string());
-            self.denied(tenant, Denied { status, reason, message, bytes, service })
+            self.reject(tenant, Rejection { status, reason, message, bytes, service })
         })
     }
 
-    /// The whole body, within the tenant's bound.
-    async fn body(
+    /// Reads the whole body, up to the tenant's size limit.
+    async fn receive_body(
         &self,
         tenant: &TenantId,
         mut body: Body,
@@ -159,12 +160,12 @@ impl Distributor {
         let too_large = |bytes: u64| {
             let message = format!("the request body is larger than {max} bytes (ingestion_body_limit_mb)");
             let (status, reason) = (StatusCode::PAYLOAD_TOO_LARGE, Reason::BodySizeLimitExceeded);
-            self.denied(tenant, Denied { status, reason, message, bytes, service: String::new() })
+            self.reject(tenant, Rejection { status, reason, message, bytes, service: String::new() })
         };
-        let said = headers.get(header::CONTENT_LENGTH).and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
-        if let Some(said) = said.filter(|said| *said > max) {
+        let declared = headers.get(header::CONTENT_LENGTH).and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
+        if let Some(declared) = declared.filter(|declared| *declared > max) {
             discard(&mut body).await;
-            return Err(too_large(said));
+            return Err(too_large(declared));
         }
         let mut whole = bytes::BytesMut::new();
         while let Some(frame) = body.frame().await {
@@ -183,8 +184,8 @@ impl Distributor {
         Ok(whole.freeze())
     }
 
-    /// What the headers say that is packed, within the same bound.
-    async fn unpacked(
+    /// Decompresses the body according to `Content-Encoding`, up to the tenant's size limit.
+    async fn decompress_body(
         &self,
         tenant: &TenantId,
         body: Bytes,
@@ -202,18 +203,19 @@ impl Distributor {
                 _ => Reason::MalformedProfile,
             };
             let (status, message) = (error.status(), error.to_string());
-            self.denied(tenant, Denied { status, reason, message, bytes, service: String::new() })
+            self.reject(tenant, Rejection { status, reason, message, bytes, service: String::new() })
         })
     }
 
-    fn denied(&self, tenant: &TenantId, denied: Denied) -> HttpError {
-        let Denied { status, reason, message, bytes, service } = denied;
-        self.metrics.discarded(tenant, Discarded { reason, profiles: 1, bytes, service: &service, message: &message });
+    fn reject(&self, tenant: &TenantId, reject: Rejection) -> HttpError {
+        let Rejection { status, reason, message, bytes, service } = reject;
+        self.metrics
+            .record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service: &service, message: &message });
         HttpError::new(status, message)
     }
 }
 
-/// A client that is still sending may not look at the answer: takes what is left, within reason.
+/// Reads and discards the rest of the body, up to a limit. A client that is still sending may not read the response.
 async fn discard(body: &mut Body) {
     let mut left = DISCARDED_BYTES_MAX;
     while let Some(Ok(frame)) = body.frame().await {
@@ -223,22 +225,23 @@ async fn discard(body: &mut Body) {
     }
 }
 
-/// Refused profiles are answered 400 in formats of stacks alone, which are meant where nothing is said, and 422 in the others.
-fn is_text(format: Option<Format>, content_type: &str) -> bool {
+/// Whether the format contains only stacks, which is also assumed if no format is declared. Refused profiles get status 400 in these
+/// formats, and 422 in the others.
+fn is_stacks_only(format: Option<Format>, content_type: &str) -> bool {
     match format {
         Some(format) => matches!(format, Format::Folded | Format::Lines | Format::Tree | Format::Trie),
         None => !content_type.contains("multipart/form-data"),
     }
 }
 
-fn text(headers: &HeaderMap) -> &str {
+fn content_type(headers: &HeaderMap) -> &str {
     headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-/// The profiles of a body as `/ingest` reads them, without a server: to measure.
+/// Decodes a body as `/ingest` does, but without a server. For benchmarks.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// A message that describes why the query string or the body is invalid.
 pub fn read_body(
     query: &str,
     content_type: &str,

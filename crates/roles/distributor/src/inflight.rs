@@ -1,5 +1,5 @@
-//! Bounds the bytes of profiles that are being worked on, over all tenants and requests. One tenant takes no more than half of them, so
-//! that his flood refuses his own pushes and not those of others.
+//! Limits the bytes of profiles that are being processed, over all tenants and requests. One tenant can use at most half of the limit, so
+//! that its overload does not cause the pushes of other tenants to be refused.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use prometheus::IntGauge;
 /// Counts reserved bytes against a maximum. Clones share the count.
 #[derive(Clone, Debug)]
 pub(crate) struct InflightBytes {
-    used: Arc<Mutex<Used>>,
+    used: Arc<Mutex<ReservedBytes>>,
     max: u64,
     gauge: IntGauge,
 }
 
 #[derive(Debug, Default)]
-struct Used {
+struct ReservedBytes {
     all: u64,
-    /// Never 0.
-    of: HashMap<TenantId, u64>,
+    /// Reserved bytes by tenant. An entry is removed when it reaches 0.
+    by_tenant: HashMap<TenantId, u64>,
 }
 
-/// Gives its bytes back when dropped.
+/// Reserved bytes, which are released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     from: InflightBytes,
@@ -32,22 +32,23 @@ pub(crate) struct Reservation {
 }
 
 impl InflightBytes {
-    /// `max` 0 = no bound.
+    /// A `max` of 0 means no limit.
     pub(crate) fn new(max: u64, gauge: IntGauge) -> Self {
         Self { used: Arc::default(), max: if max == 0 { u64::MAX } else { max }, gauge }
     }
 
-    /// Reserves, or tells how many bytes are in use. Something larger than a bound passes when it is alone before it, else it never would.
+    /// Reserves bytes, or fails with the number of bytes in use. A request that exceeds a limit by itself is admitted when no other bytes
+    /// count against that limit. Otherwise it could never succeed.
     pub(crate) fn reserve(&self, tenant: &TenantId, bytes: u64) -> Result<Reservation, u64> {
         let mut used = self.used.lock();
-        let own = used.of.get(tenant).copied().unwrap_or_default();
+        let own = used.by_tenant.get(tenant).copied().unwrap_or_default();
         let fits = |used: u64, max: u64| used == 0 || used.saturating_add(bytes) <= max;
         if !fits(used.all, self.max) || !fits(own, self.max / 2) {
             return Err(used.all);
         }
         if bytes > 0 {
             used.all = used.all.saturating_add(bytes);
-            used.of.insert(tenant.clone(), own.saturating_add(bytes));
+            used.by_tenant.insert(tenant.clone(), own.saturating_add(bytes));
         }
         self.gauge.add(bytes as i64);
         Ok(Reservation { from: self.clone(), tenant: tenant.clone(), bytes })
@@ -58,10 +59,10 @@ impl Drop for Reservation {
     fn drop(&mut self) {
         let mut used = self.from.used.lock();
         used.all = used.all.saturating_sub(self.bytes);
-        if let Some(own) = used.of.get_mut(&self.tenant) {
+        if let Some(own) = used.by_tenant.get_mut(&self.tenant) {
             *own = own.saturating_sub(self.bytes);
             if *own == 0 {
-                used.of.remove(&self.tenant);
+                used.by_tenant.remove(&self.tenant);
             }
         }
         self.from.gauge.sub(self.bytes as i64);
@@ -89,7 +90,7 @@ mod tests {
         drop(first);
         drop(second);
         assert!(inflight.reserve(&a, 5).is_ok());
-        assert!(inflight.used.lock().of.is_empty());
+        assert!(inflight.used.lock().by_tenant.is_empty());
     }
 
     #[test]

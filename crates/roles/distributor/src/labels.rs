@@ -1,4 +1,4 @@
-//! Series labels: what is set, removed and refused (docs/compatibility/ingest.md#label-rules).
+//! Normalises and validates series labels (docs/compatibility/ingest.md#label-rules).
 
 use std::fmt::Write as _;
 
@@ -6,24 +6,24 @@ use flamelake_model::label_name;
 
 use crate::error::{PushError, Reason};
 
-/// Labels as pairs sorted by name; names with several values are still in there, for [`check`] to find.
+/// Labels sorted by name. A name may still occur with several values, which [`check`] refuses.
 pub(crate) type Pairs = Vec<(String, String)>;
 
-/// The bounds of one tenant.
+/// The label limits of one tenant.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LabelLimits {
-    /// Labels a series; 0 allows none.
+    /// Maximum number of labels per series. 0 allows none.
     pub(crate) names_max: usize,
-    /// Bytes of a name.
+    /// Maximum length of a name, in bytes.
     pub(crate) name_bytes_max: usize,
-    /// Bytes of a value.
+    /// Maximum length of a value, in bytes.
     pub(crate) value_bytes_max: usize,
-    /// Names are made, or refused, as Prometheus of old wants them.
+    /// Whether names are converted to the legacy Prometheus syntax, and refused if that is not possible.
     pub(crate) sanitizes: bool,
 }
 
-/// Sorts; drops labels with an empty value together with others of their name; sets `service_name` if it is absent or empty. What is said
-/// twice counts once.
+/// Sorts the labels and removes exact duplicates. A label with an empty value is removed, together with all others of the same name. Sets
+/// `service_name` if it is absent or empty.
 pub(crate) fn prepare(mut labels: Pairs, sessions_max: u64) -> Pairs {
     let empty: Vec<String> =
         labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()).collect();
@@ -37,7 +37,7 @@ pub(crate) fn prepare(mut labels: Pairs, sessions_max: u64) -> Pairs {
     labels
 }
 
-/// Session ids are folded into `sessions_max` values; 0, and ids that are not 16 hex characters, remove the label.
+/// Maps session ids to at most `sessions_max` distinct values. Removes the label if `sessions_max` is 0 or the id is not 16 hex digits.
 fn cap_sessions(labels: &mut Pairs, sessions_max: u64) {
     labels.retain_mut(|(name, value)| {
         if name != label_name::SESSION_ID {
@@ -51,7 +51,7 @@ fn cap_sessions(labels: &mut Pairs, sessions_max: u64) {
     });
 }
 
-/// 16 hex characters are the eight bytes of a little-endian number.
+/// Parses 16 hex digits as the eight bytes of a little-endian number.
 fn session(text: &str) -> Option<u64> {
     let valid = text.len() == 16 && text.bytes().all(|b| b.is_ascii_hexdigit());
     valid.then(|| u64::from_str_radix(text, 16).ok().map(u64::swap_bytes)).flatten()
@@ -61,7 +61,7 @@ fn hex(session: u64) -> String {
     format!("{:016x}", session.swap_bytes())
 }
 
-/// The value of the first label of a name; empty if there is none.
+/// The value of the first label with this name, or an empty string.
 pub(crate) fn get<'a>(labels: &'a [(String, String)], name: &str) -> &'a str {
     labels.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value.as_str())
 }
@@ -71,7 +71,7 @@ pub(crate) fn bytes(labels: &[(String, String)]) -> usize {
     labels.iter().map(|(name, value)| name.len() + value.len()).sum()
 }
 
-/// A number that stays the same for a series, on every distributor.
+/// A hash of the series that is the same on every distributor.
 pub(crate) fn hash(labels: &[(String, String)]) -> u64 {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
     for (name, value) in labels {
@@ -83,7 +83,7 @@ pub(crate) fn hash(labels: &[(String, String)]) -> u64 {
     hasher.digest()
 }
 
-/// `.` in names becomes `_`; labels that are equal then are one. Tells how many names changed.
+/// Replaces `.` with `_` in names, and merges labels that become equal. Returns the number of changed names.
 pub(crate) fn sanitize(labels: &mut Pairs) -> Result<usize, PushError> {
     let is_start = |byte: u8| byte.is_ascii_alphabetic() || byte == b'_' || byte == b'.';
     let is_valid =
@@ -104,9 +104,9 @@ pub(crate) fn sanitize(labels: &mut Pairs) -> Result<usize, PushError> {
     Ok(changed)
 }
 
-/// Attributes of OpenTelemetry that describe a machine or a build and that nobody selects profiles by, the least useful first. SDKs and collectors add them
-/// unasked.
-const DESCRIPTIONS: [&str; 16] = [
+/// Prefixes of OpenTelemetry attributes that describe a machine or a build, the least useful first. SDKs and collectors add them by
+/// default, and they are not used to select profiles.
+const DESCRIPTIVE_PREFIXES: [&str; 16] = [
     "telemetry.",
     "process.command",
     "process.executable.path",
@@ -125,24 +125,24 @@ const DESCRIPTIONS: [&str; 16] = [
     "cloud.account",
 ];
 
-/// Leaves out descriptions, as many as the limit demands. Tells how many.
+/// Removes as many [`DESCRIPTIVE_PREFIXES`] from an OpenTelemetry series as needed to meet the label limit. Returns the number removed.
 pub(crate) fn shed(labels: &mut Pairs, names_max: usize) -> usize {
     let before = labels.len();
     if before <= names_max || get(labels, label_name::OTEL).is_empty() {
         return 0;
     }
-    for description in DESCRIPTIONS {
+    for description in DESCRIPTIVE_PREFIXES {
         let mut over = labels.len().saturating_sub(names_max);
         labels.retain(|(name, _)| {
-            let goes = over > 0 && name.replace('_', ".").starts_with(description);
-            over -= usize::from(goes);
-            !goes
+            let is_removed = over > 0 && name.replace('_', ".").starts_with(description);
+            over -= usize::from(is_removed);
+            !is_removed
         });
     }
     before - labels.len()
 }
 
-/// The rules of docs/compatibility/ingest.md#label-rules, over labels sorted by name.
+/// Checks sorted labels against the rules of docs/compatibility/ingest.md#label-rules.
 pub(crate) fn check(labels: &[(String, String)], limits: LabelLimits) -> Result<(), PushError> {
     if labels.is_empty() {
         return refuse(Reason::MissingLabels, "error at least one label pair is required per profile".to_owned());
@@ -198,7 +198,7 @@ fn refuse(reason: Reason, message: String) -> Result<(), PushError> {
     Err(PushError::Rejected { reason, message: shorten(message) })
 }
 
-/// Error texts go over the wire and into logs: a hostile label must not make them huge.
+/// Truncates an error message. It is sent to the client and logged, so a hostile label must not make it huge.
 fn shorten(mut message: String) -> String {
     const BYTES_MAX: usize = 8192;
     if message.len() > BYTES_MAX {
@@ -208,7 +208,7 @@ fn shorten(mut message: String) -> String {
     message
 }
 
-/// `{a="b", c="d"}`.
+/// Formats labels as `{a="b", c="d"}`.
 fn show(labels: &[(String, String)]) -> String {
     let mut text = String::from("{");
     for (at, (name, value)) in labels.iter().enumerate() {

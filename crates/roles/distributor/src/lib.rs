@@ -1,7 +1,8 @@
-//! Accepts profiles: decode, validate, limit, split, route. What it acknowledges, an ingester has made durable.
+//! The distributor accepts profiles. It decodes, validates and limits them, splits them into series, and routes them to ingesters. It
+//! acknowledges a profile only after an ingester has made it durable.
 //!
-//! Stateless but for rate-limit buckets and counters. Knows nothing of logs, heads, blocks or queries: it meets ingesters only
-//! through `api::roles`, and hands them normalised frames, never pprof.
+//! Its only state is rate limits and counters. It does not depend on logs, heads, blocks or queries. It calls ingesters only through
+//! `api::roles`, and sends them normalised frames, never pprof.
 
 mod service;
 mod rpc;
@@ -11,7 +12,7 @@ mod file;
 mod batch;
 mod push;
 mod route;
-mod heat;
+mod service_rates;
 mod request;
 mod workers;
 mod prepare;

@@ -1,4 +1,4 @@
-//! The limits of one tenant as a push uses them: bytes and numbers, no units left to mistake.
+//! The limits of one tenant, converted to plain bytes and counts for the push path.
 
 use flamelake_config::Limits;
 use flamelake_formats::DecodeLimits;
@@ -9,26 +9,26 @@ use crate::rate_limit::Rate;
 
 const MIB: f64 = 1_048_576.0;
 
-/// A bound of 0 is off, except those of labels.
+/// The limits that apply to a push. 0 = no limit, except for the label limits.
 #[derive(Clone, Debug)]
 pub(crate) struct PushLimits {
     pub(crate) rate: Rate,
-    /// All profiles of a request, uncompressed.
+    /// Maximum uncompressed size of all profiles of a request.
     pub(crate) body_bytes_max: u64,
-    /// Without the present: see [`at`](Self::at).
+    /// The current time is not set here. [`at`](Self::at) adds it.
     profile: ProfileLimits,
     pub(crate) labels: LabelLimits,
-    /// Active at a time.
+    /// Maximum number of active series.
     pub(crate) series_max: usize,
 }
 
 impl PushLimits {
-    /// What one profile is judged by at a moment.
+    /// The limits for a profile that arrives at `now_ns`.
     pub(crate) fn at(&self, now_ns: i64) -> ProfileLimits {
         ProfileLimits { now_ns, ..self.profile }
     }
 
-    /// Of one profile, uncompressed. No profile may hold more than its whole request, even if its own limit is off.
+    /// Maximum uncompressed size of one profile. If that limit is off, the limit of the whole request applies.
     pub(crate) fn profile_bytes_max(&self) -> usize {
         let (own, body) =
             (self.profile.max_profile_size_bytes, usize::try_from(self.body_bytes_max).unwrap_or(usize::MAX));
@@ -68,17 +68,17 @@ impl From<&Limits> for PushLimits {
     }
 }
 
-/// What a decoder of a foreign format may grow to; no bound is zero.
+/// The limits for decoders of formats other than pprof. A size or count of 0 (no limit) is replaced by a large number.
 pub(crate) fn decode_limits(limits: &Limits) -> DecodeLimits {
     let or_all = |limit: usize, all: usize| if limit == 0 { all } else { limit };
-    // Numbers of 32 bits count everything below.
+    // Small enough for every size and count to fit into 32 bits.
     const ALL: usize = 1 << 30;
     let ns = |time: std::time::Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
     let body_bytes_max = usize::try_from(PushLimits::from(limits).body_bytes_max).unwrap_or(ALL);
     DecodeLimits {
         bytes_max: or_all(PushLimits::from(limits).profile_bytes_max(), ALL).min(ALL),
         samples_max: or_all(limits.max_profile_stacktrace_samples, ALL),
-        // What is too deep loses its middle where profiles of all formats are judged.
+        // Stacks that are too deep are truncated later, in the validation that all formats share.
         depth_max: ALL,
         name_bytes_max: or_all(limits.max_profile_symbol_value_length, ALL),
         body_bytes_max: or_all(body_bytes_max, ALL).min(ALL),

@@ -1,4 +1,4 @@
-//! What the distributor counts.
+//! The metrics of the distributor.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::costs::Costs;
 use crate::error::Reason;
 use crate::refusals::{Discarded, Refusals};
 
-/// Usage groups of all tenants together that have counters of their own.
+/// Maximum number of usage groups with their own counters, over all tenants.
 const USAGE_GROUPS_MAX: usize = 1000;
 
-/// Counters a tenant. A profile is one pprof message; bytes are uncompressed, with labels, unless the name says otherwise.
+/// Counters per tenant. A profile is one pprof message. Bytes are uncompressed and include labels, unless the name says otherwise.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     received_profiles: IntCounterVec,
@@ -29,19 +29,19 @@ pub(crate) struct Metrics {
     sanitized_label_names: IntCounterVec,
     pub(crate) inflight_bytes: IntGauge,
     pub(crate) inflight_bytes_max: IntGauge,
-    /// By service.
+    /// The totals per service, for `/api/v1/costs`.
     pub(crate) costs: Arc<Costs>,
-    /// Tenants that have counters.
+    /// The tenants that have their own counters.
     tenants: Arc<RwLock<HashSet<TenantId>>>,
     tenants_max: usize,
-    /// (Tenant, usage group) that have counters.
+    /// The pairs of tenant and usage group that have their own counters.
     usage_groups: Arc<Mutex<HashSet<(TenantId, String)>>>,
-    /// What stands behind the counts of discarded profiles.
+    /// The details of recently discarded profiles, for `/api/v1/discarded`.
     pub(crate) refusals: Arc<Refusals>,
 }
 
 impl Metrics {
-    /// Registers all; fails if a name is taken.
+    /// Registers all metrics. Fails if one of them is already registered.
     pub(crate) fn register(
         registry: &Registry,
         refusals: Refusals,
@@ -113,7 +113,8 @@ impl Metrics {
         })
     }
 
-    /// Anybody may invent tenants where no tokens are asked for: beyond a bound they count as one.
+    /// The value of the `tenant` label. Without authentication, clients can invent any number of tenants, so those beyond the limit share
+    /// one value.
     fn label<'a>(&self, tenant: &'a TenantId) -> &'a str {
         if self.tenants.read().contains(tenant) {
             return tenant.as_str();
@@ -125,32 +126,33 @@ impl Metrics {
         if known.contains(tenant) { tenant.as_str() } else { OTHER_TENANTS }
     }
 
-    pub(crate) fn received(&self, tenant: &TenantId, bytes: u64) {
+    pub(crate) fn record_received(&self, tenant: &TenantId, bytes: u64) {
         let tenant = self.label(tenant);
         self.received_profiles.with_label_values(&[tenant]).inc();
         self.received_bytes.with_label_values(&[tenant]).inc_by(bytes);
     }
 
-    pub(crate) fn samples(&self, tenant: &TenantId, samples: u64) {
+    pub(crate) fn record_samples(&self, tenant: &TenantId, samples: u64) {
         self.received_samples.with_label_values(&[self.label(tenant)]).inc_by(samples);
     }
 
-    /// `groups`: those of a received profile.
-    pub(crate) fn usage_received(&self, tenant: &TenantId, groups: &[UsageGroup], bytes: u64) {
+    /// Counts the bytes of a received profile for each of its usage groups.
+    pub(crate) fn record_usage_received(&self, tenant: &TenantId, groups: &[UsageGroup], bytes: u64) {
         self.each_group(tenant, groups, |group| {
             self.usage_group_received_bytes.with_label_values(&[self.label(tenant), group]).inc_by(bytes);
         });
     }
 
-    /// `groups`: those of a refused profile.
-    pub(crate) fn usage_discarded(&self, tenant: &TenantId, groups: &[UsageGroup], reason: Reason, bytes: u64) {
+    /// Counts the bytes of a refused profile for each of its usage groups.
+    pub(crate) fn record_usage_discarded(&self, tenant: &TenantId, groups: &[UsageGroup], reason: Reason, bytes: u64) {
         self.each_group(tenant, groups, |group| {
             let labels = [self.label(tenant), group, reason.name()];
             self.usage_group_discarded_bytes.with_label_values(&labels).inc_by(bytes);
         });
     }
 
-    /// Names that labels fill may be many: beyond a bound they count as `other`.
+    /// Calls `count` with the label value of each group. Group names can be built from label values, so those beyond the limit count as
+    /// `other`.
     fn each_group(&self, tenant: &TenantId, groups: &[UsageGroup], mut count: impl FnMut(&str)) {
         if groups.is_empty() {
             return count(OTHER_GROUP);
@@ -164,14 +166,14 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn sanitized(&self, tenant: &TenantId, names: usize) {
+    pub(crate) fn record_sanitized(&self, tenant: &TenantId, names: usize) {
         if names > 0 {
             self.sanitized_label_names.with_label_values(&[self.label(tenant)]).inc_by(names as u64);
         }
     }
 
-    /// Counts and remembers.
-    pub(crate) fn discarded(&self, tenant: &TenantId, refused: Discarded<'_>) {
+    /// Counts discarded profiles and records them for `/api/v1/discarded`.
+    pub(crate) fn record_discarded(&self, tenant: &TenantId, refused: Discarded<'_>) {
         let labels = [self.label(tenant), refused.reason.name()];
         self.discarded_profiles.with_label_values(&labels).inc_by(refused.profiles);
         self.discarded_bytes.with_label_values(&labels).inc_by(refused.bytes);

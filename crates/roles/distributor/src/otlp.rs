@@ -1,5 +1,5 @@
-//! OTLP as a protocol: the header that states a request's version (opentelemetry-proto 1.12), and the request's memory. The messages are
-//! decoded by [`flamelake_formats::otlp`].
+//! The protocol side of OTLP: the version header (opentelemetry-proto 1.12) and the memory budget of a request. The messages are decoded by
+//! [`flamelake_formats::otlp`].
 
 use bytes::Bytes;
 use flamelake_formats::otlp::{MemoryBudget, RawExport, decode};
@@ -9,10 +9,10 @@ use http::HeaderMap;
 
 use crate::PushBatch;
 
-/// gRPC has it in lower case, as metadata.
+/// The name is in lower case, as gRPC metadata requires.
 const HEADER: &str = "otlp-profiles-development-version";
 const SUPPORTED: &str = "1";
-/// Of a value that is told back.
+/// Maximum length of a header value that is quoted in an error message.
 const CHARS_MAX: usize = 32;
 
 struct RequestBudget(RequestMemory);
@@ -33,7 +33,7 @@ pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Res
     Ok(PushBatch { series: decoded.series })
 }
 
-/// Refuses what cannot be read before anybody tries: other versions, and headers that do not say one.
+/// Refuses unsupported versions and malformed version headers before the body is decoded.
 pub(crate) fn check_version(headers: &HeaderMap) -> Result<(), StatusError> {
     let refused = |what: String| StatusError::invalid_argument(format!("OTLP-Profiles-Development-Version {what}"));
     let mut values = headers.get_all(HEADER).iter();
@@ -42,17 +42,17 @@ pub(crate) fn check_version(headers: &HeaderMap) -> Result<(), StatusError> {
         return Err(refused("is there more than once: send it once, or leave it out for version 1".to_owned()));
     }
     let text = String::from_utf8_lossy(value.as_bytes());
-    let told: String = text.chars().take(CHARS_MAX).collect();
+    let quoted: String = text.chars().take(CHARS_MAX).collect();
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty() && !text.starts_with('0');
     match &*text {
         SUPPORTED => Ok(()),
-        _ if is_number => Err(refused(format!("{told} is not supported here: version {SUPPORTED} is"))),
-        _ => Err(refused(format!("must be a whole number from 1 on without leading zeros: got {told:?}"))),
+        _ if is_number => Err(refused(format!("{quoted} is not supported here: version {SUPPORTED} is"))),
+        _ => Err(refused(format!("must be a whole number from 1 on without leading zeros: got {quoted:?}"))),
     }
 }
 
-/// Whether the request says that it has the newest messages, so that nobody needs to guess.
-pub(crate) fn says_version(headers: &HeaderMap) -> bool {
+/// Whether the request has a version header. If so, it uses the newest message layout, and the decoder need not detect it.
+pub(crate) fn has_version_header(headers: &HeaderMap) -> bool {
     headers.contains_key(HEADER)
 }
 

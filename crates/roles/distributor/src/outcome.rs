@@ -1,4 +1,4 @@
-//! How a profile ends, and the one place that counts it: for metrics, `/api/v1/discarded`, costs and usage groups.
+//! The outcome of a profile, and the only place that counts it: in metrics, `/api/v1/discarded`, costs and usage groups.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -10,96 +10,97 @@ use crate::metrics::Metrics;
 use crate::refusals::{self, Discarded};
 use crate::request::Request;
 
-/// How a profile ends that is not stored.
+/// Why a profile is not stored.
 #[derive(Debug)]
-pub(crate) enum End {
-    /// It holds no samples, which is no fault.
+pub(crate) enum NotStored {
+    /// The profile has no samples. The push succeeds.
     Empty,
-    /// A success that stores nothing.
-    Dropped(LeftOut),
-    /// An error for the client.
+    /// The profile is dropped on purpose. The push succeeds.
+    Dropped(DroppedData),
+    /// The profile is refused, and the client gets an error.
     Refused(PushError),
 }
 
-/// What is not stored though nobody gets an error.
+/// Data that is dropped although the push succeeds.
 #[derive(Debug)]
-pub(crate) struct LeftOut {
+pub(crate) struct DroppedData {
     reason: Reason,
-    /// A series that a rule drops counts as one; 0 for less than a series.
+    /// The number of profiles to count as discarded. A dropped series counts as one, and anything less than a series as 0.
     profiles: u64,
     message: Cow<'static, str>,
 }
 
-impl LeftOut {
+impl DroppedData {
     pub(crate) fn new(reason: Reason, profiles: u64, message: impl Into<Cow<'static, str>>) -> Self {
         Self { reason, profiles, message: message.into() }
     }
 }
 
-impl<E: Into<PushError>> From<E> for End {
+impl<E: Into<PushError>> From<E> for NotStored {
     fn from(error: E) -> Self {
         Self::Refused(error.into())
     }
 }
 
-/// What the steps learn about a profile that counts, whatever becomes of it.
+/// What the steps record about a profile for the metrics, whether or not it is stored.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
-    /// As sent; once it is unpacked, uncompressed and with its labels.
+    /// The size as sent. After decompression, the uncompressed size including labels.
     pub(crate) bytes: u64,
-    /// It is unpacked, and its request is not too large.
+    /// Whether the profile was decompressed and its request is within the size limit.
     pub(crate) is_received: bool,
-    /// Known once it is within the rate; `None` later too if the tenant has none.
+    /// The usage groups of the profile. `None` until it has passed the rate limit, and if the tenant has no groups.
     pub(crate) groups: Option<Vec<UsageGroup>>,
-    /// Names of labels that were changed.
+    /// The number of label names that were sanitised.
     pub(crate) sanitized: usize,
-    /// Parts of it; the rest goes on.
-    pub(crate) left_out: Vec<LeftOut>,
+    /// Parts that were dropped while the rest of the profile continued.
+    pub(crate) dropped_parts: Vec<DroppedData>,
 }
 
 impl Tally {
-    /// `samples`: of a profile that is handed on.
+    /// Updates the metrics. For a profile that is passed on, `outcome` has its number of samples.
     pub(crate) fn count(
         self,
         metrics: &Metrics,
         request: &Request,
         labels: &[(String, String)],
-        outcome: Result<u64, &End>,
+        outcome: Result<u64, &NotStored>,
         took: Duration,
     ) {
         let (tenant, service, bytes) = (&request.tenant, refusals::service(labels), self.bytes);
         if self.is_received {
-            metrics.received(tenant, bytes);
+            metrics.record_received(tenant, bytes);
         }
         if let Some(groups) = &self.groups {
-            metrics.usage_received(tenant, groups, bytes);
+            metrics.record_usage_received(tenant, groups, bytes);
         }
-        metrics.sanitized(tenant, self.sanitized);
-        for LeftOut { reason, profiles, message } in &self.left_out {
+        metrics.record_sanitized(tenant, self.sanitized);
+        for DroppedData { reason, profiles, message } in &self.dropped_parts {
             let part = Discarded { reason: *reason, profiles: *profiles, bytes: 0, service, message };
-            metrics.discarded(tenant, part);
+            metrics.record_discarded(tenant, part);
         }
         let (reason, profiles, message) = match outcome {
             Ok(samples) => {
-                metrics.samples(tenant, samples);
+                metrics.record_samples(tenant, samples);
                 return metrics.costs.add(tenant, service, bytes, samples, took);
             }
-            Err(End::Dropped(all)) => (all.reason, all.profiles, &*all.message),
-            // Profiles that are too large together are counted once, with their request.
-            Err(End::Refused(PushError::Rejected { reason: Reason::BodySizeLimitExceeded, .. })) => return,
-            Err(End::Refused(PushError::Rejected { reason, message })) => (*reason, 1, &**message),
-            Err(End::Empty | End::Refused(_)) => return,
+            Err(NotStored::Dropped(all)) => (all.reason, all.profiles, &*all.message),
+            // The profiles of an oversized request are counted once, for the whole request.
+            Err(NotStored::Refused(PushError::Rejected { reason: Reason::BodySizeLimitExceeded, .. })) => return,
+            Err(NotStored::Refused(PushError::Rejected { reason, message })) => (*reason, 1, &**message),
+            Err(NotStored::Empty | NotStored::Refused(_)) => return,
         };
-        metrics.discarded(tenant, Discarded { reason, profiles, bytes, service, message });
+        metrics.record_discarded(tenant, Discarded { reason, profiles, bytes, service, message });
         if counts_for_usage_groups(reason)
             && let Some(groups) = self.groups.or_else(|| request.usage.groups(labels))
         {
-            metrics.usage_discarded(tenant, &groups, reason, bytes);
+            metrics.record_usage_discarded(tenant, &groups, reason, bytes);
         }
     }
 }
 
-/// What comes too fast is not of one group, and what relabelling drops or holds no positive value is not missed.
+/// Whether a discard counts for the profile's usage groups. The rate limit applies to the whole tenant. Profiles that relabelling drops or
+/// that have no positive value are not considered a loss.
 fn counts_for_usage_groups(reason: Reason) -> bool {
     !matches!(reason, Reason::RateLimited | Reason::DroppedByRelabelRules | Reason::NegativeValues)
 }
@@ -116,15 +117,16 @@ mod tests {
     use crate::refusals::Refusals;
     use crate::relabel::PushRules;
 
-    /// Ten bytes of a tenant with one usage group; the counters that are not 0 then, and how many profiles of the service have a cost.
-    fn check(is_received: bool, left_out: Vec<LeftOut>, outcome: Result<u64, End>, expected: &[&str]) {
+    /// Counts a profile of ten bytes for a tenant with one usage group. Checks the non-zero counters, and that only a stored profile has a
+    /// cost.
+    fn check(is_received: bool, dropped_parts: Vec<DroppedData>, outcome: Result<u64, NotStored>, expected: &[&str]) {
         let (registry, tenant) = (Registry::new(), TenantId::anonymous());
         let metrics = Metrics::register(&registry, Refusals::new(FakeClock::default().shared()), 10).unwrap();
         let groups = UsageGroups::from_text("{all: '{}'}").unwrap();
         let limits = Limits { distributor_usage_groups: groups, ..Limits::default() };
         let request = Request::new(tenant.clone(), &limits, PushRules::default());
         let labels = [("service_name".to_owned(), "s".to_owned())];
-        let tally = Tally { bytes: 10, is_received, left_out, ..Tally::default() };
+        let tally = Tally { bytes: 10, is_received, dropped_parts, ..Tally::default() };
         let is_stored = outcome.is_ok();
         tally.count(&metrics, &request, &labels, outcome.as_ref().copied(), Duration::ZERO);
         let mut counted = Vec::new();
@@ -138,7 +140,7 @@ mod tests {
             }
         }
         assert_eq!(counted, expected);
-        assert_eq!(metrics.costs.of(&tenant).len(), usize::from(is_stored));
+        assert_eq!(metrics.costs.for_tenant(&tenant).len(), usize::from(is_stored));
     }
 
     const RECEIVED: [&str; 2] = ["distributor_received_bytes 10", "distributor_received_profiles 1"];
@@ -147,7 +149,7 @@ mod tests {
     fn what_is_stored_has_samples_and_a_cost() {
         let expected = [&RECEIVED[..], &["distributor_received_samples 3"]].concat();
         check(true, Vec::new(), Ok(3), &expected);
-        check(true, Vec::new(), Err(End::Empty), &RECEIVED);
+        check(true, Vec::new(), Err(NotStored::Empty), &RECEIVED);
     }
 
     #[test]
@@ -166,11 +168,11 @@ mod tests {
 
     #[test]
     fn parts_have_no_bytes() {
-        let part = || LeftOut::new(Reason::DroppedByRelabelRules, 2, "part");
+        let part = || DroppedData::new(Reason::DroppedByRelabelRules, 2, "part");
         let dropped = "discarded_profiles dropped_by_relabel_rules 2";
         let samples = "distributor_received_samples 3";
         check(true, vec![part()], Ok(3), &[&[dropped], &RECEIVED[..], &[samples]].concat());
         let all = ["discarded_bytes dropped_by_relabel_rules 10", dropped];
-        check(true, Vec::new(), Err(End::Dropped(part())), &[&all[..], &RECEIVED].concat());
+        check(true, Vec::new(), Err(NotStored::Dropped(part())), &[&all[..], &RECEIVED].concat());
     }
 }

@@ -1,8 +1,10 @@
-//! The way of one profile from the bytes that were sent to frames: a line of steps.
+//! Turns one profile from the bytes that were sent into frames, in a sequence of steps.
 //!
-//! `Passage::run` names the steps. Their order is that of docs/compatibility/ingest.md#order-of-the-steps: it decides which of several faults the
-//! client is told. Each step is one function: it returns what later steps need, or how the profile ends ([`End`]). Steps count nothing: they note
-//! what they learn in a [`Tally`], which `outcome.rs` counts once. So a new rule is one more step.
+//! `Passage::run` lists the steps in the order of docs/compatibility/ingest.md#order-of-the-steps. The order decides which error the client
+//! gets if a profile has several faults. Each step is one function, which returns what later steps need, or why the profile is not stored
+//! ([`NotStored`]).
+//!
+//! Steps do not update metrics. They record what they find in a [`Tally`], which `outcome.rs` counts once. To add a rule, add a step.
 
 use std::sync::Arc;
 
@@ -19,26 +21,26 @@ use crate::active_series::ActiveSeries;
 use crate::error::{PushError, Reason};
 use crate::labels;
 use crate::metrics::Metrics;
-use crate::outcome::{End, LeftOut, Tally};
-use crate::profile_id::Sent;
+use crate::outcome::{DroppedData, NotStored, Tally};
+use crate::profile_id::ProfileIdentity;
 use crate::rate_limit::{RateLimiter, binary_units};
 use crate::request::{Job, Request};
 use crate::service_version::ServiceVersion;
-use crate::usage::Fate;
+use crate::usage::SamplingDecision;
 
 /// A profile ready for the ingester.
 #[derive(Clone, Debug)]
-pub(crate) struct Prepared {
+pub(crate) struct PreparedProfile {
     /// One frame per service name.
     pub(crate) frames: Vec<AppendFrame>,
-    /// Of all frames.
+    /// The number of samples in all frames.
     pub(crate) samples: u64,
 }
 
-/// What the steps use. Shared by all threads.
+/// The state that the steps need, shared by all threads.
 #[derive(Debug)]
 pub(crate) struct Preparer {
-    /// Reused, with all their buffers; never more than there are threads.
+    /// A pool of decoders, which keep their buffers. It never has more entries than there are threads.
     decoders: Mutex<Vec<Decoder>>,
     limiter: RateLimiter,
     series: ActiveSeries,
@@ -52,9 +54,9 @@ impl Preparer {
         Self { decoders: Mutex::default(), limiter, series, clock, metrics }
     }
 
-    /// `None`: nothing of it is to be stored, which is no fault.
-    pub(crate) fn prepare(&self, request: &Request, mut job: Job) -> Result<Option<Prepared>, PushError> {
-        // What comes after the profile that was too much need not be unpacked.
+    /// Runs all steps and counts the outcome. Returns `None` if the profile is empty or dropped, which is not an error.
+    pub(crate) fn prepare(&self, request: &Request, mut job: Job) -> Result<Option<PreparedProfile>, PushError> {
+        // Do not decompress further profiles once the request has exceeded its size limit.
         request.check_size()?;
         let started = self.clock.monotonic();
         let mut decoder = self.decoders.lock().pop().unwrap_or_default();
@@ -68,13 +70,13 @@ impl Preparer {
         tally.count(&self.metrics, request, &job.labels, samples, took);
         match outcome {
             Ok(prepared) => Ok(Some(prepared)),
-            Err(End::Empty | End::Dropped(_)) => Ok(None),
-            Err(End::Refused(error)) => Err(error),
+            Err(NotStored::Empty | NotStored::Dropped(_)) => Ok(None),
+            Err(NotStored::Refused(error)) => Err(error),
         }
     }
 }
 
-/// One profile on its way.
+/// The state of one profile while it passes through the steps.
 struct Passage<'a> {
     tools: &'a Preparer,
     request: &'a Request,
@@ -84,26 +86,26 @@ struct Passage<'a> {
 }
 
 impl Passage<'_> {
-    fn run(&mut self, content: Content) -> Result<Prepared, End> {
+    fn run(&mut self, content: Content) -> Result<PreparedProfile, NotStored> {
         let hash = self.request.usage.hash(&content);
         let time_ns = self.unpack(content)?;
         self.check_size()?;
         self.limit_rate()?;
-        let fate = self.sample(hash)?;
+        let decision = self.sample(hash)?;
         let language = self.validate()?;
         self.repair(language);
         self.drop_types()?;
-        let samples = self.normalise(&fate)?;
+        let samples = self.normalise(&decision)?;
         let mut split = self.split();
         self.relabel(&mut split)?;
-        self.check_labels(&mut split, &fate)?;
+        self.check_labels(&mut split, &decision)?;
         self.limit_series(&split)?;
         let id = self.identify(time_ns);
         self.encode(&split, id, samples)
     }
 
-    /// Inflates and scans. Tells the time that the profile says.
-    fn unpack(&mut self, content: Content) -> Result<i64, End> {
+    /// Decompresses and scans the profile. Returns the time that it declares.
+    fn unpack(&mut self, content: Content) -> Result<i64, NotStored> {
         let bytes_max = self.request.limits.profile_bytes_max();
         self.tally.bytes = content.bytes();
         let stats = match content {
@@ -120,14 +122,14 @@ impl Passage<'_> {
         Ok(stats.time_nanos)
     }
 
-    /// All profiles of the request together; its own size was a bound of unpacking.
-    fn check_size(&mut self) -> Result<(), End> {
+    /// Checks the total size of the request. The size of this profile was already limited during decompression.
+    fn check_size(&mut self) -> Result<(), NotStored> {
         self.request.check_size()?;
         self.tally.is_received = true;
         Ok(())
     }
 
-    fn limit_rate(&self) -> Result<(), End> {
+    fn limit_rate(&self) -> Result<(), NotStored> {
         let (rate, bytes) = (self.request.limits.rate, self.tally.bytes);
         if self.tools.limiter.allow(&self.request.tenant, rate, bytes) {
             return Ok(());
@@ -137,21 +139,21 @@ impl Passage<'_> {
         Err(PushError::Rejected { reason: Reason::RateLimited, message }.into())
     }
 
-    /// `hash`: of the content as it was sent.
-    fn sample(&mut self, hash: u128) -> Result<Fate, End> {
+    /// Applies the tenant's sampling rules. `hash` is the hash of the content as it was sent.
+    fn sample(&mut self, hash: u128) -> Result<SamplingDecision, NotStored> {
         let (usage, labels) = (&self.request.usage, &self.job.labels);
-        let Some(groups) = usage.groups(labels) else { return Ok(Fate::Kept) };
-        let fate = usage.fate(&groups, labels, hash);
+        let Some(groups) = usage.groups(labels) else { return Ok(SamplingDecision::Kept) };
+        let decision = usage.decide(&groups, labels, hash);
         self.tally.groups = Some(groups);
-        if fate == Fate::Dropped {
+        if decision == SamplingDecision::Dropped {
             let message = "a sampling rule of the tenant keeps a share of such profiles only";
-            return Err(End::Dropped(LeftOut::new(Reason::DroppedBySamplingRules, 1, message)));
+            return Err(NotStored::Dropped(DroppedData::new(Reason::DroppedBySamplingRules, 1, message)));
         }
-        Ok(fate)
+        Ok(decision)
     }
 
-    /// Tells the language by the texts as they were sent: those that are too long are cut here.
-    fn validate(&mut self) -> Result<Language, End> {
+    /// Validates the profile and returns its language. The language is detected first, because validation truncates long strings.
+    fn validate(&mut self) -> Result<Language, NotStored> {
         let language = self.decoder.language(&self.job.labels);
         self.decoder.validate(&self.request.limits.at(self.tools.clock.unix_nanos()))?;
         Ok(language)
@@ -163,8 +165,8 @@ impl Passage<'_> {
         }
     }
 
-    /// Leaves out the types of values that rules drop.
-    fn drop_types(&mut self) -> Result<(), End> {
+    /// Removes the sample types that relabelling rules drop.
+    fn drop_types(&mut self) -> Result<(), NotStored> {
         let (rules, labels) = (&self.request.rules, &self.job.labels);
         if rules.keeps_all_types() {
             return Ok(());
@@ -172,53 +174,53 @@ impl Passage<'_> {
         let types = self.decoder.sample_types();
         let keep: Vec<bool> = types.map(|(kind, unit)| rules.keeps_type(labels, &kind, &unit)).collect();
         self.decoder.retain_sample_types(&keep);
-        if keep.contains(&true) { Ok(()) } else { Err(End::Dropped(dropped_by_rules(1))) }
+        if keep.contains(&true) { Ok(()) } else { Err(NotStored::Dropped(dropped_by_rules(1))) }
     }
 
-    /// Merges equal samples and tells how many are left. Negative values count as 0.
-    fn normalise(&mut self, fate: &Fate) -> Result<usize, End> {
-        if *fate == Fate::Stripped {
+    /// Merges equal samples and returns how many remain. Negative values count as 0.
+    fn normalise(&mut self, decision: &SamplingDecision) -> Result<usize, NotStored> {
+        if *decision == SamplingDecision::Stripped {
             self.decoder.strip();
         }
         let samples = self.decoder.normalise();
         let negatives = self.decoder.negative_values();
         let message = || format!("{negatives} negative values count as 0, as in the difference of two heap profiles");
         match (samples, negatives) {
-            (0, 0) => return Err(End::Empty),
+            (0, 0) => return Err(NotStored::Empty),
             (0, _) => {
                 let message = message() + "; nothing is left of the profile";
-                return Err(End::Dropped(LeftOut::new(Reason::NegativeValues, 1, message)));
+                return Err(NotStored::Dropped(DroppedData::new(Reason::NegativeValues, 1, message)));
             }
             (_, 0) => {}
-            _ => self.tally.left_out.push(LeftOut::new(Reason::NegativeValues, 0, message())),
+            _ => self.tally.dropped_parts.push(DroppedData::new(Reason::NegativeValues, 0, message())),
         }
         Ok(samples)
     }
 
-    /// Into series, by the labels of samples.
+    /// Splits the profile into series by the labels of its samples.
     fn split(&self) -> Split {
         self.decoder.split(&self.job.labels)
     }
 
-    /// One profile came, however many series a rule takes out of it.
-    fn relabel(&mut self, split: &mut Split) -> Result<(), End> {
+    /// Applies the relabelling rules to each series. The profile still counts as one received profile, however many series are dropped.
+    fn relabel(&mut self, split: &mut Split) -> Result<(), NotStored> {
         let before = split.groups.len();
         split.groups.retain_mut(|group| self.request.rules.series(&mut group.labels));
         let dropped = before - split.groups.len();
         if split.groups.is_empty() {
-            return Err(End::Dropped(dropped_by_rules(dropped as u64)));
+            return Err(NotStored::Dropped(dropped_by_rules(dropped as u64)));
         }
         if dropped > 0 {
-            self.tally.left_out.push(dropped_by_rules(dropped as u64));
+            self.tally.dropped_parts.push(dropped_by_rules(dropped as u64));
         }
         Ok(())
     }
 
-    /// Of each series. What sampling says of it travels as labels, which only the server sets.
-    fn check_labels(&mut self, split: &mut Split, fate: &Fate) -> Result<(), End> {
+    /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server sets those.
+    fn check_labels(&mut self, split: &mut Split, decision: &SamplingDecision) -> Result<(), NotStored> {
         let (limits, mut shed) = (self.request.limits.labels, 0);
         for group in &mut split.groups {
-            if *fate == Fate::Stripped {
+            if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::SAMPLED, Some("true"));
             }
             if limits.sanitizes {
@@ -226,7 +228,8 @@ impl Passage<'_> {
             }
             shed = shed.max(labels::shed(&mut group.labels, limits.names_max));
             labels::check(&group.labels, limits)?;
-            let annotation = if let Fate::Sampled(annotation) = fate { Some(&**annotation) } else { None };
+            let annotation =
+                if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
             set(&mut group.labels, label_name::SAMPLED_BY, annotation);
         }
         if shed > 0 {
@@ -234,12 +237,12 @@ impl Passage<'_> {
                 "{shed} labels that describe the machine were left out: a series has at most {} (max_label_names_per_series)",
                 limits.names_max
             );
-            self.tally.left_out.push(LeftOut::new(Reason::MaxLabelNamesPerSeries, 0, message));
+            self.tally.dropped_parts.push(DroppedData::new(Reason::MaxLabelNamesPerSeries, 0, message));
         }
         Ok(())
     }
 
-    fn limit_series(&self, split: &Split) -> Result<(), End> {
+    fn limit_series(&self, split: &Split) -> Result<(), NotStored> {
         let max = self.request.limits.series_max;
         if max == 0 {
             return Ok(());
@@ -254,14 +257,14 @@ impl Passage<'_> {
         })
     }
 
-    /// By what was sent, so that an ingester knows a retry.
+    /// Derives the id from what the client sent, so that an ingester recognises a retry.
     fn identify(&self, time_ns: i64) -> ProfileId {
         let Job { id, labels, repeat, .. } = self.job;
         let (tenant, content) = (&self.request.tenant, self.decoder.content());
-        Sent { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
+        ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 
-    fn encode(&mut self, split: &Split, id: ProfileId, samples: usize) -> Result<Prepared, End> {
+    fn encode(&mut self, split: &Split, id: ProfileId, samples: usize) -> Result<PreparedProfile, NotStored> {
         let mut frames = self.decoder.into_frames(split, id)?;
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
             frames.iter_mut().for_each(|frame| version.write_into(frame));
@@ -270,18 +273,18 @@ impl Passage<'_> {
         let to_append = |frame: Frame| AppendFrame {
             encoded: encoded(&frame),
             shard_key,
-            // The decoded frames of many profiles would take too much memory at once.
+            // Keep the decoded frame only for a single profile. Those of many profiles would take too much memory at once.
             decoded: self.job.is_alone.then(|| Arc::new(frame)),
         };
-        Ok(Prepared { frames: frames.into_iter().map(to_append).collect(), samples: samples as u64 })
+        Ok(PreparedProfile { frames: frames.into_iter().map(to_append).collect(), samples: samples as u64 })
     }
 }
 
-fn dropped_by_rules(series: u64) -> LeftOut {
-    LeftOut::new(Reason::DroppedByRelabelRules, series, "a relabelling rule of the tenant drops it")
+fn dropped_by_rules(series: u64) -> DroppedData {
+    DroppedData::new(Reason::DroppedByRelabelRules, series, "a relabelling rule of the tenant drops it")
 }
 
-/// The label has this value alone, or is gone.
+/// Replaces all labels with this name by `value`, or removes them if it is `None`.
 fn set(labels: &mut labels::Pairs, name: &str, value: Option<&str>) {
     labels.retain(|(known, _)| known != name);
     if let Some(value) = value {

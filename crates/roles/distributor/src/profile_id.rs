@@ -1,41 +1,43 @@
-//! The id of a stored profile: what lets an ingester recognise a client's retry (docs/design/pushes.md#retried-profiles).
+//! Computes the id by which an ingester recognises a retried profile (docs/design/pushes.md#retried-profiles).
 //!
-//! A client that retries sends the same bytes again; two profiles that are not retries must never get the same id, or one is lost.
-//! So the id is a 128-bit hash over all that the client sent for the profile: tenant, labels, content, the client's own id, and
-//! how many equal profiles stood before it in the same request (a request may hold the same profile twice: both count, and its
-//! retry gets the same two ids again). The hash is used if the client gave an id that is a UUID (not the nil one) or a
-//! time in nanoseconds; without either, equal contents say nothing about a retry, and the id is random.
+//! A retry sends the same bytes again and must get the same id. Any other two profiles must get different ids, or one of them is lost. The
+//! id is therefore a 128-bit hash of everything that the client sent: tenant, labels, time, content and the client's own id. It also
+//! includes the number of equal profiles earlier in the request. If a request has the same profile twice, both count, and a retry gets the
+//! same two ids.
 //!
-//! The client's UUID is mixed in rather than taken as it is: an SDK that sends one constant UUID loses nothing.
+//! The hash is used only if the client sent a non-nil UUID or a time. Otherwise equal content does not indicate a retry, and the id is
+//! random.
+//!
+//! The client's UUID is hashed rather than used directly, so that an SDK that always sends the same UUID does not lose profiles.
 
 use flamelake_model::{ProfileId, TenantId};
 use xxhash_rust::xxh3::Xxh3;
 
 /// What the client sent for one profile.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sent<'a> {
+pub(crate) struct ProfileIdentity<'a> {
     pub(crate) tenant: &'a TenantId,
-    /// Sorted.
+    /// Sorted by name.
     pub(crate) labels: &'a [(String, String)],
-    /// Any text.
+    /// The client's id for the profile. It is ignored unless it is a non-nil UUID.
     pub(crate) client_id: &'a str,
-    /// 0 or less: none given.
+    /// 0 or less if the profile has no time.
     pub(crate) time_ns: i64,
     /// The uncompressed pprof, or the hash of a profile that came in another format.
     pub(crate) content: &'a [u8],
-    /// How many equal profiles stood before it in the request.
+    /// The number of equal profiles earlier in the request.
     pub(crate) repeat: u64,
 }
 
-impl Sent<'_> {
-    /// See the module.
+impl ProfileIdentity<'_> {
+    /// Returns the hash of all fields, or a random id if the client sent neither a UUID nor a time.
     pub(crate) fn id(&self) -> ProfileId {
         let client_id = ProfileId::parse(self.client_id).filter(|id| id.0 != [0; 16]);
         if client_id.is_none() && self.time_ns <= 0 {
             return ProfileId(*uuid::Uuid::new_v4().as_bytes());
         }
         let mut hasher = Xxh3::new();
-        // Each part is led by its length: no two different profiles write the same bytes.
+        // Prefix each part with its length, so that different profiles never produce the same hash input.
         let mut part = |bytes: &[u8]| {
             hasher.update(&(bytes.len() as u64).to_le_bytes());
             hasher.update(bytes);
@@ -63,7 +65,8 @@ mod tests {
     fn nth(repeat: u64, tenant: &str, label: &str, client_id: &str, time_ns: i64, content: &str) -> ProfileId {
         let labels = [("__name__".to_owned(), label.to_owned())];
         let tenant = TenantId::parse(tenant).unwrap();
-        Sent { tenant: &tenant, labels: &labels, client_id, time_ns, content: content.as_bytes(), repeat }.id()
+        ProfileIdentity { tenant: &tenant, labels: &labels, client_id, time_ns, content: content.as_bytes(), repeat }
+            .id()
     }
 
     fn id(tenant: &str, label: &str, client_id: &str, time_ns: i64, content: &str) -> ProfileId {
@@ -78,7 +81,7 @@ mod tests {
 
     #[test]
     fn ids_never_change_between_releases() {
-        // A distributor of another version may see the retry.
+        // The retry may reach a distributor of another version.
         assert_eq!(id("t", "cpu", UUID, 5, "x").to_string(), "7bd0abc9-4b4e-2649-083a-1af76f675af6");
     }
 

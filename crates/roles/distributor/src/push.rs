@@ -1,6 +1,7 @@
-//! The whole path of a push: prepare every profile, hand the good ones to the ingester, tell what failed.
+//! Handles a push: prepares every profile, sends the valid ones to the ingester, and reports the failures.
 //!
-//! Partial success (docs/compatibility/ingest.md#order-of-the-steps): every profile is tried, good ones are stored even though the call fails.
+//! A push can succeed in part (docs/compatibility/ingest.md#order-of-the-steps). Every profile is tried, and valid ones are stored even if
+//! the call fails.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -16,46 +17,47 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::error::{PushError, Reason};
 use crate::inflight::Reservation;
 use crate::labels;
-use crate::prepare::Prepared;
+use crate::prepare::PreparedProfile;
 use crate::refusals::{self, Discarded};
 use crate::relabel::PushRules;
 use crate::request::{Job, Request};
-use crate::route::told;
+use crate::route::to_client_error;
 use crate::{Distributor, PushBatch, RawProfile};
 
-/// The text of all errors of a request; what is beyond is counted.
+/// Maximum length of the combined error message of a request. Further errors are only counted.
 const ERRORS_TEXT_BYTES_MAX: usize = 64 << 10;
 
-/// The service of a request, as far as there is one.
+/// The service of the first profile, which represents the request in `/api/v1/discarded`.
 fn service_of(jobs: &[Job]) -> &str {
     jobs.first().map_or("", |job| refusals::service(&job.labels))
 }
 
-/// How one profile ended.
+/// The result of one profile.
 type Outcome = Result<(), PushError>;
 
 impl Distributor {
-    /// Stores a batch: `Ok` means that every profile is durable and visible to queries (or had no samples).
+    /// Stores a batch. `Ok` means that every profile is durable and visible to queries, unless it was empty or dropped by a rule.
     ///
     /// # Errors
-    /// The code of the first profile that failed; the text names all that did. Others are stored.
+    /// The error has the code of the first failed profile, and its message names all failed ones. The other profiles are stored.
     pub async fn push(&self, tenant: &TenantId, batch: PushBatch) -> Result<(), StatusError> {
-        self.tried(tenant, batch).await?.all()
+        self.push_each(tenant, batch).await?.into_result()
     }
 
-    /// As [`Distributor::push`], but profiles that can never be stored fail the call only if all others failed too: their number, and why.
+    /// Like [`Distributor::push`], but succeeds if some profiles were stored and all others are invalid. It then returns the number of
+    /// invalid profiles and the error message.
     ///
     /// # Errors
-    /// The code of the first profile that failed, if none was stored or if sending it again may help.
+    /// The code of the first failed profile, if no profile was stored or if a retry may help.
     pub async fn push_partially(
         &self,
         tenant: &TenantId,
         batch: PushBatch,
     ) -> Result<Option<(usize, String)>, StatusError> {
-        self.tried(tenant, batch).await?.partial()
+        self.push_each(tenant, batch).await?.into_partial_result()
     }
 
-    async fn tried(&self, tenant: &TenantId, batch: PushBatch) -> Result<Tried, StatusError> {
+    async fn push_each(&self, tenant: &TenantId, batch: PushBatch) -> Result<PushOutcomes, StatusError> {
         let limits = self.limits.for_tenant(tenant);
         let jobs = jobs(batch, &limits);
         if jobs.is_empty() {
@@ -63,20 +65,21 @@ impl Distributor {
         }
         let request = Arc::new(Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules)));
         let _inflight = self.reserve(&request, &jobs)?;
-        let names: Vec<Name> = jobs.iter().map(Name::of).collect();
+        let names: Vec<ProfileRef> = jobs.iter().map(ProfileRef::of).collect();
         let span = tracing::trace_span!(target: "flamelake::span", "decode", profiles = jobs.len());
         let prepared = self.prepare(&request, jobs, limits.push_max_concurrency).instrument(span).await;
         if let Err(error) = request.check_size() {
-            let (profiles, bytes) = request.seen();
+            let (profiles, bytes) = request.totals();
             let (reason, message) = (Reason::BodySizeLimitExceeded, error.to_string());
-            self.metrics.discarded(tenant, Discarded { reason, profiles, bytes, service: "", message: &message });
+            self.metrics
+                .record_discarded(tenant, Discarded { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_coded(&error));
         }
         let outcomes = self.store(tenant, prepared).await;
-        Ok(Tried { names, outcomes })
+        Ok(PushOutcomes { names, outcomes })
     }
 
-    /// Room for what the profiles will take; held until the push is answered.
+    /// Reserves the estimated uncompressed size of the profiles until the push is answered.
     fn reserve(&self, request: &Request, jobs: &[Job]) -> Result<Reservation, StatusError> {
         let bytes = jobs.iter().map(|job| request.bytes_estimate(&job.content)).sum();
         self.inflight.reserve(&request.tenant, bytes).map_err(|used| {
@@ -87,18 +90,18 @@ impl Distributor {
             );
             let (reason, profiles) = (Reason::InflightBytes, jobs.len() as u64);
             let refused = Discarded { reason, profiles, bytes, service: service_of(jobs), message: &message };
-            self.metrics.discarded(&request.tenant, refused);
+            self.metrics.record_discarded(&request.tenant, refused);
             StatusError::from_coded(&PushError::Rejected { reason, message })
         })
     }
 
-    /// In the order of the request.
+    /// Prepares the profiles concurrently, and returns the results in request order.
     async fn prepare(
         &self,
         request: &Arc<Request>,
         jobs: Vec<Job>,
         concurrency: usize,
-    ) -> Vec<Result<Option<Prepared>, PushError>> {
+    ) -> Vec<Result<Option<PreparedProfile>, PushError>> {
         let concurrency = if concurrency == 0 { jobs.len() } else { concurrency };
         stream::iter(jobs)
             .map(|job| self.workers.prepare(Arc::clone(request), job))
@@ -107,10 +110,14 @@ impl Distributor {
             .await
     }
 
-    /// One append for all frames; a profile without samples is a success that stores nothing.
-    async fn store(&self, tenant: &TenantId, prepared: Vec<Result<Option<Prepared>, PushError>>) -> Vec<Outcome> {
+    /// Sends all frames in one append, and returns one outcome per profile. A profile without frames succeeds.
+    async fn store(
+        &self,
+        tenant: &TenantId,
+        prepared: Vec<Result<Option<PreparedProfile>, PushError>>,
+    ) -> Vec<Outcome> {
         let mut frames = Vec::new();
-        let mut take_frames = |mut profile: Prepared| {
+        let mut take_frames = |mut profile: PreparedProfile| {
             let count = profile.frames.len();
             frames.append(&mut profile.frames);
             count
@@ -123,7 +130,7 @@ impl Distributor {
         counts.into_iter().map(|count| outcome(count?)).collect()
     }
 
-    /// One outcome a frame: a failure of the whole call is the outcome of each.
+    /// Returns one outcome per frame. If the whole call fails, every frame gets its error.
     async fn append(&self, request: AppendRequest) -> Vec<Result<(), StatusError>> {
         let (tenant, count) = (request.tenant.clone(), request.frames.len());
         let append = self.ingester.append(request);
@@ -137,10 +144,10 @@ impl Distributor {
             }
         };
         match answer {
-            Ok(outcomes) => outcomes.into_iter().map(told).collect(),
+            Ok(outcomes) => outcomes.into_iter().map(to_client_error).collect(),
             Err(error) => {
                 tracing::warn!(%tenant, profiles = count, code = %error.code, error = %error, "profiles not stored");
-                vec![told(Err(error)); count]
+                vec![to_client_error(Err(error)); count]
             }
         }
     }
@@ -156,46 +163,46 @@ fn missing_outcome() -> StatusError {
     StatusError::internal("the ingester told fewer outcomes than it was given frames")
 }
 
-/// A profile as error texts name it.
-struct Name {
+/// Identifies a profile in error messages.
+struct ProfileRef {
     series: usize,
     id: String,
 }
 
-impl Name {
+impl ProfileRef {
     fn of(job: &Job) -> Self {
         Self { series: job.series, id: job.id.clone() }
     }
 }
 
-/// How each profile of a request ended.
-struct Tried {
-    names: Vec<Name>,
+/// The outcome of each profile of a request.
+struct PushOutcomes {
+    names: Vec<ProfileRef>,
     outcomes: Vec<Outcome>,
 }
 
-impl Tried {
-    fn all(self) -> Result<(), StatusError> {
+impl PushOutcomes {
+    fn into_result(self) -> Result<(), StatusError> {
         report(&self.names, self.outcomes)
     }
 
-    fn partial(self) -> Result<Option<(usize, String)>, StatusError> {
+    fn into_partial_result(self) -> Result<Option<(usize, String)>, StatusError> {
         let refused = self.outcomes.iter().filter(|outcome| outcome.is_err()).count();
-        let of_caller = |error: &PushError| error.code() == ErrorCode::InvalidArgument;
-        let final_ones = self.outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).all(of_caller);
+        let is_invalid = |error: &PushError| error.code() == ErrorCode::InvalidArgument;
+        let all_invalid = self.outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).all(is_invalid);
         let some_stored = refused < self.outcomes.len();
-        match self.all() {
-            Err(error) if final_ones && some_stored => Ok(Some((refused, error.message))),
+        match self.into_result() {
+            Err(error) if all_invalid && some_stored => Ok(Some((refused, error.message))),
             other => other.map(|()| None),
         }
     }
 }
 
-/// Every profile of a batch with its labels ready, in order.
+/// Creates one job per profile in request order, with normalised labels.
 fn jobs(batch: PushBatch, limits: &Limits) -> Vec<Job> {
-    // A profile that comes alone repeats none, so its bytes need no hash.
+    // A single profile cannot be a repeat, so its content need not be hashed.
     let is_alone = batch.series.iter().map(|series| series.profiles.len()).sum::<usize>() < 2;
-    let mut repeats = Repeats::default();
+    let mut repeats = RepeatCounter::default();
     let mut jobs = Vec::new();
     for (series, one) in batch.series.into_iter().enumerate() {
         if one.profiles.is_empty() {
@@ -213,26 +220,26 @@ fn jobs(batch: PushBatch, limits: &Limits) -> Vec<Job> {
 
 /// Counts equal profiles of one request (see `profile_id`).
 #[derive(Default)]
-struct Repeats(HashMap<u128, u64>);
+struct RepeatCounter(HashMap<u128, u64>);
 
-impl Repeats {
-    /// How many equal ones came before.
+impl RepeatCounter {
+    /// Records a profile and returns the number of equal ones before it.
     fn count(&mut self, labels: &[(String, String)], id: &str, content: u128) -> u64 {
         let mut key = content.to_le_bytes().to_vec();
         for text in labels.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]).chain([id]) {
             key.extend_from_slice(&(text.len() as u64).to_le_bytes());
             key.extend_from_slice(text.as_bytes());
         }
-        let met = self.0.entry(xxh3_128(&key)).or_default();
-        let before = *met;
-        *met += 1;
+        let count = self.0.entry(xxh3_128(&key)).or_default();
+        let before = *count;
+        *count += 1;
         before
     }
 }
 
-/// All errors as one: the code of the first, `N errors: a; b` if there are several.
-fn report(names: &[Name], outcomes: Vec<Outcome>) -> Result<(), StatusError> {
-    let failed: Vec<(&Name, PushError)> =
+/// Combines all errors into one with the code of the first. Several messages are joined as `N errors: a; b`.
+fn report(names: &[ProfileRef], outcomes: Vec<Outcome>) -> Result<(), StatusError> {
+    let failed: Vec<(&ProfileRef, PushError)> =
         names.iter().zip(outcomes).filter_map(|(name, outcome)| Some((name, outcome.err()?))).collect();
     let Some((_, first)) = failed.first() else { return Ok(()) };
     let code = first.code();
@@ -252,4 +259,4 @@ fn report(names: &[Name], outcomes: Vec<Outcome>) -> Result<(), StatusError> {
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
-mod laws;
+mod properties;

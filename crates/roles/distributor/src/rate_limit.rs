@@ -1,4 +1,4 @@
-//! A token bucket a tenant, in bytes of uncompressed profiles (docs/compatibility/ingest.md#rate-limit).
+//! One token bucket per tenant, measured in uncompressed bytes of profiles (docs/compatibility/ingest.md#rate-limit).
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 
 use crate::distributors::Distributors;
 
-/// Full buckets of idle tenants are thrown away when there are more than this.
+/// When there are this many buckets, the full ones of idle tenants are removed.
 const TENANTS_MAX: usize = 10_000;
 
-/// The buckets of all tenants on this distributor. Limits come with each call, so a change counts at once.
+/// The token buckets of all tenants on this distributor. Each call passes the limits, so a change takes effect immediately.
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     clock: SharedClock,
@@ -23,15 +23,16 @@ pub(crate) struct RateLimiter {
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     tokens: f64,
-    /// What a profile larger than the bucket took beyond it. Paid by what would overflow; until then no other such profile passes.
+    /// The debt of a profile that was larger than the bucket. Tokens that would overflow the bucket repay it. Until then, other oversized
+    /// profiles are refused.
     owed: f64,
     at: Duration,
 }
 
-/// What a tenant may send.
+/// The ingestion rate limit of a tenant.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Rate {
-    /// Refill; 0 = no limit.
+    /// The refill rate. 0 = no limit.
     pub(crate) bytes_per_second: f64,
     /// Size of the bucket.
     pub(crate) burst_bytes: f64,
@@ -55,13 +56,16 @@ impl RateLimiter {
         Self { clock, distributors, buckets: Mutex::default() }
     }
 
-    /// Takes `bytes` from the tenant's bucket if they are in it. What is larger than the bucket passes when that is full, and the next such
-    /// profile waits until it is paid for: so every profile within the size limit passes at some time, and the rate holds.
+    /// Takes `bytes` from the tenant's bucket if it has enough tokens.
+    ///
+    /// A profile that is larger than the bucket passes when the bucket is full, and the next such profile is refused until the debt is
+    /// repaid. Every profile within the size limit can therefore pass eventually, and the average rate still holds.
     pub(crate) fn allow(&self, tenant: &TenantId, rate: Rate, bytes: u64) -> bool {
         if rate.bytes_per_second <= 0.0 {
             return true;
         }
-        // A tenant's pushes are spread over all distributors. The burst is not divided: one request must fit wherever it comes.
+        // A tenant's pushes are spread over all distributors, so divide the rate. Do not divide the burst, because one request must fit on
+        // any distributor.
         let share = (self.distributors.0)().max(1) as f64;
         let rate = Rate { bytes_per_second: rate.bytes_per_second / share, ..rate };
         let now = self.clock.monotonic();
@@ -85,7 +89,7 @@ impl RateLimiter {
     }
 }
 
-/// A number of bytes in binary units as messages show it: `4.0 MiB`, `12 KiB`, `7 B`.
+/// Formats a number of bytes in binary units for messages: `4.0 MiB`, `12 KiB`, `7 B`.
 pub(crate) fn binary_units(bytes: f64) -> String {
     const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     let (mut value, mut unit) = (bytes, 0);

@@ -1,5 +1,5 @@
-//! The last refused profiles of each tenant, for whoever asks why something is missing. In memory and of this process alone; bounded in
-//! tenants, entries and bytes of each.
+//! Keeps the most recent refusals of each tenant, so that users can find out why profiles are missing. They are in the memory of this
+//! process only. The number of tenants, the entries per tenant and the size of an entry are all limited.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -10,26 +10,26 @@ use serde::Serialize;
 
 use crate::error::Reason;
 
-/// Kept of a tenant.
+/// Maximum number of entries per tenant.
 const KEPT_MAX: usize = 100;
-/// Beyond it, the tenant whose last refusal is the oldest is forgotten.
+/// Maximum number of tenants. Above it, the tenant whose last refusal is the oldest is removed.
 const TENANTS_MAX: usize = 256;
 const SERVICE_BYTES_MAX: usize = 256;
 const MESSAGE_BYTES_MAX: usize = 1024;
 
-/// What was refused, where it happens.
+/// A refusal, as reported by the code that discards the data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Discarded<'a> {
     pub(crate) reason: Reason,
     pub(crate) profiles: u64,
-    /// Uncompressed, with labels, as far as known.
+    /// Uncompressed bytes including labels, as far as they are known.
     pub(crate) bytes: u64,
-    /// Empty where it is not known.
+    /// Empty if the service is not known.
     pub(crate) service: &'a str,
     pub(crate) message: &'a str,
 }
 
-/// The same, kept.
+/// A stored refusal, as `/api/v1/discarded` returns it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Refusal {
     time_ms: i64,
@@ -40,7 +40,7 @@ pub(crate) struct Refusal {
     message: String,
 }
 
-/// Shared by all that refuse.
+/// The recent refusals of all tenants.
 pub(crate) struct Refusals {
     clock: SharedClock,
     tenants: Mutex<HashMap<TenantId, VecDeque<Refusal>>>,
@@ -68,7 +68,7 @@ impl Refusals {
             }
         }
         let kept = tenants.entry(tenant.clone()).or_default();
-        // What leaves parts of profiles out does so with each: the last one stands for all.
+        // A note about part of a profile tends to recur with every push, so keep only the latest per reason and service.
         if refusal.profiles == 0 {
             kept.retain(|one| {
                 one.profiles > 0 || one.reason != refusal.reason || one.service_name != refusal.service_name
@@ -80,8 +80,8 @@ impl Refusals {
         kept.push_back(refusal);
     }
 
-    /// Those of a tenant, the newest first.
-    pub(crate) fn of(&self, tenant: &TenantId) -> Vec<Refusal> {
+    /// The refusals of a tenant, newest first.
+    pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Refusal> {
         self.tenants.lock().get(tenant).map_or_else(Vec::new, |kept| kept.iter().rev().cloned().collect())
     }
 }
@@ -96,7 +96,7 @@ fn cut(text: &str, bytes_max: usize) -> String {
     text[..text.floor_char_boundary(bytes_max)].to_owned()
 }
 
-/// The service of sorted or unsorted labels.
+/// The value of `service_name`, or an empty string. The labels need not be sorted.
 pub(crate) fn service(labels: &[(String, String)]) -> &str {
     labels.iter().find(|(name, _)| name == "service_name").map_or("", |(_, value)| value)
 }
@@ -120,14 +120,14 @@ mod tests {
         let (a, b) = (TenantId::parse("a").unwrap(), TenantId::parse("b").unwrap());
         refusals.add(&a, refused("shop", "first"));
         refusals.add(&a, refused("shop", "second"));
-        let json = serde_json::to_string(&refusals.of(&a)).unwrap();
+        let json = serde_json::to_string(&refusals.for_tenant(&a)).unwrap();
         let one = |message: &str| {
             format!(
                 r#"{{"time_ms":5,"reason":"rate_limited","service_name":"shop","profiles":1,"bytes":7,"message":"{message}"}}"#
             )
         };
         assert_eq!(json, format!("[{},{}]", one("second"), one("first")));
-        assert_eq!(refusals.of(&b), []);
+        assert_eq!(refusals.for_tenant(&b), []);
     }
 
     #[test]
@@ -138,7 +138,8 @@ mod tests {
         for refused in [refused("shop", "whole"), note("shop"), note("cart"), note("shop"), refused("shop", "whole")] {
             refusals.add(&tenant, refused);
         }
-        let kept: Vec<_> = refusals.of(&tenant).into_iter().map(|one| (one.service_name, one.profiles)).collect();
+        let kept: Vec<_> =
+            refusals.for_tenant(&tenant).into_iter().map(|one| (one.service_name, one.profiles)).collect();
         let kept: Vec<_> = kept.iter().map(|(service, profiles)| (service.as_str(), *profiles)).collect();
         assert_eq!(kept, [("shop", 1), ("shop", 0), ("cart", 0), ("shop", 1)]);
     }
@@ -152,7 +153,7 @@ mod tests {
         for _ in 0..=KEPT_MAX {
             refusals.add(&tenant(0), refused(&long, &text));
         }
-        let kept = refusals.of(&tenant(0));
+        let kept = refusals.for_tenant(&tenant(0));
         assert_eq!(kept.len(), KEPT_MAX);
         assert_eq!((kept[0].service_name.len(), kept[0].message.len()), (SERVICE_BYTES_MAX, MESSAGE_BYTES_MAX));
         for number in 1..=TENANTS_MAX {
@@ -160,6 +161,6 @@ mod tests {
             refusals.add(&tenant(number), refused("s", "m"));
         }
         assert_eq!(refusals.tenants.lock().len(), TENANTS_MAX);
-        assert_eq!((refusals.of(&tenant(0)).len(), refusals.of(&tenant(TENANTS_MAX)).len()), (0, 1));
+        assert_eq!((refusals.for_tenant(&tenant(0)).len(), refusals.for_tenant(&tenant(TENANTS_MAX)).len()), (0, 1));
     }
 }

@@ -1,4 +1,4 @@
-//! The rules for a push: those that every tenant has, and his own (docs/compatibility/ingest.md#relabelling).
+//! The relabelling rules of a push: the default rules and the tenant's own (docs/compatibility/ingest.md#relabelling).
 
 use flamelake_config::{Limits, RulesPosition};
 use flamelake_model::label_name;
@@ -6,16 +6,16 @@ use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelRules};
 
 const NAME_REPLACED: &str = "__name_replaced__";
 
-/// What a tenant's profiles go through. Cheap to clone.
+/// The relabelling rules of one tenant. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PushRules {
-    /// In the order in which they run.
+    /// The rules for series labels, in the order in which they run.
     series: Vec<RelabelRules>,
     sample_types: RelabelRules,
 }
 
 impl PushRules {
-    /// `default`: what [`default_rules`] gave.
+    /// Combines the tenant's rules with `default`, which is the result of [`default_rules`].
     pub(crate) fn new(limits: &Limits, default: &RelabelRules) -> Self {
         let own = limits.ingestion_relabeling_rules.clone();
         let series = match limits.ingestion_relabeling_default_rules_position {
@@ -26,17 +26,17 @@ impl PushRules {
         Self { series, sample_types: limits.sample_type_relabeling_rules.clone() }
     }
 
-    /// Changes the labels of a series; false if it is dropped.
+    /// Relabels a series. Returns `false` if a rule drops it.
     pub(crate) fn series(&self, labels: &mut Vec<(String, String)>) -> bool {
         self.series.iter().all(|rules| rules.apply(labels))
     }
 
-    /// Whether every type of values is stored.
+    /// Whether the tenant has no rules for sample types.
     pub(crate) fn keeps_all_types(&self) -> bool {
         self.sample_types.is_empty()
     }
 
-    /// Whether a type of values of a series is stored.
+    /// Whether the rules keep this sample type of a series.
     pub(crate) fn keeps_type(&self, labels: &[(String, String)], kind: &str, unit: &str) -> bool {
         let mut labels = labels.to_vec();
         labels.retain(|(name, _)| name != label_name::TYPE && name != label_name::UNIT);
@@ -46,7 +46,8 @@ impl PushRules {
     }
 }
 
-/// `godeltaprof_X` is X, already a difference; and CPU time that came as a kind of wall time is `process_cpu`.
+/// The rules that every tenant has by default. `godeltaprof_X` is renamed to `X` and marked as already being a delta. The sample type `cpu`
+/// of a `wall` profile is renamed to `process_cpu`.
 pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
     let replace = |sources: &[&str], regex: &str, target: &str, replacement: &str| RelabelConfig {
         source_labels: sources.iter().map(|name| (*name).to_owned()).collect(),

@@ -1,4 +1,4 @@
-//! The profiles of one push before they are prepared, and what they share.
+//! The profiles of one push before they are prepared, and the state that they share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,30 +13,30 @@ use crate::limits::PushLimits;
 use crate::relabel::PushRules;
 use crate::usage::UsageRules;
 
-/// One profile of a request, not decoded.
+/// One profile of a request, not yet decoded.
 #[derive(Clone, Debug)]
 pub(crate) struct Job {
     /// Index of its series in the request.
     pub(crate) series: usize,
-    /// The client's name for it.
+    /// The client's id for the profile.
     pub(crate) id: String,
     pub(crate) content: Content,
-    /// Sorted, with a service name.
+    /// The series labels, sorted and always including a service name.
     pub(crate) labels: Arc<labels::Pairs>,
-    /// How many equal profiles came before it in the request.
+    /// The number of equal profiles earlier in the request.
     pub(crate) repeat: u64,
-    /// No other profile came with it.
+    /// Whether this is the only profile of the request.
     pub(crate) is_alone: bool,
 }
 
-/// What the profiles of one request share.
+/// The state that the profiles of one request share.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) tenant: TenantId,
     pub(crate) limits: PushLimits,
     pub(crate) rules: PushRules,
     pub(crate) usage: UsageRules,
-    /// Profiles unpacked so far.
+    /// The number of profiles decompressed so far.
     profiles: AtomicU64,
     /// Their uncompressed bytes.
     bytes: AtomicU64,
@@ -48,7 +48,7 @@ impl Request {
         Self { tenant, limits: PushLimits::from(limits), rules, usage: UsageRules::new(limits), profiles, bytes }
     }
 
-    /// What a profile will hold once it is unpacked: what gzip's last four bytes say, within what will be unpacked at most.
+    /// Estimates the uncompressed size of a profile from the last four bytes of its gzip stream, capped at the size limit.
     pub(crate) fn bytes_estimate(&self, content: &Content) -> u64 {
         let sent = content.bytes();
         let Content::Pprof(pprof) = content else { return sent };
@@ -60,18 +60,18 @@ impl Request {
         sent.max(if max > 0 { unpacked.min(max) } else { unpacked })
     }
 
-    /// Counts an unpacked profile.
+    /// Counts a decompressed profile.
     pub(crate) fn add(&self, bytes: u64) {
         self.profiles.fetch_add(1, Ordering::AcqRel);
         self.bytes.fetch_add(bytes, Ordering::AcqRel);
     }
 
     /// Profiles and uncompressed bytes so far.
-    pub(crate) fn seen(&self) -> (u64, u64) {
+    pub(crate) fn totals(&self) -> (u64, u64) {
         (self.profiles.load(Ordering::Acquire), self.bytes.load(Ordering::Acquire))
     }
 
-    /// Fails for the whole request once its profiles together are too large.
+    /// Fails once the total size of the request's profiles exceeds the limit.
     pub(crate) fn check_size(&self) -> Result<(), PushError> {
         let (bytes, max) = (self.bytes.load(Ordering::Acquire), self.limits.body_bytes_max);
         if max == 0 || bytes <= max {

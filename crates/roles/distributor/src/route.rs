@@ -1,7 +1,7 @@
-//! Frames to the ingesters that own their services (docs/design/pushes.md#routing).
+//! Routes frames to the ingesters that own their services (docs/design/pushes.md#routing).
 //!
-//! A frame is passed on to the next ingester only if it surely was not stored. After an unclear outcome the same ingester is asked
-//! once more, which knows the frame's id if it has it; only then the client is told, and may try again itself.
+//! A frame goes to the next ingester only if it was certainly not stored. After an unclear outcome, it is sent once more to the same
+//! ingester, which recognises its id if it has stored it. If that fails too, the client gets an error and may retry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,18 +18,18 @@ use tracing::Instrument as _;
 
 use crate::DistributorConfig;
 use crate::distributors::Distributors;
-use crate::heat::Heat;
+use crate::service_rates::ServiceRates;
 
-/// Ingesters that are tried for a frame.
+/// Maximum number of ingesters that are tried for one frame.
 const INGESTERS_MAX: usize = 3;
 
-/// What routing needs from others.
+/// The dependencies of [`RoutedIngesters`].
 pub struct RouteDeps {
-    /// The members of a ring.
+    /// Finds the ingesters for a service in the ring.
     pub members: Arc<dyn AppendTargets>,
-    /// Time.
+    /// The source of time for measuring the rates of services.
     pub clock: SharedClock,
-    /// Among whom a service's pushes are divided.
+    /// The number of distributors that share a service's pushes.
     pub distributors: Distributors,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -41,10 +41,10 @@ impl std::fmt::Debug for RouteDeps {
     }
 }
 
-/// The write side of a cluster behind the face of one ingester.
+/// Implements the append API of one ingester by routing frames to all ingesters of a cluster.
 pub struct RoutedIngesters {
     members: Arc<dyn AppendTargets>,
-    heat: Heat,
+    rates: ServiceRates,
     passed_on: IntCounterVec,
 }
 
@@ -56,34 +56,34 @@ impl std::fmt::Debug for RoutedIngesters {
 
 type Outcome = Result<(), StatusError>;
 
-/// A frame on its way.
-struct Pending {
-    /// Its place in the request.
+/// A frame that has no final outcome yet.
+struct PendingFrame {
+    /// The index of the frame in the request.
     at: usize,
     frame: Bytes,
     candidates: Arc<[Member<dyn IngesterAppendApi>]>,
-    /// Which of them is asked first.
+    /// The index of the candidate to try first.
     first: usize,
-    /// Candidates that surely did not store it.
-    tried: usize,
+    /// The number of candidates that have refused the frame.
+    refusals: usize,
 }
 
-impl Pending {
-    /// Whom to ask now: from the first one on, around.
+impl PendingFrame {
+    /// The next ingester to try, counting from `first` and wrapping around. `None` if no attempts remain.
     fn candidate(&self) -> Option<&Member<dyn IngesterAppendApi>> {
-        let in_reach = self.tried < self.candidates.len().min(INGESTERS_MAX);
-        in_reach.then(|| &self.candidates[(self.first + self.tried) % self.candidates.len()])
+        let in_reach = self.refusals < self.candidates.len().min(INGESTERS_MAX);
+        in_reach.then(|| &self.candidates[(self.first + self.refusals) % self.candidates.len()])
     }
 }
 
-/// Who takes a service: its shards first, then their neighbours.
+/// The ingesters for a service: its shards first, then their neighbours as fallbacks.
 struct Candidates {
     members: Arc<[Member<dyn IngesterAppendApi>]>,
     shards: usize,
 }
 
 impl Candidates {
-    /// The shard of a series.
+    /// The index of the shard that owns a series.
     fn first(&self, labels_hash: u64) -> usize {
         let shards = self.shards.min(self.members.len()).max(1);
         (labels_hash % shards as u64) as usize
@@ -91,7 +91,7 @@ impl Candidates {
 }
 
 impl RoutedIngesters {
-    /// Fails only if a metric is registered already.
+    /// Creates the router. Fails only if one of its metrics is already registered.
     pub fn new(config: &DistributorConfig, deps: RouteDeps) -> Result<Self, prometheus::Error> {
         let RouteDeps { members, clock, distributors, registry } = deps;
         let passed_on = IntCounterVec::new(
@@ -107,11 +107,11 @@ impl RoutedIngesters {
             "Services that are spread over several ingesters because their rate is too high for one.",
         )?;
         registry.register(Box::new(spread_services.clone()))?;
-        let heat = Heat::new(clock, distributors, config.service_rate_per_shard.0, spread_services);
-        Ok(Self { members, heat, passed_on })
+        let rates = ServiceRates::new(clock, distributors, config.service_rate_per_shard.0, spread_services);
+        Ok(Self { members, rates, passed_on })
     }
 
-    fn pending(&self, request: AppendRequest) -> (Vec<Pending>, Vec<Option<Outcome>>) {
+    fn pending(&self, request: AppendRequest) -> (Vec<PendingFrame>, Vec<Option<Outcome>>) {
         let AppendRequest { tenant, frames } = request;
         let mut outcomes = vec![None; frames.len()];
         let mut known: BTreeMap<String, Candidates> = BTreeMap::new();
@@ -124,34 +124,35 @@ impl RoutedIngesters {
                     continue;
                 }
             };
-            let shards = self.heat.shards(&tenant, &service, frame.len() as u64);
+            let shards = self.rates.shards(&tenant, &service, frame.len() as u64);
             let candidates = known.entry(service).or_insert_with_key(|service| Candidates {
                 members: self.members.for_service(&tenant, service, shards + INGESTERS_MAX - 1).into(),
                 shards,
             });
             let first = candidates.first(shard_key);
-            pending.push(Pending { at, frame, candidates: Arc::clone(&candidates.members), first, tried: 0 });
+            pending.push(PendingFrame { at, frame, candidates: Arc::clone(&candidates.members), first, refusals: 0 });
         }
         (pending, outcomes)
     }
 
-    /// One call an ingester, all at once. Frames that go to nobody, or were refused by all, come back with their error.
-    async fn round(&self, tenant: &TenantId, pending: Vec<Pending>) -> Vec<(Pending, Outcome)> {
+    /// Makes one call per ingester, concurrently, and returns each frame with its outcome. A frame without a candidate gets `unavailable`.
+    async fn send_round(&self, tenant: &TenantId, pending: Vec<PendingFrame>) -> Vec<(PendingFrame, Outcome)> {
         let mut settled = Vec::new();
-        let mut groups: BTreeMap<String, (Arc<dyn IngesterAppendApi>, Vec<Pending>)> = BTreeMap::new();
+        let mut groups: BTreeMap<String, (Arc<dyn IngesterAppendApi>, Vec<PendingFrame>)> = BTreeMap::new();
         for one in pending {
             match one.candidate() {
                 Some(member) => {
                     let group = groups.entry(member.name.clone());
                     group.or_insert_with(|| (Arc::clone(&member.api), Vec::new())).1.push(one);
                 }
-                None => settled.push((one, Err(nobody()))),
+                None => settled.push((one, Err(no_ingester_error()))),
             }
         }
         let calls = groups.into_iter().map(|(ingester, (api, frames))| {
             let span = tracing::trace_span!(target: "flamelake::span", "send", ingester, frames = frames.len());
             let call = async move {
-                let outcomes = append_surely(&*api, tenant, frames.iter().map(|one| one.frame.clone()).collect()).await;
+                let outcomes =
+                    append_with_retry(&*api, tenant, frames.iter().map(|one| one.frame.clone()).collect()).await;
                 frames.into_iter().zip(outcomes).collect::<Vec<_>>()
             };
             call.instrument(span)
@@ -161,18 +162,18 @@ impl RoutedIngesters {
     }
 }
 
-/// Asks once more after an unclear outcome. One outcome a frame.
-async fn append_surely(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
+/// Appends the frames, and retries once those with an unclear outcome. Returns one outcome per frame.
+async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
     let first = append(api, tenant, frames.clone()).await;
-    if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_clear)) {
+    if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_definite)) {
         return first;
     }
     let again: Vec<usize> =
-        (0..first.len()).filter(|at| first[*at].as_ref().is_err_and(|error| !is_clear(error))).collect();
+        (0..first.len()).filter(|at| first[*at].as_ref().is_err_and(|error| !is_definite(error))).collect();
     let second = append(api, tenant, again.iter().map(|at| frames[*at].clone()).collect()).await;
     let mut outcomes = first;
     for (at, outcome) in again.into_iter().zip(second) {
-        // The first try may have stored it whatever the second one says, so it must not go elsewhere.
+        // The first attempt may have stored the frame, whatever the second one returns, so it must not go to another ingester.
         outcomes[at] = outcome.map_err(|error| StatusError::unavailable(error.message));
     }
     outcomes
@@ -191,17 +192,17 @@ fn is_refusal(error: &StatusError) -> bool {
     matches!(error.code, ErrorCode::ResourceExhausted | ErrorCode::FailedPrecondition)
 }
 
-/// Surely not stored: refused, or faulty in itself.
-fn is_clear(error: &StatusError) -> bool {
+/// Whether the error guarantees that the frame was not stored, because it was refused or is invalid.
+fn is_definite(error: &StatusError) -> bool {
     is_refusal(error) || matches!(error.code, ErrorCode::InvalidArgument | ErrorCode::DataLoss)
 }
 
-fn nobody() -> StatusError {
+fn no_ingester_error() -> StatusError {
     StatusError::unavailable("no ingester takes pushes at the moment: try again")
 }
 
-/// What a client is told: that nobody took it is no fault of the client's.
-pub(crate) fn told(outcome: Outcome) -> Outcome {
+/// Converts `failed_precondition` to `unavailable`, because it is not the client's fault if no ingester accepted the frame.
+pub(crate) fn to_client_error(outcome: Outcome) -> Outcome {
     outcome.map_err(|error| match error.code {
         ErrorCode::FailedPrecondition => StatusError::unavailable(error.message),
         _ => error,
@@ -215,11 +216,11 @@ impl IngesterAppendApi for RoutedIngesters {
         let tenant = request.tenant.clone();
         let (mut pending, mut outcomes) = self.pending(request);
         while !pending.is_empty() {
-            let settled = self.round(&tenant, std::mem::take(&mut pending)).await;
+            let settled = self.send_round(&tenant, std::mem::take(&mut pending)).await;
             for (mut one, outcome) in settled {
                 match outcome {
                     Err(error) if is_refusal(&error) => {
-                        one.tried += 1;
+                        one.refusals += 1;
                         if one.candidate().is_some() {
                             self.passed_on.with_label_values(&[error.code.name()]).inc();
                             pending.push(one);
@@ -231,7 +232,7 @@ impl IngesterAppendApi for RoutedIngesters {
                 }
             }
         }
-        Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(|| Err(nobody()))).collect())
+        Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(|| Err(no_ingester_error()))).collect())
     }
 }
 

@@ -1,4 +1,4 @@
-//! `push.v1.PusherService/Push` and the OTLP export: the message becomes a batch, nothing more.
+//! Handlers of `push.v1.PusherService/Push` and the OTLP export. They only convert the message to a batch.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::refusals::Discarded;
 use crate::{Content, Distributor, PushBatch, PushSeries, RawProfile};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
-/// OTLP over gRPC, and twice over HTTP: bare, and behind the prefix that some collectors are configured with.
+/// The OTLP paths: one for gRPC and two for HTTP. Some collectors are configured with the prefix `/otlp`.
 const EXPORTS: [&str; 3] = [
     "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/Export",
     "/v1development/profiles",
@@ -44,7 +44,8 @@ pub fn register(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max
     })
 }
 
-/// Converts off the socket threads: a request names its tables from everywhere, so it is done at once.
+/// Handles an OTLP export. The conversion runs on a blocking thread, for the whole request at once, because all its profiles share the same
+/// tables.
 async fn export(
     distributor: Arc<Distributor>,
     context: RequestContext,
@@ -53,7 +54,7 @@ async fn export(
     let tenant = context.tenants.single()?;
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
-    let is_newest = otlp::says_version(&context.headers);
+    let is_newest = otlp::has_version_header(&context.headers);
     let memory = RequestMemory::current();
     let batch =
         flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::decode_batch(&request, is_newest, now_ns)))
@@ -61,7 +62,7 @@ async fn export(
     let batch = batch.map_err(|_| StatusError::internal("the conversion of OTLP profiles ended early"))?;
     let batch = batch.inspect_err(|error| {
         let (reason, message) = (Reason::MalformedProfile, &error.message[..]);
-        distributor.metrics.discarded(tenant, Discarded { reason, profiles: 1, bytes, service: "", message });
+        distributor.metrics.record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service: "", message });
     })?;
     if batch.series.is_empty() {
         return Ok(ExportResponse::default());
@@ -74,17 +75,17 @@ async fn export(
     Ok(ExportResponse { partial_success })
 }
 
-/// The profiles of an export, without a server: to measure.
+/// Decodes an OTLP export without a server. For benchmarks.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// A message that describes why the body is invalid.
 pub fn read_otlp(body: bytes::Bytes, now_ns: i64) -> Result<Vec<PushSeries>, String> {
     let request = RawExport::decode(body).map_err(|error| error.to_string())?;
     otlp::decode_batch(&request, false, now_ns).map(|batch| batch.series).map_err(|error| error.message)
 }
 
 impl From<PushRequest> for PushBatch {
-    /// Annotations are the server's own business: those of a client are dropped (docs/compatibility/ingest.md#order-of-the-steps).
+    /// Drops the client's annotations, because only the server sets them (docs/compatibility/ingest.md#order-of-the-steps).
     fn from(request: PushRequest) -> Self {
         let series = request.series.into_iter().map(|series| PushSeries {
             labels: series.labels.into_iter().map(|label| (label.name, label.value)).collect(),

@@ -1,4 +1,4 @@
-//! The distributor as a value: built once from its configuration and what it needs, then called by every edge.
+//! The `Distributor` type, which is built once and then shared by the handlers of all ingest protocols.
 
 use std::sync::Arc;
 
@@ -18,16 +18,16 @@ use crate::refusals::Refusals;
 use crate::relabel;
 use crate::workers::Workers;
 
-/// What a distributor needs from others.
+/// The dependencies of a distributor.
 #[derive(Clone)]
 pub struct DistributorDeps {
-    /// Time.
+    /// The source of time for rate limits, timeouts and the ingestion window.
     pub clock: SharedClock,
     /// Limits of each tenant.
     pub limits: Arc<dyn LimitsSource>,
-    /// Who makes frames durable.
+    /// Stores the frames: a local ingester, or the router to those of a cluster.
     pub ingester: Arc<dyn IngesterAppendApi>,
-    /// Among whom a tenant's rate is divided.
+    /// The number of distributors that share a tenant's rate limit.
     pub distributors: Distributors,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -39,7 +39,7 @@ impl std::fmt::Debug for DistributorDeps {
     }
 }
 
-/// See [`push`](Self::push). Share it by `Arc`; it needs no running task.
+/// Accepts profiles through [`push`](Self::push). Share it in an `Arc`. It has no background task.
 pub struct Distributor {
     pub(crate) config: DistributorConfig,
     pub(crate) clock: SharedClock,
@@ -52,7 +52,7 @@ pub struct Distributor {
 }
 
 impl Distributor {
-    /// Builds it; fails only if its metrics are registered already.
+    /// Creates a distributor. Fails only if its metrics are already registered.
     pub fn new(config: DistributorConfig, deps: DistributorDeps) -> Result<Arc<Self>, prometheus::Error> {
         let DistributorDeps { clock, limits, ingester, distributors, registry } = deps;
         let metrics = Metrics::register(&registry, Refusals::new(Arc::clone(&clock)), config.tenant_metrics_max)?;

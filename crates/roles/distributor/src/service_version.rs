@@ -1,4 +1,4 @@
-//! The version of the service, written into the build ids of its mappings (docs/compatibility/ingest.md#source-code-labels).
+//! Writes the version of a service into the build ids of its mappings (docs/compatibility/ingest.md#source-code-labels).
 
 use flamelake_pprof::frame::Frame;
 
@@ -6,7 +6,7 @@ const REPOSITORY: &str = "service_repository";
 const GIT_REF: &str = "service_git_ref";
 const ROOT_PATH: &str = "service_root_path";
 
-/// What the labels say about where the service's source lies.
+/// The location of a service's source code, taken from its labels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ServiceVersion<'a> {
     repository: &'a str,
@@ -15,14 +15,14 @@ pub(crate) struct ServiceVersion<'a> {
 }
 
 impl<'a> ServiceVersion<'a> {
-    /// `None` if no label says anything.
+    /// Returns `None` if all three labels are absent or empty.
     pub(crate) fn from_labels(labels: &'a [(String, String)]) -> Option<Self> {
         let get = |name: &str| labels.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value.as_str());
         let found = Self { repository: get(REPOSITORY), git_ref: get(GIT_REF), root_path: get(ROOT_PATH) };
         (found != Self::default()).then_some(found)
     }
 
-    /// Replaces each mapping's build id by JSON that holds it.
+    /// Replaces the build id of each mapping with a JSON object that contains both the build id and the version.
     pub(crate) fn write_into(self, frame: &mut Frame) {
         for at in 0..frame.mappings.len() {
             let json = self.json(frame.strings.get(frame.mappings[at].build_id));

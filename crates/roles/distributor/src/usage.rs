@@ -1,4 +1,4 @@
-//! Which usage groups a profile belongs to, and whether sampling keeps it (docs/compatibility/ingest.md#usage-groups-and-sampling).
+//! Finds the usage groups of a profile, and decides whether sampling keeps it (docs/compatibility/ingest.md#usage-groups-and-sampling).
 
 use flamelake_config::Limits;
 use flamelake_formats::Content;
@@ -8,23 +8,23 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::labels;
 
-/// What a tenant's profiles are counted under and thinned out by. Cheap to clone.
+/// The usage groups and sampling rules of a tenant. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageRules {
     groups: UsageGroups,
     sampling: Sampling,
 }
 
-/// What becomes of a profile.
+/// What sampling does with a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
-    /// It is stored, as all like it.
+pub(crate) enum SamplingDecision {
+    /// The profile is stored, because no rule samples it.
     Kept,
-    /// It is stored, and others like it are not: what its annotation `pyroscope.ingest.sampled` says.
+    /// The profile is stored as one of a sample. The value is its annotation `pyroscope.ingest.sampled`.
     Sampled(String),
-    /// Its totals are stored.
+    /// Only the totals of the profile are stored.
     Stripped,
-    /// Nothing is stored, and that is a success.
+    /// The profile is not stored, and the push succeeds.
     Dropped,
 }
 
@@ -33,29 +33,29 @@ impl UsageRules {
         Self { groups: limits.distributor_usage_groups.clone(), sampling: limits.distributor_sampling.clone() }
     }
 
-    /// `None`: the tenant has no groups.
+    /// The groups that match the labels, or `None` if the tenant has no groups.
     pub(crate) fn groups(&self, labels: &[(String, String)]) -> Option<Vec<UsageGroup>> {
         (!self.groups.is_empty()).then(|| self.groups.matching(labels))
     }
 
-    /// What [`fate`](Self::fate) needs of a profile as it was sent. Without sampling rules nobody asks for it, which saves a pass over the bytes.
+    /// The content hash that [`decide`](Self::decide) needs. Without sampling rules it returns 0, which saves a pass over the bytes.
     pub(crate) fn hash(&self, content: &Content) -> u128 {
         if self.sampling.is_empty() { 0 } else { content.hash() }
     }
 
-    /// Decided by what the profile is, not by a die: a push that is tried again ends as before.
-    pub(crate) fn fate(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> Fate {
+    /// Decides by a hash of content and labels instead of a random number, so that a retried push gets the same decision.
+    pub(crate) fn decide(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> SamplingDecision {
         let Some((group, probability)) = self.sampling.rule(groups).filter(|(_, probability)| *probability < 1.0)
         else {
-            return Fate::Kept;
+            return SamplingDecision::Kept;
         };
-        // 53 bits are what a double holds.
-        let drawn =
+        // An `f64` has 53 bits of precision.
+        let position =
             (xxh3_64_with_seed(&content.to_le_bytes(), labels::hash(labels)) >> 11) as f64 / (1_u64 << 53) as f64;
-        match drawn < probability {
-            true => Fate::Sampled(annotation(&group.name, probability)),
-            false if self.sampling.keep_stripped_profiles => Fate::Stripped,
-            false => Fate::Dropped,
+        match position < probability {
+            true => SamplingDecision::Sampled(annotation(&group.name, probability)),
+            false if self.sampling.keep_stripped_profiles => SamplingDecision::Stripped,
+            false => SamplingDecision::Dropped,
         }
     }
 }
@@ -82,7 +82,7 @@ mod tests {
         let kept = |service: &str| {
             let (labels, profiles) = (labels(service), 0..10_000_u32);
             let groups = rules.groups(&labels).unwrap();
-            profiles.filter(|at| rules.fate(&groups, &labels, u128::from(*at)) != Fate::Dropped).count()
+            profiles.filter(|at| rules.decide(&groups, &labels, u128::from(*at)) != SamplingDecision::Dropped).count()
         };
         assert!((2_800..3_200).contains(&kept("a")), "{}", kept("a"));
         assert_eq!(kept("a"), kept("a"));

@@ -1,4 +1,4 @@
-//! The threads that decode: a bounded number, of which tenants take turns.
+//! Runs decoding on a limited number of threads, on which tenants take turns.
 
 use std::sync::Arc;
 
@@ -7,17 +7,17 @@ use flamelake_runtime::fair::{FairTurns, Turn};
 use flamelake_runtime::spawn_blocking;
 
 use crate::error::PushError;
-use crate::prepare::{Prepared, Preparer};
+use crate::prepare::{PreparedProfile, Preparer};
 use crate::request::{Job, Request};
 
-/// Smaller profiles are decoded where they are: a fifth of a millisecond is less than handing them to another thread and back costs
-/// under load.
+/// Profiles up to this size are decoded on the calling thread. That takes about 0.2 ms, which is less than a handover to another thread and
+/// back costs under load.
 const INLINE_BYTES_MAX: u64 = 64 << 10;
 
-/// Bodies of foreign formats are packed, so less of them is decoded where they are.
+/// The same threshold for request bodies. It is lower, because they may be compressed.
 const INLINE_BODY_BYTES_MAX: u64 = 4 << 10;
 
-/// Cheap to clone.
+/// The decoding threads. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Workers {
     threads: FairTurns<TenantId>,
@@ -25,14 +25,14 @@ pub(crate) struct Workers {
 }
 
 impl Workers {
-    /// `threads` 0 = one a CPU.
+    /// If `threads` is 0, there is one thread per CPU.
     pub(crate) fn new(threads: usize, preparer: Preparer) -> Self {
         let threads = if threads == 0 { FairTurns::one_a_core() } else { FairTurns::new(threads) };
         Self { threads, preparer: Arc::new(preparer) }
     }
 
-    /// Prepares one profile when a thread is free. `None`: nothing of it is to be stored, which is no fault.
-    pub(crate) async fn prepare(&self, request: Arc<Request>, job: Job) -> Result<Option<Prepared>, PushError> {
+    /// Prepares one profile when a thread is free. Returns `None` if the profile is empty or dropped, which is not an error.
+    pub(crate) async fn prepare(&self, request: Arc<Request>, job: Job) -> Result<Option<PreparedProfile>, PushError> {
         let turn = self.threads.acquire(&request.tenant).await;
         let is_small = request.bytes_estimate(&job.content) <= INLINE_BYTES_MAX;
         let preparer = Arc::clone(&self.preparer);
@@ -40,7 +40,7 @@ impl Workers {
         run(turn, is_small, work).await.unwrap_or_else(|error| Err(PushError::Storage(error)))
     }
 
-    /// Decodes a body of so many bytes, when a thread is free.
+    /// Runs `work`, which decodes a body of size `bytes`, when a thread is free.
     pub(crate) async fn decode<T: Send + 'static>(
         &self,
         tenant: &TenantId,
@@ -52,7 +52,7 @@ impl Workers {
     }
 }
 
-/// Small work is done at once; the turn lasts as long as the work.
+/// Runs small work inline and other work on a blocking thread. The turn is held until the work ends, even if the caller is cancelled.
 async fn run<T: Send + 'static>(
     turn: Turn<TenantId>,
     is_small: bool,

@@ -1,4 +1,4 @@
-//! `GET /api/v1/costs`: what each service of the tenant cost this process since it started.
+//! `GET /api/v1/costs`: the cost of each of the tenant's services in this process since its start.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::Distributor;
 use crate::costs::Cost;
 
 #[derive(Serialize)]
-struct Listed {
+struct CostsResponse {
     services: Vec<Cost>,
 }
 
@@ -24,7 +24,7 @@ pub(super) fn route(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
 async fn list(
     State((distributor, tenancy)): State<(Arc<Distributor>, Tenancy)>,
     headers: HeaderMap,
-) -> Result<Json<Listed>, HttpError> {
+) -> Result<Json<CostsResponse>, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    Ok(Json(Listed { services: distributor.metrics.costs.of(tenants.single()?) }))
+    Ok(Json(CostsResponse { services: distributor.metrics.costs.for_tenant(tenants.single()?) }))
 }

@@ -1,4 +1,4 @@
-//! `GET /api/v1/discarded`: why profiles of the tenant were refused by this process.
+//! `GET /api/v1/discarded`: the tenant's profiles that this process refused recently, with the reasons.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::Distributor;
 use crate::refusals::Refusal;
 
 #[derive(Serialize)]
-struct Listed {
+struct DiscardedResponse {
     discarded: Vec<Refusal>,
 }
 
@@ -27,6 +27,6 @@ async fn list(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let discarded = distributor.metrics.refusals.of(tenants.single()?);
-    Ok(Json(Listed { discarded }).into_response())
+    let discarded = distributor.metrics.refusals.for_tenant(tenants.single()?);
+    Ok(Json(DiscardedResponse { discarded }).into_response())
 }

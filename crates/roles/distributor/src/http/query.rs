@@ -1,4 +1,4 @@
-//! The query of `/ingest` (docs/compatibility/ingest.md#post-ingest).
+//! Parses the query string of `/ingest` (docs/compatibility/ingest.md#post-ingest).
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
 
-/// Reads a query, and what it says that the body is; only the name can be wrong.
+/// Returns the parameters and the declared format. Only an invalid `name` is an error; other parameters fall back to defaults.
 pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Source, Option<Format>), String> {
     let mut values: HashMap<String, String> = HashMap::new();
     for (key, value) in form_urlencoded::parse(query.as_bytes()) {
@@ -16,9 +16,9 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Sou
     }
     let get = |key: &str| values.get(key).map_or("", String::as_str);
     let is_now = get("now") == "true";
-    let said = |key: &str| if is_now { "" } else { get(key) };
-    // Agents that say no time, or none that can be read, mean now: their profile counts more than its place.
-    let time = |key: &str| moment_ns(said(key), now_ns).unwrap_or(now_ns);
+    let time_param = |key: &str| if is_now { "" } else { get(key) };
+    // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
+    let time = |key: &str| moment_ns(time_param(key), now_ns).unwrap_or(now_ns);
     let source = Source {
         app: AppName::parse(get("name"))?,
         from_ns: time("from"),
@@ -31,10 +31,10 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Sou
     Ok((source, stated_format(get("format"), content_type)))
 }
 
-/// Samples a second, in any spelling of the number. Agents that say nothing, or nothing that can be one, mean the default.
+/// Parses a rate in samples per second, in any number notation. Returns the default if it is missing or invalid.
 fn sample_rate(text: &str) -> u32 {
     let rate = text.trim().parse::<f64>().ok().filter(|rate| (0.0..=f64::from(u32::MAX)).contains(rate));
-    // 0 has a meaning of its own.
+    // 0 has a special meaning, so a small positive rate must not be rounded to it.
     rate.map_or(RATE_DEFAULT, |rate| if rate > 0.0 { rate.round().max(1.0) as u32 } else { 0 })
 }
 

@@ -1,4 +1,4 @@
-//! What labels become, and which are refused.
+//! Tests how labels are normalised and which labels are refused.
 
 use super::*;
 

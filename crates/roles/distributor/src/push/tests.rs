@@ -1,4 +1,4 @@
-//! Pushes against an ingester that remembers its frames.
+//! Tests of pushes against a fake ingester that records its frames.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(super) const NOW: i64 = 1_795_359_600_000_000_000;
 const HOUR: i64 = 3_600_000_000_000;
 const MINUTE: i64 = 60_000_000_000;
 
-/// Remembers what it was given; fails frames whose service is called `refuse`, or everything.
+/// Records the frames that it receives. It refuses those of the service `refuse`, or all of them while `down` is set.
 #[derive(Debug, Default)]
 struct Ingester {
     frames: Mutex<Vec<Frame>>,
@@ -95,7 +95,7 @@ impl Harness {
         self.push(vec![series("s", vec![pprof])]).await
     }
 
-    /// The error of pushing one profile, without its prefix, and the reason it was counted under.
+    /// Pushes one profile. Returns the error message without its prefix, and the reason under which it was counted.
     async fn refused(&self, pprof: Vec<u8>) -> (String, String) {
         self.refused_with(&[("__name__", "process_cpu"), ("service_name", "s")], pprof).await
     }
@@ -111,7 +111,7 @@ impl Harness {
         self.ingester.frames.lock().clone()
     }
 
-    /// `reason=profiles`, joined by blanks.
+    /// The discard counters as `reason=profiles`, separated by spaces.
     fn discarded(&self) -> String {
         let families = self.registry.gather();
         let family = families.iter().find(|family| family.name() == "flamelake_discarded_profiles_total");
@@ -546,7 +546,7 @@ async fn sampling_drops_and_counts() {
     assert_eq!((harness.frames().len(), harness.discarded()), (0, "dropped_by_sampling_rules=1".to_owned()));
     harness.push(vec![series("other", vec![good()])]).await.unwrap();
     assert_eq!(harness.frames().len(), 1, "of another group");
-    let costs = harness.distributor.metrics.costs.of(&TenantId::anonymous());
+    let costs = harness.distributor.metrics.costs.for_tenant(&TenantId::anonymous());
     assert_eq!((costs.len(), &costs[0].service_name[..], costs[0].profiles), (1, "other", 1));
     let families = harness.registry.gather();
     let bytes = |name: &str, group: &str| {
@@ -592,7 +592,7 @@ async fn what_sampling_keeps_says_so() {
     assert!(!labels(&of("other"), 0).contains("__sampled_by__"), "no rule is for it");
 }
 
-/// Every Push of the golden rows is answered as recorded (what is stored is checked end to end).
+/// Every `Push` in the golden data gets the recorded status. The end-to-end tests check what is stored.
 #[tokio::test]
 async fn golden_pushes_get_their_status() {
     let Some(shared) = flamelake_testkit::shared_dir("golden_pushes_get_their_status") else { return };

@@ -1,4 +1,4 @@
-//! Who gets a frame when ingesters refuse, vanish or lose their answers.
+//! Tests where a frame goes when ingesters refuse it, are unreachable, or their responses are lost.
 
 use flamelake_api::roles::{AppendFrame, AppendRequest, AppendTargets, IngesterAppendApi, Member};
 use flamelake_config::ByteSize;
@@ -7,26 +7,26 @@ use parking_lot::Mutex;
 
 use super::*;
 
-/// What an ingester does with the next append; then it stores.
+/// A fault for the next append. When no faults remain, the fake ingester stores frames normally.
 #[derive(Clone, Copy)]
-enum Next {
+enum Fault {
     Refuse(ErrorCode),
-    /// Stores, and its answer is lost.
+    /// The ingester stores the frames, but its response is lost.
     LoseAnswer,
 }
 
 #[derive(Default)]
-struct Fake {
-    plan: Mutex<Vec<Next>>,
+struct FakeIngester {
+    plan: Mutex<Vec<Fault>>,
     stored: Mutex<Vec<Bytes>>,
     calls: Mutex<usize>,
 }
 
-impl Fake {
+impl FakeIngester {
     fn store(&self, frames: Vec<AppendFrame>) {
         let mut stored = self.stored.lock();
         for AppendFrame { encoded: frame, .. } in frames {
-            // As the real one: an id that is known is not stored again.
+            // Like a real ingester, do not store a retried frame again.
             if !stored.contains(&frame) {
                 stored.push(frame);
             }
@@ -35,13 +35,13 @@ impl Fake {
 }
 
 #[async_trait]
-impl IngesterAppendApi for Fake {
+impl IngesterAppendApi for FakeIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
         *self.calls.lock() += 1;
         let count = request.frames.len();
         match self.plan.lock().pop() {
-            Some(Next::Refuse(code)) => Err(StatusError::new(code, "refused")),
-            Some(Next::LoseAnswer) => {
+            Some(Fault::Refuse(code)) => Err(StatusError::new(code, "refused")),
+            Some(Fault::LoseAnswer) => {
                 self.store(request.frames);
                 Err(StatusError::unavailable("connection reset"))
             }
@@ -53,11 +53,11 @@ impl IngesterAppendApi for Fake {
     }
 }
 
-/// Service `a` belongs to ingester 0, then 1, then 2; `b` to 1, 2, 0.
-struct Three([Arc<Fake>; 3]);
+/// The ring order is 0, 1, 2 for service `a`, and 1, 2, 0 for service `b`.
+struct ThreeIngesters([Arc<FakeIngester>; 3]);
 
 #[async_trait]
-impl AppendTargets for Three {
+impl AppendTargets for ThreeIngesters {
     fn for_service(&self, _: &TenantId, service_name: &str, count: usize) -> Vec<Member<dyn IngesterAppendApi>> {
         let member =
             |at: usize| Member { name: at.to_string(), api: Arc::clone(&self.0[at]) as Arc<dyn IngesterAppendApi> };
@@ -68,10 +68,10 @@ impl AppendTargets for Three {
     }
 }
 
-fn three(plans: [&[Next]; 3]) -> (RoutedIngesters, [Arc<Fake>; 3]) {
-    let fakes = plans.map(|plan| Arc::new(Fake { plan: Mutex::new(plan.to_vec()), ..Fake::default() }));
+fn three(plans: [&[Fault]; 3]) -> (RoutedIngesters, [Arc<FakeIngester>; 3]) {
+    let fakes = plans.map(|plan| Arc::new(FakeIngester { plan: Mutex::new(plan.to_vec()), ..FakeIngester::default() }));
     let deps = RouteDeps {
-        members: Arc::new(Three(fakes.clone())),
+        members: Arc::new(ThreeIngesters(fakes.clone())),
         clock: FakeClock::default().shared(),
         distributors: Distributors::alone(),
         registry: Registry::new(),
@@ -91,7 +91,7 @@ async fn push(routed: &RoutedIngesters, frames: &[Bytes]) -> Vec<Outcome> {
     routed.append(AppendRequest::new(tenant, frames.to_vec())).await.unwrap()
 }
 
-fn stored(fakes: &[Arc<Fake>; 3]) -> [usize; 3] {
+fn stored(fakes: &[Arc<FakeIngester>; 3]) -> [usize; 3] {
     [0, 1, 2].map(|at| fakes[at].stored.lock().len())
 }
 
@@ -108,7 +108,7 @@ async fn frames_go_to_their_owners_in_one_call_each() {
 #[tokio::test]
 async fn a_refused_frame_goes_to_the_next() {
     for code in [ErrorCode::ResourceExhausted, ErrorCode::FailedPrecondition] {
-        let (routed, fakes) = three([&[Next::Refuse(code)], &[], &[]]);
+        let (routed, fakes) = three([&[Fault::Refuse(code)], &[], &[]]);
         assert_eq!(push(&routed, &[frame("a", 1), frame("b", 2)]).await, [Ok(()), Ok(())]);
         assert_eq!(stored(&fakes), [0, 2, 0]);
     }
@@ -116,12 +116,12 @@ async fn a_refused_frame_goes_to_the_next() {
 
 #[tokio::test]
 async fn a_lost_answer_is_asked_for_where_it_was_lost() {
-    let (routed, fakes) = three([&[Next::LoseAnswer], &[], &[]]);
+    let (routed, fakes) = three([&[Fault::LoseAnswer], &[], &[]]);
     assert_eq!(push(&routed, &[frame("a", 1)]).await, [Ok(())]);
     assert_eq!(stored(&fakes), [1, 0, 0]);
-    // Lost twice: it may be stored, so nobody else gets it, even if the second word is a refusal.
-    for second in [Next::LoseAnswer, Next::Refuse(ErrorCode::ResourceExhausted)] {
-        let (routed, fakes) = three([&[second, Next::LoseAnswer], &[], &[]]);
+    // After a lost response the frame may be stored. It must not go to another ingester, even if the retry is refused.
+    for second in [Fault::LoseAnswer, Fault::Refuse(ErrorCode::ResourceExhausted)] {
+        let (routed, fakes) = three([&[second, Fault::LoseAnswer], &[], &[]]);
         let outcome = push(&routed, &[frame("a", 1)]).await.remove(0);
         assert_eq!(outcome.unwrap_err().code, ErrorCode::Unavailable);
         assert_eq!(stored(&fakes), [1, 0, 0]);
@@ -130,7 +130,7 @@ async fn a_lost_answer_is_asked_for_where_it_was_lost() {
 
 #[tokio::test]
 async fn refused_by_all_is_told_by_the_last_word() {
-    let refuse = |code| vec![Next::Refuse(code)];
+    let refuse = |code| vec![Fault::Refuse(code)];
     let plans = [
         refuse(ErrorCode::FailedPrecondition),
         refuse(ErrorCode::FailedPrecondition),
@@ -140,7 +140,7 @@ async fn refused_by_all_is_told_by_the_last_word() {
     assert_eq!(push(&routed, &[frame("a", 1)]).await[0].as_ref().unwrap_err().code, ErrorCode::ResourceExhausted);
     let (routed, _) = three([&plans[0], &plans[1], &plans[0]]);
     let outcome = push(&routed, &[frame("a", 1)]).await.remove(0);
-    assert_eq!(told(outcome).unwrap_err().code, ErrorCode::Unavailable);
+    assert_eq!(to_client_error(outcome).unwrap_err().code, ErrorCode::Unavailable);
 }
 
 #[tokio::test]
@@ -155,7 +155,7 @@ async fn a_hot_service_is_spread_by_labels_and_a_series_stays_where_it_is() {
     };
     send(vec![frame("a", 1), frame("a", 2)], vec![0, 1]).await;
     assert_eq!(stored(&fakes), [2, 0, 0], "a cool service stays together");
-    routed.heat.shards(&tenant, "a", 100 << 20);
+    routed.rates.shards(&tenant, "a", 100 << 20);
     send((10..30).map(|number| frame("a", number)).collect(), (0..20).map(|at| at % 2).collect()).await;
     assert_eq!(stored(&fakes), [12, 10, 0]);
     send(vec![frame("b", 40), frame("b", 41)], vec![0, 1]).await;

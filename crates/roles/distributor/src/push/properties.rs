@@ -1,4 +1,4 @@
-//! What holds for every profile: nothing is lost or made up on the way to a frame, and no bytes harm.
+//! Property tests: every value reaches a frame exactly once, and damaged input causes only client errors.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use proptest::prelude::*;
 
 use super::tests::{Harness, NOW, series};
 
-/// A stack of short names, a value, and a label or none.
+/// A stack of short names, a value, and an optional label.
 type Sample = (Vec<u8>, i64, Option<u8>);
 
 fn samples() -> impl Strategy<Value = Vec<Sample>> {
