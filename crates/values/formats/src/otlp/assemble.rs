@@ -1,10 +1,10 @@
-//! The parts of a request, which come undecoded because layouts differ in them, put together in the newest layout.
+//! Assembles a request in the newest layout. Its profiles arrive undecoded, because their encoding depends on the layout.
 
 use bytes::Bytes;
 
 use super::wire::{Dictionary, Export, Profile, RawExport, ResourceProfiles, ScopeProfiles};
 
-/// The request with each profile as `read` gives it; `read` may add to the dictionary.
+/// Builds the request, decoding each profile with `read`, which may add entries to the dictionary.
 pub(super) fn assemble(
     raw: &RawExport,
     mut dictionary: Dictionary,

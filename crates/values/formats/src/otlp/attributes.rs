@@ -1,8 +1,8 @@
-//! Attributes as labels. Keys and texts may be references into the table of strings, so a few bytes can stand for many: everything here is
-//! measured before it is written out.
+//! Converts attributes to labels. Keys and strings may be references into the string table, so a few bytes can expand into many. Every
+//! value is therefore measured before it is formatted.
 //!
-//! Numbers, `true` and `false` are written as JSON has them, bytes in base64. A list of one is its element; longer lists and maps become
-//! JSON, unless that is too long to tell anybody anything (command lines, environments).
+//! Numbers and booleans are formatted as in JSON, and bytes as base64. A list with one element becomes that element. Longer lists and maps
+//! become JSON, unless they are too long to be useful as labels, as command lines and environments often are.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -10,20 +10,20 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::index::{at, within};
+use super::index::{at, check_index};
 use super::wire::{AnyValue, Dictionary, KeyValue};
 
-/// Longer lists, maps and bytes are no labels.
+/// Lists, maps and byte strings above this size do not become labels.
 const COMPOSED_BYTES_MAX: usize = 1024;
-/// Characters around an element in JSON.
+/// Estimated JSON punctuation per element, in bytes.
 const ELEMENT_BYTES: usize = 4;
-/// Texts of attributes that a request does not hold as they are: numbers, lists, bytes.
+/// Maximum total size of the attribute values that must be formatted: numbers, lists and bytes.
 const WRITTEN_BYTES_MAX: usize = 64 << 20;
 
-/// A key and its value, as a label has them.
+/// The name and value of a label.
 pub(super) type Label<'a> = (&'a str, Cow<'a, str>);
 
-/// The attributes of the table, written out once; those that are no labels are `None`.
+/// The attribute table, formatted once as labels. Attributes that cannot be labels are `None`.
 pub(super) struct Attributes<'a>(Vec<Option<Label<'a>>>);
 
 impl<'a> Attributes<'a> {
@@ -44,13 +44,13 @@ impl<'a> Attributes<'a> {
         table.map(&mut label).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Those of a sample or a mapping.
+    /// The labels for the attribute indexes of a sample or a mapping.
     pub(super) fn of<'b>(&'b self, indexes: &'b [i32]) -> impl Iterator<Item = &'b Label<'a>> {
         indexes.iter().filter_map(|index| at(&self.0, *index)?.as_ref())
     }
 }
 
-/// Attributes that stand with their keys: those of resources and scopes.
+/// Converts the inline attributes of a resource or a scope to labels.
 pub(super) fn labels<'a>(tables: &'a Dictionary, attributes: &'a [KeyValue]) -> Vec<Label<'a>> {
     let label = |attribute: &'a KeyValue| {
         let key = key(tables, attribute);
@@ -66,7 +66,7 @@ fn key<'a>(tables: &'a Dictionary, attribute: &'a KeyValue) -> &'a str {
     }
 }
 
-/// `None`: nothing that a label could say.
+/// Formats a value for a label. Returns `None` if it is empty or too long.
 fn text<'a>(tables: &'a Dictionary, value: Option<&'a AnyValue>) -> Option<Cow<'a, str>> {
     let value = value?;
     if let Some(text) = plain(tables, value) {
@@ -89,7 +89,7 @@ fn text<'a>(tables: &'a Dictionary, value: Option<&'a AnyValue>) -> Option<Cow<'
     Some(Cow::Owned(json)).filter(|json| json != "null")
 }
 
-/// A text, spelled out or by reference.
+/// The value as a string, whether it is inline or a reference into the string table.
 fn plain<'a>(tables: &'a Dictionary, value: &'a AnyValue) -> Option<&'a str> {
     let referred = || at(&tables.string_table, value.string_value_strindex?).map(String::as_str);
     value.string_value.as_deref().or_else(referred)
@@ -102,7 +102,7 @@ fn write_json(tables: &Dictionary, value: &AnyValue, out: &mut String) {
     } else if let Some(bytes) = &value.bytes_value {
         quoted(&STANDARD.encode(bytes));
     } else if let Some(number) = value.double_value {
-        // As protobuf's JSON names what JSON has no numbers for.
+        // Use the names that protobuf's JSON mapping has for infinite values.
         let text = match number {
             f64::INFINITY => "Infinity".to_owned(),
             f64::NEG_INFINITY => "-Infinity".to_owned(),
@@ -137,7 +137,7 @@ fn write_json(tables: &Dictionary, value: &AnyValue, out: &mut String) {
     }
 }
 
-/// About how long an attribute of the table is when it is written out.
+/// Estimates the formatted size of an entry of the attribute table.
 pub(super) fn bytes(tables: &Dictionary, key_strindex: i32, value: Option<&AnyValue>) -> usize {
     at(&tables.string_table, key_strindex).map_or(0, String::len) + value.map_or(0, |value| value_bytes(tables, value))
 }
@@ -153,25 +153,25 @@ fn value_bytes(tables: &Dictionary, value: &AnyValue) -> usize {
     array.chain(map).fold(own, usize::saturating_add)
 }
 
-/// Every reference of these attributes points into the table of strings.
+/// Checks that all string references in these attributes are in range.
 pub(super) fn check<'a>(tables: &Dictionary, attributes: impl IntoIterator<Item = &'a KeyValue>) -> Result<(), String> {
     attributes.into_iter().try_for_each(|attribute| {
-        within("key_strindex", attribute.key_strindex, tables.string_table.len())?;
+        check_index("key_strindex", attribute.key_strindex, tables.string_table.len())?;
         check_value(tables, attribute.value.as_ref())
     })
 }
 
-/// The same of a value.
+/// Checks that all string references in a value are in range.
 pub(super) fn check_value(tables: &Dictionary, value: Option<&AnyValue>) -> Result<(), String> {
     let Some(value) = value else { return Ok(()) };
     let index = value.string_value_strindex.unwrap_or_default();
-    within("string_value_strindex", index, tables.string_table.len())?;
+    check_index("string_value_strindex", index, tables.string_table.len())?;
     let elements = value.array_value.iter().flat_map(|array| &array.values);
     elements.map(Some).try_for_each(|value| check_value(tables, value))?;
     check(tables, value.kvlist_value.iter().flat_map(|map| &map.values))
 }
 
-/// What labels take together.
+/// The total size of the names and values, in bytes.
 pub(super) fn bytes_of(labels: &[Label<'_>]) -> usize {
     labels.iter().map(|(key, value)| key.len() + value.len()).sum()
 }

@@ -1,18 +1,18 @@
-//! What must hold before a request is converted: every index points into its table, and samples do not name more than fits.
+//! Validates a request before it is converted: every index must be in range, and the expanded samples must fit into memory.
 
 use super::attributes;
 use super::budget::MemoryBudget;
-use super::index::{all_within, at, within};
+use super::index::{at, check_index, check_indexes};
 use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
 
-/// Locations, lines and attributes of all samples together: samples share them, so a small request can name very many.
+/// Maximum total of locations, lines and attributes over all samples. Samples share them, so a small request can reference very many.
 pub(super) const LOCATIONS_MAX: usize = 16 << 20;
-/// What one of them takes in a profile.
+/// Estimated memory of one location, line or attribute in a converted profile.
 const LOCATION_BYTES: usize = 8;
 /// Bytes of an attribute that count as one location.
 const ATTRIBUTE_BYTES_UNIT: usize = 16;
 
-/// Every index points into its table, and every sample has a value.
+/// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
 pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), String> {
     let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
     check_tables(tables)?;
@@ -26,13 +26,13 @@ pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), S
     let mut locations = 0_usize;
     for profile in scopes.flat_map(|scope| &scope.profiles) {
         for value_type in profile.sample_type.iter().chain(&profile.period_type) {
-            within("type_strindex", value_type.type_strindex, tables.string_table.len())?;
-            within("unit_strindex", value_type.unit_strindex, tables.string_table.len())?;
+            check_index("type_strindex", value_type.type_strindex, tables.string_table.len())?;
+            check_index("unit_strindex", value_type.unit_strindex, tables.string_table.len())?;
         }
         for sample in &profile.samples {
-            within("stack_index", sample.stack_index, tables.stack_table.len())?;
-            within("link_index", sample.link_index, tables.link_table.len())?;
-            all_within("attribute_indices", &sample.attribute_indices, tables.attribute_table.len())?;
+            check_index("stack_index", sample.stack_index, tables.stack_table.len())?;
+            check_index("link_index", sample.link_index, tables.link_table.len())?;
+            check_indexes("attribute_indices", &sample.attribute_indices, tables.attribute_table.len())?;
             if sample.values.is_empty() && sample.timestamps_unix_nano.is_empty() {
                 return Err("a sample has neither values nor timestamps".to_owned());
             }
@@ -42,39 +42,39 @@ pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), S
             }
         }
     }
-    // They are written out for each sample.
+    // The conversion copies the locations for each sample.
     budget.take(locations * LOCATION_BYTES)
 }
 
 fn check_tables(tables: &Dictionary) -> Result<(), String> {
     let strings = tables.string_table.len();
     for stack in &tables.stack_table {
-        all_within("location_indices", &stack.location_indices, tables.location_table.len())?;
+        check_indexes("location_indices", &stack.location_indices, tables.location_table.len())?;
     }
     for location in &tables.location_table {
-        within("mapping_index", location.mapping_index, tables.mapping_table.len())?;
+        check_index("mapping_index", location.mapping_index, tables.mapping_table.len())?;
         for line in &location.lines {
-            within("function_index", line.function_index, tables.function_table.len())?;
+            check_index("function_index", line.function_index, tables.function_table.len())?;
         }
     }
     for function in &tables.function_table {
-        all_within(
+        check_indexes(
             "a string index of a function",
             &[function.name_strindex, function.system_name_strindex, function.filename_strindex],
             strings,
         )?;
     }
     for mapping in &tables.mapping_table {
-        within("filename_strindex", mapping.filename_strindex, strings)?;
-        all_within("attribute_indices", &mapping.attribute_indices, tables.attribute_table.len())?;
+        check_index("filename_strindex", mapping.filename_strindex, strings)?;
+        check_indexes("attribute_indices", &mapping.attribute_indices, tables.attribute_table.len())?;
     }
     tables.attribute_table.iter().try_for_each(|attribute| {
-        within("key_strindex", attribute.key_strindex, strings)?;
+        check_index("key_strindex", attribute.key_strindex, strings)?;
         attributes::check_value(tables, attribute.value.as_ref())
     })
 }
 
-/// What stacks and attributes cost to write out, in locations: measured once, since any number of samples may name them.
+/// The expanded size of each stack and attribute, counted in locations. It is computed once, because many samples may reference each.
 struct Weights {
     stacks: Vec<usize>,
     attributes: Vec<usize>,

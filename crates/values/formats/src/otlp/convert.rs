@@ -1,4 +1,4 @@
-//! Checked OTLP profiles to tables: one for each profile and service name.
+//! Converts validated OTLP profiles to tables, one per profile and service name.
 
 use std::collections::BTreeMap;
 
@@ -7,31 +7,32 @@ use flamelake_pprof::{DecodeError, FunctionRow, Known, MappingRow, ProfileHead, 
 
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
-use super::kind::{Kind, Timed};
+use super::kind::{CpuProfileTimes, ProfileKind};
 use super::wire::{Dictionary, Export, Line, Location, Profile, Sample};
 use crate::{Content, PushSeries, RawProfile};
 
 const SERVICE: &str = "service.name";
-/// How large an allocation was: a number beside each sample of Go's heap profiles, which collectors pass on. It is no series, as in a pprof.
+/// The allocation size that Go's heap profiles attach to each sample, and that collectors pass on. As in pprof, it does not become a label.
 const ALLOCATION: &str = "bytes";
 const EXECUTABLE: &str = "process.executable.name";
-/// By the first that a mapping has. Symbols are looked up by GNU's; the others still tell one binary from another.
+/// The attributes that can hold a mapping's build id, in order of preference. Symbols are looked up by the GNU id. The others at least
+/// distinguish binaries.
 const BUILD_IDS: [&str; 4] = [
     "process.executable.build_id.gnu",
     "process.executable.build_id.go",
     "process.executable.build_id.htlhash",
     "process.executable.build_id.profiling",
 ];
-/// What a frame is called of which nothing is known, neither a function nor an address: some have no more to say of interpreted code.
+/// The name of a stack frame that has neither a function nor an address. Some profilers send such frames for interpreted code.
 const UNKNOWN: &str = "[unknown]";
-/// Most attributes of a resource and its scope together: all of them become labels.
+/// Maximum number of attributes of a resource and its scope together. All of them become labels.
 const ATTRIBUTES_MAX: usize = 1024;
-/// Profiles share the tables of their request, but not when they are apart: each names what it uses.
+/// Maximum total size of the converted profiles. They share the tables of the request, but each gets its own copy of the entries it uses.
 const BYTES_MAX: usize = 256 << 20;
-/// Nanoseconds of a profile that does not say how long it is.
+/// The duration in nanoseconds of a profile that does not declare one.
 const DURATION_DEFAULT: i64 = 10_000_000_000;
 
-/// The profiles of all resources and scopes, in order.
+/// Converts the profiles of all resources and scopes, in request order.
 pub(super) fn series(export: &Export, now_ns: i64) -> Result<Vec<PushSeries>, String> {
     let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
     let known = Attributes::new(tables)?;
@@ -53,12 +54,12 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<Vec<PushSeries>, St
             let of_resource = attributes::labels(tables, attributes);
             let default = service_name(&of_resource);
             let more = [of_resource, attributes::labels(tables, of_scope)].concat();
-            let timed = Timed::of(tables, &scope.profiles);
+            let cpu_times = CpuProfileTimes::of(tables, &scope.profiles);
             for profile in &scope.profiles {
-                let kind = Kind::of(tables, profile, &timed)?;
+                let kind = ProfileKind::of(tables, profile, &cpu_times)?;
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::bytes_of(&more) + service.len())?;
-                    let profile = Builder::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
+                    let profile = ProfileConverter::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
                     take(profile.bytes())?;
                     let content = Content::Tables(Box::new(profile));
                     let profiles = vec![RawProfile { content, id: String::new() }];
@@ -92,7 +93,7 @@ fn service_name(resource: &[Label<'_>]) -> String {
     }
 }
 
-/// Of equal keys the first wins.
+/// Builds the series labels. If a key occurs more than once, the first value wins.
 fn labels(name: &str, more: &[Label<'_>], service: &str) -> Vec<(String, String)> {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let mut labels =
@@ -106,11 +107,11 @@ fn labels(name: &str, more: &[Label<'_>], service: &str) -> Vec<(String, String)
     labels
 }
 
-/// A profile in the making: what of the tables it uses. Numbers of the request to those of the profile, 0 = not used yet.
-struct Builder<'a> {
+/// Builds one profile from the dictionary entries that it uses. The vectors map request indexes to profile ids, where 0 = not copied yet.
+struct ProfileConverter<'a> {
     tables: &'a Dictionary,
     attributes: &'a Attributes<'a>,
-    kind: &'a Kind,
+    kind: &'a ProfileKind,
     out: TablesBuilder,
     strings: Vec<u32>,
     functions: Vec<u64>,
@@ -119,8 +120,8 @@ struct Builder<'a> {
     unknown: u64,
 }
 
-impl<'a> Builder<'a> {
-    fn new(tables: &'a Dictionary, attributes: &'a Attributes<'a>, kind: &'a Kind) -> Self {
+impl<'a> ProfileConverter<'a> {
+    fn new(tables: &'a Dictionary, attributes: &'a Attributes<'a>, kind: &'a ProfileKind) -> Self {
         Self {
             tables,
             attributes,
@@ -153,7 +154,7 @@ impl<'a> Builder<'a> {
             sample_types: vec![self.kind.sample.clone()],
             period_type: (kind, unit),
             period,
-            time_nanos: positive(profile.time_unix_nano).or_else(|| first_moment(samples)).unwrap_or(now_ns),
+            time_nanos: positive(profile.time_unix_nano).or_else(|| first_timestamp(samples)).unwrap_or(now_ns),
             duration_nanos: positive(profile.duration_nano).unwrap_or(DURATION_DEFAULT),
             has_mapping: false,
         };
@@ -192,7 +193,7 @@ impl<'a> Builder<'a> {
         Ok(labels)
     }
 
-    /// Makes the location known, if it is there.
+    /// Copies a location into the profile, unless it does not exist or is already there.
     fn location(&mut self, index: i32) -> Result<(), DecodeError> {
         let tables = self.tables;
         let Some(location) = at(&tables.location_table, index).filter(|_| self.locations[index as usize] == 0) else {
@@ -215,7 +216,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// Where the function's name stands, if need be the one that the linker knows; 0 = it has none.
+    /// The string index of the function's name, or of its system name as a fallback. 0 = it has neither.
     fn name(&self, function: i32) -> i32 {
         let Some(function) = at(&self.tables.function_table, function) else { return 0 };
         let has_text = |index: &i32| at(&self.tables.string_table, *index).is_some_and(|text| !text.is_empty());
@@ -236,7 +237,7 @@ impl<'a> Builder<'a> {
         Ok(Some(self.functions[index as usize]))
     }
 
-    /// A frame that is nowhere still stands for its caller's callee, and its sample counts.
+    /// The placeholder function for unknown stack frames. They are kept, so that the stack has its shape and the sample still counts.
     fn unknown(&mut self) -> Result<u64, DecodeError> {
         if self.unknown == 0 {
             let name = self.out.text(UNKNOWN.as_bytes())?;
@@ -245,7 +246,8 @@ impl<'a> Builder<'a> {
         Ok(self.unknown)
     }
 
-    /// The location's mapping, 0 without one. It has what all of its locations have.
+    /// The id of the location's mapping, or 0 if it has none. A flag of the mapping, such as having functions, is set only if it holds for
+    /// all its locations.
     fn mapping(&mut self, location: &Location, lines: &[&Line]) -> Result<u64, DecodeError> {
         let tables = self.tables;
         let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(0) };
@@ -281,12 +283,12 @@ fn stack(tables: &Dictionary, index: i32) -> &[i32] {
     at(&tables.stack_table, index).map_or(&[], |stack| &stack.location_indices)
 }
 
-/// When the first event was, of a profile that does not say when it began.
-fn first_moment(samples: &[&Sample]) -> Option<i64> {
-    /// The year 2000: before it, the clock of the sender counts from its start.
+/// The earliest timestamp of the samples, for a profile that does not declare a start time.
+fn first_timestamp(samples: &[&Sample]) -> Option<i64> {
+    /// The start of the year 2000. An earlier timestamp comes from a clock that counts from the sender's start, not from the Unix epoch.
     const CLOCK_MIN: i64 = 946_684_800_000_000_000;
-    let moments = samples.iter().flat_map(|sample| &sample.timestamps_unix_nano);
-    moments.filter_map(|moment| i64::try_from(*moment).ok()).min().filter(|moment| *moment >= CLOCK_MIN)
+    let timestamps = samples.iter().flat_map(|sample| &sample.timestamps_unix_nano);
+    timestamps.filter_map(|timestamp| i64::try_from(*timestamp).ok()).min().filter(|timestamp| *timestamp >= CLOCK_MIN)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for map_err")]

@@ -1,4 +1,4 @@
-//! Fields that JSON writes in another way than serde expects: numbers as texts, bytes as base64 or, by OTLP's own rule for ids, hex.
+//! Serde helpers for OTLP's JSON encoding: numbers may be strings, bytes are base64, and trace and span ids are hex.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -9,26 +9,26 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serializer};
 
-/// Numbers that protobuf's JSON writes plain or as a text.
+/// A numeric type that protobuf's JSON mapping encodes as a number or as a string.
 pub(super) trait Numeric: Sized + FromStr<Err: fmt::Display> {
-    fn of_signed(number: i64) -> Option<Self>;
-    fn of_unsigned(number: u64) -> Option<Self>;
-    fn of_double(number: f64) -> Option<Self>;
+    fn from_signed(number: i64) -> Option<Self>;
+    fn from_unsigned(number: u64) -> Option<Self>;
+    fn from_double(number: f64) -> Option<Self>;
 }
 
 macro_rules! integers {
     ($($kind:ty),*) => { $(
         impl Numeric for $kind {
-            fn of_signed(number: i64) -> Option<Self> {
+            fn from_signed(number: i64) -> Option<Self> {
                 number.try_into().ok()
             }
 
-            fn of_unsigned(number: u64) -> Option<Self> {
+            fn from_unsigned(number: u64) -> Option<Self> {
                 number.try_into().ok()
             }
 
-            /// `1.0` and `1e3` are integers too, as long as a double tells neighbours apart.
-            fn of_double(number: f64) -> Option<Self> {
+            /// Accepts `1.0` and `1e3` as integers, within the range in which an `f64` is exact.
+            fn from_double(number: f64) -> Option<Self> {
                 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
                 (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number as i64)?.try_into().ok()
             }
@@ -39,20 +39,20 @@ macro_rules! integers {
 integers!(i32, i64, u64);
 
 impl Numeric for f64 {
-    fn of_signed(number: i64) -> Option<Self> {
+    fn from_signed(number: i64) -> Option<Self> {
         Some(number as Self)
     }
 
-    fn of_unsigned(number: u64) -> Option<Self> {
+    fn from_unsigned(number: u64) -> Option<Self> {
         Some(number as Self)
     }
 
-    fn of_double(number: f64) -> Option<Self> {
+    fn from_double(number: f64) -> Option<Self> {
         Some(number)
     }
 }
 
-/// A number, or its text.
+/// A JSON number, or a string that contains one.
 struct Number<T>(T);
 
 impl<'de, T: Numeric> Deserialize<'de> for Number<T> {
@@ -71,15 +71,15 @@ impl<T: Numeric> Visitor<'_> for NumberVisitor<T> {
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Self::Value, E> {
-        T::of_signed(number).map(Number).ok_or_else(|| E::custom(format!("{number} is out of range")))
+        T::from_signed(number).map(Number).ok_or_else(|| E::custom(format!("{number} is out of range")))
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<Self::Value, E> {
-        T::of_unsigned(number).map(Number).ok_or_else(|| E::custom(format!("{number} is out of range")))
+        T::from_unsigned(number).map(Number).ok_or_else(|| E::custom(format!("{number} is out of range")))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Self::Value, E> {
-        T::of_double(number).map(Number).ok_or_else(|| E::custom(format!("{number} is not a whole number in range")))
+        T::from_double(number).map(Number).ok_or_else(|| E::custom(format!("{number} is not a whole number in range")))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
@@ -117,13 +117,13 @@ impl<'de, T: Numeric> Visitor<'de> for NumbersVisitor<T> {
     }
 }
 
-/// As protobuf writes 64-bit numbers in JSON. Takes a reference because serde does.
+/// Serialises a 64-bit number as a string, as protobuf's JSON mapping requires.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "the shape that serde calls")]
 pub(super) fn text<S: Serializer>(number: &i64, to: S) -> Result<S::Ok, S::Error> {
     to.collect_str(number)
 }
 
-/// Ids of traces and spans.
+/// Reads a trace or span id in hex or, as a fallback, in base64.
 pub(super) fn id<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     let text = String::deserialize(from)?;
     if matches!(text.len(), 16 | 32)

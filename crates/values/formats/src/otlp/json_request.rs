@@ -1,5 +1,5 @@
-//! Requests in JSON. They have names where protobuf has numbers, so one reader takes them all: from 1.8 on a name means the same, and names
-//! that only 1.7 has tell that it is one. Names of single fields that changed (`sample`, `line`, `value`) are taken in every layout.
+//! Reads JSON requests of all layouts. JSON uses field names instead of numbers, and names have kept their meaning since 1.8. A request is
+//! treated as 1.7 if it has fields that exist only there. The old singular names `sample`, `line` and `value` are accepted in every layout.
 
 use prost::Message as _;
 use serde::{Deserialize, Deserializer};
@@ -59,7 +59,7 @@ struct Profile {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Types {
-    /// 1.7.
+    /// Only 1.7 has a list of sample types.
     Several(Vec<ValueType>),
     One(ValueType),
 }
@@ -108,7 +108,7 @@ struct Location {
     attribute_indices: Vec<i32>,
 }
 
-/// 1.7 spells the key.
+/// An entry of the attribute table. 1.7 has the key inline, and later layouts have a string index.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Attribute {
@@ -162,7 +162,7 @@ impl From<Request> for RawExport {
         Self {
             resource_profiles: request.resource_profiles.into_iter().map(resource).collect(),
             dictionary: request.dictionary.map(dictionary),
-            told: if is_1_7 { wire::TOLD_1_7 } else { wire::TOLD_1_10 },
+            json_layout: if is_1_7 { wire::JSON_LAYOUT_1_7 } else { wire::JSON_LAYOUT_1_10 },
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a profile measures, and under which name it is filed: the one that the same measurement has when it comes in another format.
+//! Derives the profile type of an OTLP profile. A measurement gets the same type as it has in other formats.
 
 use std::collections::HashSet;
 
@@ -7,22 +7,24 @@ use super::wire::{Dictionary, Profile, Sample, ValueType};
 
 const NANOSECONDS: &str = "nanoseconds";
 
-/// What a profile's types make of it.
+/// The name, sample type and period under which a profile is stored.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Kind {
-    /// Label `__name__`.
+pub(super) struct ProfileKind {
+    /// The value of the label `__name__`.
     pub(super) name: String,
     pub(super) sample: (String, String),
     pub(super) period: (String, String, i64),
-    /// Values are multiplied by this: events that stand for time each, or a larger unit of time.
-    times: i64,
+    /// The factor that converts values to nanoseconds: the sampling period for counts, or the length of a larger time unit. Otherwise 1.
+    factor: i64,
 }
 
-/// When the profiles of a scope begin that hold CPU time. A pprof of Go says the same twice, as samples and as the time that they stand for, and
-/// collectors make two profiles of it: the samples are not time once more.
-pub(super) struct Timed(HashSet<u64>);
+/// The start times of a scope's profiles that measure CPU time.
+///
+/// A Go CPU profile has both sample counts and CPU time, and collectors split it into two profiles. The counts must not be converted to
+/// time too, or the time would count twice.
+pub(super) struct CpuProfileTimes(HashSet<u64>);
 
-impl Timed {
+impl CpuProfileTimes {
     pub(super) fn of(tables: &Dictionary, profiles: &[Profile]) -> Self {
         let is_time = |profile: &&Profile| {
             let (kind, unit) = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
@@ -37,13 +39,13 @@ fn texts(tables: &Dictionary, of: &ValueType) -> (String, String) {
     (text(of.type_strindex), text(of.unit_strindex))
 }
 
-impl Kind {
-    pub(super) fn of(tables: &Dictionary, profile: &Profile, timed: &Timed) -> Result<Self, String> {
+impl ProfileKind {
+    pub(super) fn of(tables: &Dictionary, profile: &Profile, cpu_times: &CpuProfileTimes) -> Result<Self, String> {
         let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).ok_or("sample type is missing")?;
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));
-        if sample.0 == "samples" && sample.1 == "count" && timed.0.contains(&profile.time_unix_nano) {
-            return Ok(Self { name: "process_cpu".to_owned(), sample, period, times: 1 });
+        if sample.0 == "samples" && sample.1 == "count" && cpu_times.0.contains(&profile.time_unix_nano) {
+            return Ok(Self { name: "process_cpu".to_owned(), sample, period, factor: 1 });
         }
         Ok(Self::new(sample, period))
     }
@@ -52,15 +54,15 @@ impl Kind {
         let time = nanoseconds_of(&sample.1);
         let period_time = nanoseconds_of(&period.1).filter(|_| period.0 == "cpu");
         match (sample.0.as_str(), time, period_time) {
-            // Events of a sampler, each of which stands for the time between two of them.
+            // Each sample represents one period of CPU time.
             ("samples", None, Some(unit)) if sample.1 == "count" && period.2 > 0 => {
                 let nanoseconds = period.2.saturating_mul(unit);
                 Self::time("process_cpu", "cpu", nanoseconds, nanoseconds)
             }
             ("samples", None, Some(_)) if sample.1 == "count" => {
-                Self { name: "process_cpu".to_owned(), sample, period, times: 1 }
+                Self { name: "process_cpu".to_owned(), sample, period, factor: 1 }
             }
-            // The last three are what async-profiler calls the timers of its events.
+            // The last three are async-profiler's names for its CPU timers.
             ("cpu" | "itimer" | "ctimer" | "perf_events", Some(unit), _) => {
                 let between = period_time.map_or(0, |period_unit| period.2.saturating_mul(period_unit));
                 Self::time("process_cpu", "cpu", between, unit)
@@ -72,35 +74,35 @@ impl Kind {
             ("off_cpu", Some(unit), _) => {
                 Self { period: Default::default(), ..Self::time("off_cpu", "off_cpu", 0, unit) }
             }
-            // The type of the period names it, and without one the type of its values: not every event has a period.
+            // Name the profile after its period type. Not every event has a period, so fall back to the sample type.
             _ => {
                 let name = if period.0.is_empty() { &sample.0 } else { &period.0 };
-                Self { name: name.clone(), sample, period, times: 1 }
+                Self { name: name.clone(), sample, period, factor: 1 }
             }
         }
     }
 
-    /// `period`: nanoseconds between two events, 0 = unknown.
-    fn time(name: &str, sample: &str, period: i64, times: i64) -> Self {
+    /// A profile that measures time. `period` is the number of nanoseconds between samples, or 0 if that is not known.
+    fn time(name: &str, sample: &str, period: i64, factor: i64) -> Self {
         Self {
             name: name.to_owned(),
             sample: (sample.to_owned(), NANOSECONDS.to_owned()),
             period: ("cpu".to_owned(), NANOSECONDS.to_owned(), period),
-            times,
+            factor,
         }
     }
 
-    /// All values of a sample, each of which is an event's; without any, each moment counts 1.
+    /// Sums and scales the values of a sample, which has one value per event. If it has no values, each timestamp counts as 1.
     pub(super) fn value(&self, sample: &Sample) -> i64 {
         let value = match sample.values.as_slice() {
             [] => i64::try_from(sample.timestamps_unix_nano.len()).unwrap_or(i64::MAX),
             values => values.iter().fold(0, |sum: i64, value| sum.saturating_add(*value)),
         };
-        value.saturating_mul(self.times)
+        value.saturating_mul(self.factor)
     }
 }
 
-/// How many nanoseconds a unit of time has; `None`: it is another unit.
+/// The length of a time unit in nanoseconds, or `None` for other units.
 fn nanoseconds_of(unit: &str) -> Option<i64> {
     match unit {
         "nanoseconds" | "nanosecond" | "ns" => Some(1),
@@ -115,12 +117,12 @@ fn nanoseconds_of(unit: &str) -> Option<i64> {
 mod tests {
     use super::*;
 
-    /// `name:type:unit:period type:period unit period times`.
+    /// Formats the result as `name:type:unit:period type:period unit period factor`.
     fn kind(sample: (&str, &str), period: (&str, &str, i64)) -> String {
         let owned = |(kind, unit): (&str, &str)| (kind.to_owned(), unit.to_owned());
-        let Kind { name, sample, period, times } =
-            Kind::new(owned(sample), (period.0.to_owned(), period.1.to_owned(), period.2));
-        format!("{name}:{}:{}:{}:{} {} {times}", sample.0, sample.1, period.0, period.1, period.2)
+        let ProfileKind { name, sample, period, factor } =
+            ProfileKind::new(owned(sample), (period.0.to_owned(), period.1.to_owned(), period.2));
+        format!("{name}:{}:{}:{}:{} {} {factor}", sample.0, sample.1, period.0, period.1, period.2)
     }
 
     #[test]

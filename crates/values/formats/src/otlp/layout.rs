@@ -1,20 +1,22 @@
-//! Which layout a request has that does not say it: its wire types do.
+//! Detects the layout of a request from its protobuf wire types.
 //!
-//! The specification gave new meanings to old numbers (`Sample` field 2: a length in 1.7, values in 1.8 and 1.9, attributes in 1.10), so a
-//! request can decode under a layout that it does not have. The same number has another *wire type* in most, which is what is looked at
-//! here. But a list of numbers may come packed or, as async-profiler writes it, number by number, and looks like a single number then. So
-//! 1.7 is told by the fields of profiles, which differ in type however lists are written, and of the others only what holds for both
-//! ways of writing counts. What stays open ([`Evidence::None`]) is settled by what the indexes point at.
+//! The specification has reused field numbers. For example, field 2 of `Sample` is a length in 1.7, values in 1.8 and 1.9, and attributes
+//! in 1.10. A request may therefore decode without error under the wrong layout. In most cases, however, the field has a different *wire
+//! type*.
+//!
+//! A list of numbers may be packed, or written number by number as async-profiler does. A short unpacked list looks like a single number.
+//! So 1.7 is detected by the fields of `Profile`, whose wire types differ in either case. The other layouts are distinguished only by rules
+//! that hold for both encodings. If that is inconclusive ([`Evidence::None`]), the caller decides by what the indexes refer to.
 
 use bytes::{Buf as _, Bytes};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use super::wire::RawExport;
 
-/// Field numbers of opentelemetry-proto's `profiles/v1development`, as tagged.
+/// The field numbering of `profiles/v1development` in a release of opentelemetry-proto.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// 1.7: no table of stacks, several types of values.
+    /// 1.7 has no stack table, and allows several sample types per profile.
     V1_7,
     /// 1.8 and 1.9: `values = 2, attribute_indices = 3, link_index = 4`.
     V1_9,
@@ -22,28 +24,29 @@ pub(super) enum Layout {
     V1_10,
 }
 
-/// What the wire types of a request say.
+/// What the wire types reveal about the layout of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// Nothing, or this and that: 1.7 is ruled out if any sample was seen.
+    /// The wire types are inconclusive. 1.7 is ruled out if the request has any sample.
     None,
-    Sure(Layout),
+    Certain(Layout),
 }
 
-/// Looks at all profiles until one tells.
+/// Returns the layout of the first profile that is conclusive.
 pub(super) fn evidence(raw: &RawExport) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
-    let told = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| of_profile(profile.clone()));
-    told.map_or(Evidence::None, Evidence::Sure)
+    let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile.clone()));
+    layout.map_or(Evidence::None, Evidence::Certain)
 }
 
-/// The profile's own fields count before those of its samples.
-fn of_profile(mut bytes: Bytes) -> Option<Layout> {
+/// Detects the layout of one profile. Its own fields take precedence over those of its samples.
+fn profile_layout(mut bytes: Bytes) -> Option<Layout> {
     let mut by_samples = None;
     while bytes.has_remaining() {
         let (tag, wire_type) = decode_key(&mut bytes).ok()?;
         match (tag, wire_type) {
-            // Indexes of locations, the duration and the type of the period of 1.7. Later 3 is a fixed time, 5 and 6 are the period.
+            // In 1.7, these are the location indexes, the duration and the period type. Later, 3 is a fixed64 time, 5 the period type and 6
+            // the period.
             (3, WireType::LengthDelimited | WireType::Varint)
             | (5, WireType::Varint)
             | (6, WireType::LengthDelimited) => {
@@ -51,7 +54,7 @@ fn of_profile(mut bytes: Bytes) -> Option<Layout> {
             }
             (2, WireType::LengthDelimited) => {
                 let sample = message(&mut bytes)?;
-                by_samples = by_samples.or_else(|| Fields::of(sample)?.layout());
+                by_samples = by_samples.or_else(|| SampleFields::of(sample)?.layout());
             }
             _ => skip_field(wire_type, tag, &mut bytes, DecodeContext::default()).ok()?,
         }
@@ -59,43 +62,43 @@ fn of_profile(mut bytes: Bytes) -> Option<Layout> {
     by_samples
 }
 
-/// How a field of a sample came.
+/// How a field of a sample is encoded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Came {
+enum FieldEncoding {
     #[default]
-    Not,
-    /// As a number.
-    Once,
-    /// As a number, again and again: a list that is not packed.
-    Often,
+    Absent,
+    /// A single number.
+    Single,
+    /// Several separate numbers, which form an unpacked list.
+    Repeated,
     Packed,
 }
 
-impl Came {
-    fn again(self, wire_type: WireType) -> Self {
+impl FieldEncoding {
+    fn add_occurrence(self, wire_type: WireType) -> Self {
         match (wire_type, self) {
             (WireType::LengthDelimited, _) => Self::Packed,
-            (_, Self::Not) => Self::Once,
-            _ => Self::Often,
+            (_, Self::Absent) => Self::Single,
+            _ => Self::Repeated,
         }
     }
 
     fn is_list(self) -> bool {
-        matches!(self, Self::Often | Self::Packed)
+        matches!(self, Self::Repeated | Self::Packed)
     }
 }
 
-/// The fields 2 to 6 of a sample.
+/// The encodings of fields 2 to 6 of a sample.
 #[derive(Default)]
-struct Fields([Came; 5]);
+struct SampleFields([FieldEncoding; 5]);
 
-impl Fields {
+impl SampleFields {
     fn of(mut bytes: Bytes) -> Option<Self> {
         let mut fields = Self::default();
         while bytes.has_remaining() {
             let (tag, wire_type) = decode_key(&mut bytes).ok()?;
-            if let Some(came) = (tag as usize).checked_sub(2).and_then(|at| fields.0.get_mut(at)) {
-                *came = came.again(wire_type);
+            if let Some(encoding) = (tag as usize).checked_sub(2).and_then(|at| fields.0.get_mut(at)) {
+                *encoding = encoding.add_occurrence(wire_type);
             }
             skip_field(wire_type, tag, &mut bytes, DecodeContext::default()).ok()?;
         }
@@ -104,28 +107,34 @@ impl Fields {
 
     fn layout(&self) -> Option<Layout> {
         let [two, three, four, five, six] = self.0;
-        // Only 1.7 has a sixth; where its profile named no locations, only moments tell.
-        if six != Came::Not {
+        // Only 1.7 has field 6, the timestamps. It identifies a 1.7 profile that has no location indexes.
+        if six != FieldEncoding::Absent {
             return Some(Layout::V1_7);
         }
-        // A link is one number, however lists are written.
+        // The link index is never a list. It is field 4 in 1.9 and field 3 in 1.10.
         if three.is_list() {
             return Some(Layout::V1_9);
         }
         if four.is_list() {
             return Some(Layout::V1_10);
         }
-        // A sample without moments has values, in 2 or in 4.
+        // A sample without timestamps must have values, which are field 2 in 1.9 and field 4 in 1.10.
         match (two, four) {
-            (Came::Not, Came::Once) if five == Came::Not => return Some(Layout::V1_10),
-            (Came::Once | Came::Often | Came::Packed, Came::Not) if five == Came::Not => return Some(Layout::V1_9),
+            (FieldEncoding::Absent, FieldEncoding::Single) if five == FieldEncoding::Absent => {
+                return Some(Layout::V1_10);
+            }
+            (FieldEncoding::Single | FieldEncoding::Repeated | FieldEncoding::Packed, FieldEncoding::Absent)
+                if five == FieldEncoding::Absent =>
+            {
+                return Some(Layout::V1_9);
+            }
             _ => {}
         }
-        // Who packs one list packs all: a single number is a link then.
-        let packs = two == Came::Packed || five == Came::Packed;
+        // An encoder that packs one list packs all of them, so a single number must be the link index.
+        let packs = two == FieldEncoding::Packed || five == FieldEncoding::Packed;
         match (three, four) {
-            (Came::Once, _) if packs => Some(Layout::V1_10),
-            (_, Came::Once) if packs => Some(Layout::V1_9),
+            (FieldEncoding::Single, _) if packs => Some(Layout::V1_10),
+            (_, FieldEncoding::Single) if packs => Some(Layout::V1_9),
             _ => None,
         }
     }

@@ -1,7 +1,11 @@
-//! The layouts of opentelemetry-proto 1.9 (and 1.8, which differs in fields that are not used) and 1.7, brought into the newest.
+//! Converts the layouts of opentelemetry-proto 1.7 and 1.9 to the newest. 1.8 differs from 1.9 only in fields that are not used.
 //!
-//! 1.9 numbers the fields of samples otherwise. 1.7 has no table of stacks: a sample is a range of the profile's locations; attributes spell
-//! their keys; links and mappings are absent or an index, where 0 is one, as it is of functions; and a profile may have several types of values.
+//! 1.9 numbers the fields of a sample differently. 1.7 differs in these ways:
+//!
+//! - It has no stack table. A sample refers to a range of the profile's location indexes.
+//! - Attributes have their keys inline.
+//! - Index 0 is a real link, mapping or function. A missing link or mapping is an absent field.
+//! - A profile may have several sample types.
 
 use bytes::Bytes;
 use prost::Message;
@@ -14,7 +18,7 @@ use super::wire::{
     Stack, ValueType,
 };
 
-/// Most types of values of one profile.
+/// Maximum number of sample types in one profile.
 const TYPES_MAX: usize = 32;
 
 #[derive(Clone, PartialEq, Message)]
@@ -47,7 +51,7 @@ pub(super) struct Sample9 {
     pub(super) timestamps_unix_nano: Vec<u64>,
 }
 
-/// A request of 1.9.
+/// Decodes and validates a request in the layout of 1.9.
 pub(super) fn v1_9(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]))?;
@@ -134,7 +138,7 @@ pub(super) struct Sample7 {
     pub(super) timestamps_unix_nano: Vec<u64>,
 }
 
-/// A request of 1.7.
+/// Decodes and validates a request in the layout of 1.7.
 pub(super) fn v1_7(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let mut locations = 0_usize;
@@ -144,7 +148,7 @@ pub(super) fn v1_7(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export
     Ok(export)
 }
 
-/// Tables whose first function, link and mapping mean none.
+/// Converts a 1.7 dictionary. Functions, links and mappings are shifted by one, because index 0 now means "not set".
 fn dictionary7(tables: Dictionary7) -> Dictionary {
     let Dictionary7 { mapping_table, location_table, function_table, link_table, mut string_table, attribute_table } =
         tables;
@@ -179,7 +183,7 @@ fn dictionary7(tables: Dictionary7) -> Dictionary {
     }
 }
 
-/// One profile for each type of values.
+/// Converts a 1.7 profile into one profile per sample type.
 fn profiles7(
     tables: &mut Dictionary,
     bytes: Bytes,
@@ -236,7 +240,7 @@ fn sample7(
     })
 }
 
-/// Tables are shorter than the message that they came in.
+/// Converts a table index. It always fits, because a table has fewer entries than its message has bytes.
 fn index(index: usize) -> i32 {
     i32::try_from(index).unwrap_or(i32::MAX)
 }

@@ -1,4 +1,4 @@
-//! Requests of each layout to pprof, and what is refused.
+//! Tests the conversion of requests in each layout, and which requests are refused.
 
 mod senders;
 
@@ -68,7 +68,7 @@ fn functions() -> Vec<Function> {
     vec![Function::default(), function(5), function(6)]
 }
 
-/// The stack `work` below `main`, attributes `thread.name`, `service.name`, and the build id, one link.
+/// A dictionary with the stack `main;work`, one link, and attributes for `thread.name`, `service.name` and the build id.
 fn dictionary() -> Dictionary {
     let location = |function_index| Location {
         mapping_index: 1,
@@ -95,7 +95,7 @@ fn raw(dictionary: Vec<u8>, profiles: Vec<Vec<u8>>) -> RawExport {
     let resource = Resource { attributes: vec![key_value("service.name", "shop"), key_value("region", "eu")] };
     let scope = RawScopeProfiles { scope: None, profiles: profiles.into_iter().map(Into::into).collect() };
     let resource = RawResourceProfiles { resource: Some(resource), scope_profiles: vec![scope] };
-    RawExport { resource_profiles: vec![resource], dictionary: Some(dictionary.into()), told: 0 }
+    RawExport { resource_profiles: vec![resource], dictionary: Some(dictionary.into()), json_layout: 0 }
 }
 
 fn cpu(samples: Vec<Sample>) -> Profile {
@@ -107,7 +107,7 @@ fn newest_raw(samples: Vec<Sample>) -> RawExport {
     raw(dictionary().encode_to_vec(), vec![cpu(samples).encode_to_vec()])
 }
 
-/// `labels | type | stack value labels, …` of each series.
+/// Formats each series as `labels | type | stack value labels, …`.
 fn text(batch: &Decoded) -> Vec<String> {
     let series = |series: &crate::PushSeries| {
         let profile = pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
@@ -256,7 +256,7 @@ fn older_layouts_are_told_apart() {
     );
 }
 
-/// The last column: what stack 1 stores, by the period of 10.
+/// The expected results are the values of stack 1, multiplied by the period of 10.
 #[test]
 fn small_values_of_1_9_are_no_attributes() {
     let stored = |raw: &RawExport| converted(raw)[0].rsplit(" | ").next().unwrap().to_owned();
@@ -277,7 +277,7 @@ fn small_values_of_1_9_are_no_attributes() {
     assert_eq!(old(dictionary(), &[1], &[], 1, 0), linked);
     assert_eq!(old(dictionary(), &[1], &[], 1, 1), linked);
     assert_eq!(old(dictionary(), &[1], &[1], 0, 1), "main;work 10 thread.name=t1");
-    // Nothing but wire type 2 in field 2: values, if mappings alone name attributes.
+    // The sample has only a packed field 2. It is read as values if the mappings reference all attributes.
     let mut tables = dictionary();
     tables.attribute_table.drain(1..3);
     tables.mapping_table[1].attribute_indices = vec![1];
@@ -364,14 +364,14 @@ fn json_with_the_names_of_1_7_is_1_7() {
 
 #[test]
 fn json_says_its_layout_where_protobuf_cannot() {
-    // As protobuf, moments and one small number would be values of 1.9.
+    // In protobuf, timestamps and one small number would be read as the values of 1.9.
     let mut raw = newest_raw(vec![Sample {
         stack_index: 1,
         attribute_indices: vec![1],
         timestamps_unix_nano: vec![1, 2, 3],
         ..Sample::default()
     }]);
-    raw.told = wire::TOLD_1_10;
+    raw.json_layout = wire::JSON_LAYOUT_1_10;
     assert_eq!(
         converted(&raw),
         [format!("{LABELS},service_name=shop | cpu:nanoseconds | main;work 30 thread.name=t1")]
@@ -440,7 +440,7 @@ fn fuzz_otlp() {
     });
 }
 
-/// The request of a collector in the field; it lies outside of the repository.
+/// Decodes a request that was recorded from a real collector. The file is not in the repository.
 #[test]
 fn a_recorded_request_is_taken() {
     let Some(shared) = flamelake_testkit::shared_dir("a_recorded_request_is_taken") else { return };

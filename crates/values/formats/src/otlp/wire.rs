@@ -1,5 +1,5 @@
-//! The messages of the newest layout (opentelemetry-proto 1.10 to 1.12), as far as they are used. `RawExport` leaves undecoded what differs between
-//! layouts.
+//! The messages of the newest layout (opentelemetry-proto 1.10 to 1.12), with only the fields that are used. `RawExport` leaves the parts
+//! undecoded that differ between layouts.
 
 use bytes::Bytes;
 use prost::Message;
@@ -46,7 +46,7 @@ messages! {
         #[prost(message, repeated, tag = "3")]
         attributes: Vec<KeyValue>,
     }
-    /// From 1.10 on, keys and texts may be references into the table of strings.
+    /// Since 1.10, keys and string values may be references into the string table.
     KeyValue {
         #[prost(string, tag = "1")]
         key: String,
@@ -56,7 +56,7 @@ messages! {
         #[serde(deserialize_with = "json::number")]
         key_strindex: i32,
     }
-    /// One of them.
+    /// A protobuf `oneof`, so only one field should be set.
     AnyValue {
         #[prost(string, optional, tag = "1")]
         string_value: Option<String>,
@@ -225,10 +225,10 @@ messages! {
     }
 }
 
-/// [`RawExport::told`]: JSON with names of 1.7.
-pub(super) const TOLD_1_7: u32 = 7;
-/// [`RawExport::told`]: JSON with names of 1.8 or later.
-pub(super) const TOLD_1_10: u32 = 10;
+/// The value of [`RawExport::json_layout`] for JSON with the field names of 1.7.
+pub(super) const JSON_LAYOUT_1_7: u32 = 7;
+/// The value of [`RawExport::json_layout`] for JSON with the field names of 1.8 or later.
+pub(super) const JSON_LAYOUT_1_10: u32 = 10;
 
 /// A request whose profiles and tables are not decoded yet.
 #[derive(Clone, PartialEq, Message)]
@@ -237,12 +237,12 @@ pub struct RawExport {
     pub(crate) resource_profiles: Vec<RawResourceProfiles>,
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub(crate) dictionary: Option<Bytes>,
-    /// Not of the specification: the layout, where JSON told it. 0 = the wire types tell.
+    /// The layout of a request that arrived as JSON. 0 = detect it from the wire types. This field is not in the specification.
     #[prost(uint32, tag = "1000")]
-    pub(crate) told: u32,
+    pub(crate) json_layout: u32,
 }
 
-/// See [`RawExport`].
+/// A resource whose profiles are not decoded yet.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RawResourceProfiles {
     #[prost(message, optional, tag = "1")]
@@ -251,7 +251,7 @@ pub(crate) struct RawResourceProfiles {
     pub(crate) scope_profiles: Vec<RawScopeProfiles>,
 }
 
-/// See [`RawExport`].
+/// A scope whose profiles are not decoded yet.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RawScopeProfiles {
     #[prost(message, optional, tag = "1")]
@@ -260,7 +260,7 @@ pub(crate) struct RawScopeProfiles {
     pub(crate) profiles: Vec<Bytes>,
 }
 
-/// Says only what was left out: what is wrong with a whole request is an error.
+/// The response to an export. It reports only partial failures, because a request that fails as a whole gets an error instead.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExportResponse {
@@ -270,7 +270,7 @@ pub struct ExportResponse {
     pub partial_success: Option<PartialSuccess>,
 }
 
-/// Some profiles were stored and some can never be: sending them again would not help.
+/// Reports that some profiles were stored and others are invalid, so a retry would not help.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartialSuccess {

@@ -1,10 +1,10 @@
-//! What collectors, profilers and the specification's own examples look like, in both encodings.
+//! Tests requests as collectors, profilers and the specification's examples write them, in protobuf and JSON.
 
 use serde_json::json;
 
 use super::*;
 
-/// A field with a number, or with bytes, as protobuf writes them.
+/// Encodes a protobuf varint field.
 fn number(field: u64, number: u64) -> Vec<u8> {
     [varint(field << 3), varint(number)].concat()
 }
@@ -35,14 +35,14 @@ fn written(samples: &[Vec<u8>]) -> RawExport {
     raw(dictionary().encode_to_vec(), vec![profile.concat()])
 }
 
-/// The samples alone.
+/// Formats only the samples of the first series.
 fn samples(raw: &RawExport) -> String {
     converted(raw)[0].rsplit(" | ").next().unwrap().to_owned()
 }
 
 #[test]
 fn lists_need_not_be_packed() {
-    // As async-profiler writes 1.10, then 1.9, then its converter 1.9; the last two samples are of two values.
+    // The cases are async-profiler's 1.10, its 1.9, and the 1.9 of its converter. The last two samples have two values each.
     let of = |fields: &[Vec<u8>]| samples(&written(&[fields.concat()]));
     assert_eq!(of(&[number(1, 1), number(4, 2)]), "main;work 20");
     assert_eq!(of(&[number(1, 1), number(2, 1), number(4, 2)]), "main;work 20 thread.name=t1");
@@ -85,7 +85,7 @@ fn all_values_of_a_sample_count() {
     }
 }
 
-/// A request in JSON: one sample of 2 with stack `work` below `main`.
+/// A JSON request with one sample, which has the value 2 and the stack `main;work`.
 fn in_json(resource: &serde_json::Value, change: impl FnOnce(&mut serde_json::Value)) -> RawExport {
     let mut request = json!({
         "resourceProfiles": [{
