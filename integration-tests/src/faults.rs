@@ -47,7 +47,7 @@ pub fn newest_log(data: &Path) -> anyhow::Result<PathBuf> {
 /// Writes garbage after the last record of a log file, as a torn write would.
 pub fn tear_tail(file: &Path, garbage: &[u8]) -> anyhow::Result<()> {
     let bytes = fs::read(file)?;
-    // Take the record's length from its header (docs/formats/journal.md). Searching for the zeros after it would not work, because a record
+    // Take the record's length from its header (docs/design/log.md#format-version-1). Searching for the zeros after it would not work, because a record
     // may itself end in zeros.
     let last = bytes.windows(4).rposition(|magic| magic == b"FLJS").context("no record")?;
     let body = u32::from_le_bytes(bytes[last + 32..last + 36].try_into()?);

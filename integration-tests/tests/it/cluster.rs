@@ -143,7 +143,9 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
-    for part in ["`flamelake ring --forget ingester-1 --accept-loss`", "no block holds is lost", "lost-volume.md"] {
+    for part in
+        ["`flamelake ring --forget ingester-1 --accept-loss`", "no block holds is lost", "members.md#a-volume-is-lost"]
+    {
         ensure!(refused.contains(part), "{refused}");
     }
     ensure!(expect_sum(&query, pushed).await.is_err(), "its rows are not missed");

@@ -1,6 +1,6 @@
 //! Parses flags in all the forms that existing manifests use: one or two dashes, `=` or a space, and booleans with or without a value.
 
-use crate::{ConfigError, KeySpec, normal};
+use crate::{ConfigError, KeySpec, normalise_key};
 
 /// Flags in command-line order, not yet checked against the known keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct Flags {
 pub fn flag_name(argument: &str) -> Option<String> {
     let bare = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'))?;
     let name = bare.split('=').next().unwrap_or_default();
-    (!name.is_empty() && !name.starts_with('-')).then(|| normal(name))
+    (!name.is_empty() && !name.starts_with('-')).then(|| normalise_key(name))
 }
 
 impl Flags {
@@ -23,7 +23,7 @@ impl Flags {
         let mut rest = arguments.iter().peekable();
         while let Some(argument) = rest.next() {
             let key = flag_name(argument).ok_or_else(|| ConfigError::NotAFlag { argument: argument.clone() })?;
-            let spec = specs.iter().find(|spec| normal(spec.key) == key || spec.aliases.contains(&key));
+            let spec = specs.iter().find(|spec| normalise_key(spec.key) == key || spec.aliases.contains(&key));
             let value = match argument.split_once('=') {
                 Some((_, value)) => value.to_owned(),
                 None if spec.is_some_and(|spec| spec.kind == "bool") => rest

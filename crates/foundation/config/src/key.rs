@@ -24,6 +24,6 @@ pub struct KeySpec {
 }
 
 /// Normalises a key for comparison: lower case, with `-` in place of `_`.
-pub fn normal(key: &str) -> String {
+pub fn normalise_key(key: &str) -> String {
     key.to_ascii_lowercase().replace('_', "-")
 }

@@ -31,7 +31,7 @@ pub use duration::{format_duration, parse_duration};
 pub use environment::Environment;
 pub use error::{ConfigError, UnknownKey};
 pub use flags::{Flags, flag_name};
-pub use key::{KeySpec, normal};
+pub use key::{KeySpec, normalise_key};
 pub use limits::{Limits, LimitsSource, RETENTION_PLAUSIBLE_MIN};
 pub use max_nodes::MaxNodes;
 pub use nearest::nearest;

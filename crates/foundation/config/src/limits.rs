@@ -109,7 +109,7 @@ pub trait LimitsSource: Debug + Send + Sync {
     /// The tenants that have overrides.
     fn named(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
-    fn for_others(&self) -> Arc<Limits>;
+    fn default_limits(&self) -> Arc<Limits>;
 }
 
 /// Applies the same limits to all tenants.
@@ -122,7 +122,7 @@ impl LimitsSource for Arc<Limits> {
         Vec::new()
     }
 
-    fn for_others(&self) -> Arc<Limits> {
+    fn default_limits(&self) -> Arc<Limits> {
         Self::clone(self)
     }
 }

@@ -29,7 +29,7 @@ pub fn join_doc(lines: &[&str]) -> String {
 /// The aliases of a key: the explicit ones, and its field's name within the section's block.
 #[doc(hidden)]
 pub fn aliases(block: Option<&str>, field: &str, written: &[&str]) -> Vec<String> {
-    let in_block = block.map(|block| crate::normal(&format!("{block}.{field}")));
+    let in_block = block.map(|block| crate::normalise_key(&format!("{block}.{field}")));
     written.iter().map(|alias| (*alias).to_owned()).chain(in_block).collect()
 }
 

@@ -67,7 +67,7 @@ impl LimitsSource for TenantLimits {
         self.overrides().keys().cloned().collect()
     }
 
-    fn for_others(&self) -> Arc<Limits> {
+    fn default_limits(&self) -> Arc<Limits> {
         Arc::clone(&self.defaults)
     }
 }
@@ -124,5 +124,5 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<Limits, Co
 
 /// Makes the bare field name an alias, because overrides have no `limits.` prefix.
 fn by_field(spec: KeySpec) -> KeySpec {
-    KeySpec { aliases: vec![crate::normal(spec.field)], ..spec }
+    KeySpec { aliases: vec![crate::normalise_key(spec.field)], ..spec }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::document::{Document, Node};
 use crate::yaml::{self, Entry};
-use crate::{ConfigError, Environment, Flags, FromText, KeySpec, UnknownKey, nearest, normal, read_text};
+use crate::{ConfigError, Environment, Flags, FromText, KeySpec, UnknownKey, nearest, normalise_key, read_text};
 
 /// The values that files and flags have set, by key.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ impl Values {
     pub fn new(specs: Vec<KeySpec>) -> Self {
         let mut names = BTreeMap::new();
         for spec in &specs {
-            let spellings = spec.aliases.iter().map(|alias| normal(alias)).chain([normal(spec.key)]);
+            let spellings = spec.aliases.iter().map(|alias| normalise_key(alias)).chain([normalise_key(spec.key)]);
             for name in spellings {
                 if spec.secret {
                     names.insert(format!("{name}{FILE_SUFFIX}"), spec.key);
@@ -84,7 +84,7 @@ impl Values {
 
     /// Looks up a key by any of its spellings.
     fn spec_of(&self, path: &str) -> Option<&KeySpec> {
-        let key = self.names.get(&normal(path))?;
+        let key = self.names.get(&normalise_key(path))?;
         self.specs.iter().find(|spec| spec.key == *key)
     }
 
@@ -104,7 +104,7 @@ impl Values {
         let mut layer: BTreeMap<&'static str, Setting> = BTreeMap::new();
         let mut unknown = Vec::new();
         for Entry { path, text, template, as_number } in entries {
-            let name = normal(&path);
+            let name = normalise_key(&path);
             let origin = origin(&name);
             let Some(key) = self.names.get(&name).copied() else {
                 unknown.push(UnknownKey { nearest: self.nearest(&name), key: path, origin });

@@ -91,7 +91,7 @@ impl<K: Key> FairTurns<K> {
     }
 
     /// Allows one turn per CPU core.
-    pub fn one_a_core() -> Self {
+    pub fn one_per_core() -> Self {
         Self::new(crate::cores())
     }
 

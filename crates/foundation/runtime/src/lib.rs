@@ -25,4 +25,4 @@ pub use pause::{STEPS_BETWEEN_PAUSES, pause};
 pub use readiness::Readiness;
 pub use signals::stop_signal;
 pub use supervisor::Supervisor;
-pub use tasks::{Tasks, doom_task};
+pub use tasks::{Tasks, inject_task_panic};

@@ -73,7 +73,7 @@ fn record_failure(failed: &watch::Sender<Option<SupervisorError>>, error: Superv
 static PANICKING_TASK: OnceLock<String> = OnceLock::new();
 
 /// Makes the task with this name panic when it starts, to test how the process handles that.
-pub fn doom_task(name: &str) {
+pub fn inject_task_panic(name: &str) {
     // This is set once, at startup; later calls are ignored.
     let _ = PANICKING_TASK.set(name.to_owned());
 }

@@ -86,7 +86,7 @@ impl Document {
     }
 
     /// Builds the document of one flame graph without a timeline.
-    pub fn still(graph: v1::FlameGraph, profile_type: &ProfileType) -> Self {
+    pub fn without_timeline(graph: v1::FlameGraph, profile_type: &ProfileType) -> Self {
         let v1::FlameGraph { names, levels, total, max_self } = graph;
         Self {
             version: VERSION,

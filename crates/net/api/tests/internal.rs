@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, Watermark};
 use flamelake_api::{AnswerAssembler, answer_chunks};
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionPlace};
+use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
 use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
     PartialFunctionSeries, TotalPoint,
@@ -138,7 +138,7 @@ fn results() -> Vec<PartialResult> {
 fn function_index() -> FunctionIndex {
     let mut index = FunctionIndex::new(2);
     for (name, service, at) in [("main", "shop", -1), ("main", "bank", 2), ("a", "shop", 3), ("z", "shop", 3)] {
-        let place = FunctionPlace {
+        let place = FunctionOccurrence {
             profile_types: BTreeSet::from(["a:b:c:d:e".to_owned()]),
             files: BTreeSet::from(["main.go".to_owned()]),
             first: TimestampNs(at),

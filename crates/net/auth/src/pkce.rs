@@ -16,7 +16,7 @@ pub fn random_text() -> io::Result<String> {
 }
 
 /// Returns the challenge for a verifier (method S256). The verifier cannot be derived from it.
-pub fn challenge_of(verifier: &str) -> String {
+pub fn pkce_challenge(verifier: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest::digest(&digest::SHA256, verifier.as_bytes()))
 }
 
@@ -28,7 +28,7 @@ mod tests {
     #[test]
     fn a_verifier_has_one_challenge() {
         let verifier = "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk";
-        assert_eq!(challenge_of(verifier), "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM");
+        assert_eq!(pkce_challenge(verifier), "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM");
     }
 
     #[test]

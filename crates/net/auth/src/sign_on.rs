@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, find_cookie};
-use crate::{SessionSealer, SignOnConfig, Tokens, User, challenge_of, random_text};
+use crate::{SessionSealer, SignOnConfig, Tokens, User, pkce_challenge, random_text};
 use provider::{AuthorizationRequest, Provider};
 
 /// How long a user may take to sign in at the provider.
@@ -156,7 +156,7 @@ impl SignOn {
         let request = AuthorizationRequest {
             state: &sign_in.state,
             nonce: &sign_in.nonce,
-            challenge: &challenge_of(&sign_in.verifier),
+            challenge: &pkce_challenge(&sign_in.verifier),
         };
         let address = self.provider.authorization_url(&request).await.map_err(|error| {
             warn!(error = format!("{error:#}"), "single sign-on does not work");
@@ -225,7 +225,7 @@ impl SignOn {
     /// Redeems the code of `flamelake login`, and returns the JSON body that contains its session.
     pub fn token(&self, request: &TokenRequest) -> Result<Value, StatusError> {
         let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
-        let fetched = fetched.filter(|fetched| fetched.challenge == challenge_of(&request.verifier));
+        let fetched = fetched.filter(|fetched| fetched.challenge == pkce_challenge(&request.verifier));
         let fetched = fetched
             .ok_or_else(|| StatusError::new(ErrorCode::PermissionDenied, "this code is over, or of another command"))?;
         Ok(json!({ "token": fetched.session, "expires_in": self.session_lifetime.as_secs() }))
@@ -298,7 +298,7 @@ mod tests {
         let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
         let sign_in: PendingSignIn = seal.open(SIGN_IN_PURPOSE, COOKIE).unwrap();
         assert_eq!(sign_in.to, "/explore");
-        assert_eq!(challenge_of(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");
+        assert_eq!(pkce_challenge(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");
         let fetched: SessionCode = seal.open(FETCH_PURPOSE, CODE).unwrap();
         assert_eq!(seal.open_session(&fetched.session).unwrap().name, "ann");
     }

@@ -228,7 +228,7 @@ pub struct NewToken {
 }
 
 /// Generates a token of 256 random bits. The error is a message for the user.
-pub fn draw(grant: &TokenGrant, name: &str) -> Result<NewToken, String> {
+pub fn generate_token(grant: &TokenGrant, name: &str) -> Result<NewToken, String> {
     if name.contains(|char: char| char.is_control()) {
         return Err(format!("the name {name:?} holds line breaks or the like"));
     }
@@ -357,11 +357,11 @@ mod tests {
     #[test]
     fn what_is_drawn_is_taken() {
         let grant = TokenGrant { tenants: TenantScope::parse("a,b").unwrap(), rights: Rights::parse("query").unwrap() };
-        let drawn = draw(&grant, "grafana").unwrap();
+        let drawn = generate_token(&grant, "grafana").unwrap();
         assert!(drawn.line.ends_with(" a,b query grafana") && !drawn.line.contains(drawn.token.expose()));
         assert_eq!(parse(&drawn.line).unwrap()[&Holder::Token(hash(drawn.token.expose().as_bytes()))].grant, grant);
-        assert_ne!(draw(&grant, "").unwrap().token, drawn.token);
-        assert!(draw(&grant, "a\nb").is_err());
+        assert_ne!(generate_token(&grant, "").unwrap().token, drawn.token);
+        assert!(generate_token(&grant, "a\nb").is_err());
         assert!(!format!("{drawn:?}").contains(drawn.token.expose()));
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flamelake_model::TenantId;
-use flamelake_ring::{FORMAT, Member, MemberId, RingKey, Role, Seen, Snapshot, State, choose_tokens};
+use flamelake_ring::{FORMAT, Member, MemberId, MemberStatus, RingKey, Role, Snapshot, State, choose_tokens};
 use ulid::Ulid;
 
 const TOKENS: usize = 128;
@@ -33,7 +33,7 @@ fn member(number: usize, others: &[Member]) -> Member {
 }
 
 fn snapshot(members: &[Member]) -> Snapshot {
-    let seen = |member: &Member| Seen { member: Arc::new(member.clone()), healthy: true, forget: false };
+    let seen = |member: &Member| MemberStatus { member: Arc::new(member.clone()), healthy: true, forget: false };
     Snapshot::new(1, members.iter().map(seen).collect())
 }
 

@@ -1,4 +1,4 @@
-//! The member store in etcd, built on `etcd-client`. Keys and values are described in `docs/formats/ring.md`.
+//! The member store in etcd, built on `etcd-client`. Keys and values are described in `docs/design/ring.md#format-version-1`.
 
 mod connect;
 mod endpoints;

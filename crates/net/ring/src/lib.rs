@@ -36,7 +36,7 @@ pub use membership::{Instance, Membership};
 pub use memory::MemoryStore;
 pub use page::routes;
 pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
-pub use snapshot::{Seen, Snapshot};
+pub use snapshot::{MemberStatus, Snapshot};
 pub use store::{Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Stored, Transaction, Write};
 pub use token_ring::TokenRing;
 pub use tokens::choose_tokens;

@@ -1,4 +1,4 @@
-//! The stored record of a cluster member (`docs/formats/ring.md`).
+//! The stored record of a cluster member (`docs/design/ring.md#format-version-1`).
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
 //! This process's registration in the ring: joining, renewing the lease, changing state and leaving. The rules are in
-//! `docs/formats/ring.md`.
+//! `docs/design/ring.md#format-version-1`.
 
 use std::sync::Arc;
 use std::time::Duration;

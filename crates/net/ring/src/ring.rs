@@ -45,11 +45,15 @@ impl Ring {
     /// Fails if the configuration is invalid or etcd rejects the credentials.
     pub async fn open(config: RingConfig, deps: RingDeps) -> Result<Self, RingError> {
         let store = open_member_store(&config, &deps.clock)?;
-        Self::over(store, config, deps).await
+        Self::with_store(store, config, deps).await
     }
 
     /// Like [`open`](Self::open), with a store that the caller supplies.
-    pub async fn over(store: Arc<dyn MemberStore>, config: RingConfig, deps: RingDeps) -> Result<Self, RingError> {
+    pub async fn with_store(
+        store: Arc<dyn MemberStore>,
+        config: RingConfig,
+        deps: RingDeps,
+    ) -> Result<Self, RingError> {
         check(&config)?;
         let metrics = Metrics::new(&deps.registry)?;
         let shared = Arc::new(Shared::new(config, deps.clock, metrics));
@@ -220,7 +224,7 @@ fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
     RingError::Refused(format!(
         "the log of {id} is on its own disk ({log_url}), which only this member can read: start it again. If that disk is lost for good, \
          `flamelake ring --forget {id} --accept-loss` removes it; what it had acknowledged and no block holds is lost then \
-         (docs/operations/runbooks/lost-volume.md)"
+         (docs/runbooks/members.md#a-volume-is-lost)"
     ))
 }
 

@@ -15,7 +15,7 @@ use ulid::Ulid;
 use crate::config::RingConfig;
 use crate::member::{Member, MemberId};
 use crate::metrics::Metrics;
-use crate::snapshot::{Seen, Snapshot};
+use crate::snapshot::{MemberStatus, Snapshot};
 use crate::view::{View, find_anomaly};
 
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl Shared {
     fn accept(&self, state: &mut ReaderState, before: &Snapshot, now: Duration) {
         let next = state.view.snapshot(before.epoch(), state.remembered.values());
         let unhealthy = next.members().iter().filter(|seen| !seen.healthy);
-        let since = |seen: &Seen| {
+        let since = |seen: &MemberStatus| {
             let (id, start) = (&seen.member.id, seen.member.incarnation);
             let known = state.unhealthy_since.get(id).filter(|(of, _)| *of == start);
             (id.clone(), (start, known.map_or(now, |(_, since)| *since)))
@@ -172,7 +172,7 @@ impl Shared {
         let now = self.clock.monotonic();
         let state = self.state.lock();
         let snapshot = self.snapshot.load();
-        let is_lost = |seen: &&Seen| {
+        let is_lost = |seen: &&MemberStatus| {
             let since = state.unhealthy_since.get(&seen.member.id).map(|(_, since)| now.saturating_sub(*since));
             !seen.healthy && (seen.forget || since.is_some_and(|since| since >= self.config.forget_after))
         };

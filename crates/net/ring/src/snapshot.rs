@@ -11,7 +11,7 @@ use crate::token_ring::TokenRing;
 
 /// A member's registration together with its current status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct MemberStatus {
     /// The registration.
     pub member: Arc<Member>,
     /// Whether its lease is alive.
@@ -20,7 +20,7 @@ pub struct Seen {
     pub forget: bool,
 }
 
-impl Seen {
+impl MemberStatus {
     /// Whether it can be given work: it is alive and `ACTIVE`.
     pub fn is_usable(&self) -> bool {
         self.healthy && self.member.state == State::Active
@@ -44,7 +44,7 @@ struct RoleRing {
 pub struct Snapshot {
     epoch: u64,
     /// Sorted by id.
-    members: Vec<Seen>,
+    members: Vec<MemberStatus>,
     ingesters: RoleRing,
     gateways: RoleRing,
     compactors: RoleRing,
@@ -52,7 +52,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Builds a snapshot from members in any order. `epoch` counts the changes of membership.
-    pub fn new(epoch: u64, mut members: Vec<Seen>) -> Self {
+    pub fn new(epoch: u64, mut members: Vec<MemberStatus>) -> Self {
         members.sort_by(|a, b| a.member.id.cmp(&b.member.id));
         let [ingesters, gateways, compactors] =
             [Role::Ingester, Role::StoreGateway, Role::Compactor].map(|role| RoleRing::new(&members, role));
@@ -65,19 +65,19 @@ impl Snapshot {
     }
 
     /// All members, sorted by id.
-    pub fn members(&self) -> &[Seen] {
+    pub fn members(&self) -> &[MemberStatus] {
         &self.members
     }
 
     /// Finds a member by id.
-    pub fn get(&self, id: &MemberId) -> Option<&Seen> {
+    pub fn get(&self, id: &MemberId) -> Option<&MemberStatus> {
         let at = self.members.binary_search_by(|seen| seen.member.id.cmp(id)).ok()?;
         self.members.get(at)
     }
 
     /// All members of a role, in any state and even if they are down. A query must reach all such ingesters for the rows that are not in
     /// blocks.
-    pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Seen> {
+    pub fn with_role(&self, role: Role) -> impl Iterator<Item = &MemberStatus> {
         self.members.iter().filter(move |seen| seen.member.has_role(role))
     }
 
@@ -88,23 +88,23 @@ impl Snapshot {
 
     /// Up to `count` ingesters that accept writes, in order of preference: the owner of the key, then its neighbours.
     pub fn ingesters_for(&self, key: RingKey, count: usize) -> Vec<Arc<Member>> {
-        self.ingesters.neighbours(&self.members, key, count, Seen::takes_writes)
+        self.ingesters.neighbours(&self.members, key, count, MemberStatus::takes_writes)
     }
 
     /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
     pub fn gateways_for(&self, block: Ulid, count: usize) -> Vec<Arc<Member>> {
-        self.gateways.neighbours(&self.members, RingKey::of_block(block), count, Seen::is_usable)
+        self.gateways.neighbours(&self.members, RingKey::of_block(block), count, MemberStatus::is_usable)
     }
 
     /// The compactor that is responsible for a tenant.
     pub fn compactor_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
-        self.compactors.first(&self.members, RingKey::of_tenant(tenant), Seen::is_usable)
+        self.compactors.first(&self.members, RingKey::of_tenant(tenant), MemberStatus::is_usable)
     }
 
     /// The querier that evaluates a tenant's recording rules. Queriers have no tokens, so this uses rendezvous hashing over the usable
     /// ones.
     pub fn querier_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
-        let wanted = |seen: &&Seen| {
+        let wanted = |seen: &&MemberStatus| {
             let id = &seen.member.id;
             (RingKey::of_tenant_and_member(tenant, id.as_str()), id.clone())
         };
@@ -139,19 +139,25 @@ impl Snapshot {
 }
 
 impl RoleRing {
-    fn new(all: &[Seen], role: Role) -> Self {
+    fn new(all: &[MemberStatus], role: Role) -> Self {
         let members: Vec<usize> = (0..all.len()).filter(|at| all[*at].member.has_role(role)).collect();
         let ring =
             TokenRing::new(members.iter().map(|at| (all[*at].member.tokens.as_slice(), all[*at].member.zone.as_str())));
         Self { members, ring }
     }
 
-    fn first(&self, all: &[Seen], key: RingKey, usable: fn(&Seen) -> bool) -> Option<Arc<Member>> {
+    fn first(&self, all: &[MemberStatus], key: RingKey, usable: fn(&MemberStatus) -> bool) -> Option<Arc<Member>> {
         let found = self.ring.first(key, |member| usable(&all[self.members[member]]))?;
         Some(Arc::clone(&all[self.members[found]].member))
     }
 
-    fn neighbours(&self, all: &[Seen], key: RingKey, count: usize, usable: fn(&Seen) -> bool) -> Vec<Arc<Member>> {
+    fn neighbours(
+        &self,
+        all: &[MemberStatus],
+        key: RingKey,
+        count: usize,
+        usable: fn(&MemberStatus) -> bool,
+    ) -> Vec<Arc<Member>> {
         let found = self.ring.neighbours(key, count, |member| usable(&all[self.members[member]]));
         found.into_iter().map(|member| Arc::clone(&all[self.members[member]].member)).collect()
     }
@@ -162,8 +168,11 @@ mod tests {
     use super::*;
     use crate::fixtures::cluster;
 
-    fn seen(members: Vec<Member>) -> Vec<Seen> {
-        members.into_iter().map(|member| Seen { member: Arc::new(member), healthy: true, forget: false }).collect()
+    fn seen(members: Vec<Member>) -> Vec<MemberStatus> {
+        members
+            .into_iter()
+            .map(|member| MemberStatus { member: Arc::new(member), healthy: true, forget: false })
+            .collect()
     }
 
     fn names(members: &[Arc<Member>]) -> Vec<&str> {
@@ -176,8 +185,9 @@ mod tests {
         let key = RingKey(7);
         let all = Snapshot::new(1, members.clone()).ingesters_for(key, 9);
         assert_eq!(all.len(), 5);
-        let at = |id: &MemberId, members: &[Seen]| members.iter().position(|seen| seen.member.id == *id).unwrap();
-        let change = |seen: &mut Seen, edit: fn(&mut Member)| edit(Arc::make_mut(&mut seen.member));
+        let at =
+            |id: &MemberId, members: &[MemberStatus]| members.iter().position(|seen| seen.member.id == *id).unwrap();
+        let change = |seen: &mut MemberStatus, edit: fn(&mut Member)| edit(Arc::make_mut(&mut seen.member));
         let (dead, reads, leaves) = (at(&all[0].id, &members), at(&all[1].id, &members), at(&all[2].id, &members));
         members[dead].healthy = false;
         change(&mut members[reads], |member| member.read_only_since_ms = Some(1));

@@ -2,7 +2,7 @@
 //!
 //! A token owns the keys from the previous token (exclusive) to itself (inclusive). Each new token is placed in the largest range of the
 //! member with the largest share, and takes the front of that range. In the end, the new member owns 1/n of the keys, and no other member
-//! has gained any. The reasons are in `docs/decisions/0005-own-token-ring.md`.
+//! has gained any. The reasons are in `docs/decisions.md#5-our-own-token-circle-with-chosen-tokens`.
 
 use std::collections::BinaryHeap;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ulid::Ulid;
 
 use crate::member::{Alive, Member, MemberId};
-use crate::snapshot::{Seen, Snapshot};
+use crate::snapshot::{MemberStatus, Snapshot};
 use crate::store::{Change, Listing, Revision, Stored};
 
 /// The keys of the store, grouped by kind.
@@ -65,13 +65,13 @@ impl View {
     /// Builds a snapshot. Its epoch is at least `epoch_floor`, so that users of snapshots never see the epoch decrease. `remembered` are
     /// members that the store has lost; they are included as down.
     pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
-        let seen = |stored: &Stored<Arc<Member>>| Seen {
+        let seen = |stored: &Stored<Arc<Member>>| MemberStatus {
             healthy: self.is_healthy(&stored.value),
             forget: self.forget.contains(&stored.value.id),
             member: Arc::clone(&stored.value),
         };
         let unknown = remembered.filter(|member| !self.members.contains_key(&member.id));
-        let unknown = unknown.map(|member| Seen { member: Arc::clone(member), healthy: false, forget: false });
+        let unknown = unknown.map(|member| MemberStatus { member: Arc::clone(member), healthy: false, forget: false });
         Snapshot::new(self.epoch().max(epoch_floor), self.members.values().map(seen).chain(unknown).collect())
     }
 }
@@ -85,8 +85,9 @@ pub(crate) fn find_anomaly(before: &Snapshot, view: &View) -> Option<String> {
         return Some(format!("{} of {} members are gone at once", members.len() - there, members.len()));
     }
     let healthy = members.iter().filter(|seen| seen.healthy).count();
-    let still =
-        |seen: &&Seen| seen.healthy && view.members.get(&seen.member.id).is_some_and(|m| view.is_healthy(&m.value));
+    let still = |seen: &&MemberStatus| {
+        seen.healthy && view.members.get(&seen.member.id).is_some_and(|m| view.is_healthy(&m.value))
+    };
     let still = members.iter().filter(still).count();
     // A single process that stops is not suspicious, even if it was the only one.
     if still * 2 < healthy && healthy - still > 1 {

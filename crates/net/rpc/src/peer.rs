@@ -182,7 +182,7 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 }
 
 /// Runs `work`, and cancels it when the caller's timeout has passed.
-pub async fn within<T>(
+pub async fn with_deadline<T>(
     timeout: Option<Duration>,
     work: impl Future<Output = Result<T, StatusError>>,
 ) -> Result<T, Status> {

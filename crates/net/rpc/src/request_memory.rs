@@ -50,7 +50,7 @@ impl RequestPool {
         self.0.max
     }
 
-    fn give_back(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.0.used.fetch_sub(bytes, Ordering::Relaxed);
         self.0.held.sub(bytes as i64);
     }
@@ -102,7 +102,7 @@ struct Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.pool.give_back(self.bytes.load(Ordering::Relaxed));
+        self.pool.release(self.bytes.load(Ordering::Relaxed));
     }
 }
 
@@ -155,11 +155,11 @@ impl RequestMemory {
     }
 
     /// Releases `bytes` before the request is answered, for example after a part of a streamed body has been stored.
-    pub fn give_back(&self, bytes: usize) {
+    pub fn release(&self, bytes: usize) {
         let Some(share) = &self.0 else { return };
         let left = |held: usize| Some(held.saturating_sub(bytes));
         let held = share.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).unwrap_or_default();
-        share.pool.give_back(held.min(bytes));
+        share.pool.release(held.min(bytes));
     }
 
     /// Why the request was refused memory, if it was.
@@ -221,9 +221,9 @@ pub(crate) mod tests {
         assert_eq!(second.take(101).unwrap_err().code, ErrorCode::ResourceExhausted);
         assert_eq!(pool.used(), 60, "what is refused is not held");
         assert_eq!(second.refusal().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
-        first.give_back(10);
+        first.release(10);
         assert_eq!(pool.used(), 50);
-        first.give_back(1000);
+        first.release(1000);
         assert_eq!(pool.used(), 0);
         first.take(60).unwrap();
         let clone = first.clone();

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome, Removal};
+use flamelake_catalog::{CatalogState, Commit, CommitOutcome, RemovalReason};
 use flamelake_model::TenantId;
-use flamelake_object_storage::Room;
+use flamelake_object_storage::FreeSpace;
 use tracing::{error, info, warn};
 
 use crate::Compactor;
@@ -28,7 +28,10 @@ impl Compactor {
         let limits = PlanLimits::from(&self.config);
         let (mut done, mut lost) = (0, 0);
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
-        while lost < LOST_RACES_MAX && self.deps.ownership.owns(tenant) && self.deps.bucket.room() == Room::Enough {
+        while lost < LOST_RACES_MAX
+            && self.deps.ownership.owns(tenant)
+            && self.deps.bucket.free_space() == FreeSpace::Enough
+        {
             let state = self.deps.catalog.load(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
@@ -71,7 +74,7 @@ impl Compactor {
         let commit = Commit {
             add: vec![Arc::clone(&meta)],
             remove: job.blocks.clone(),
-            reason: Some(Removal::Merged),
+            reason: Some(RemovalReason::Merged),
             ..Commit::default()
         };
         match self.deps.catalog.commit(tenant, commit).await? {

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome, Condition, Removal, Wait};
+use flamelake_catalog::{
+    CatalogError, CatalogState, Commit, CommitOutcome, GraceCondition, GraceProgress, RemovalReason,
+};
 use flamelake_config::{RETENTION_PLAUSIBLE_MIN, format_duration};
 use flamelake_model::TenantId;
-use flamelake_object_storage::Room;
+use flamelake_object_storage::FreeSpace;
 use tracing::{info, warn};
 
 use crate::Compactor;
@@ -38,9 +40,10 @@ impl Compactor {
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
         let expired = |meta: &BlockMeta| Some((meta.ulid, is_sudden(overdue(meta, retention, now_ns)?)));
         let expired = state.blocks.values().filter_map(|meta| expired(meta)).collect();
-        let is_disk_full = self.deps.bucket.room() < Room::Enough;
+        let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
         let grace = if is_disk_full { Duration::ZERO } else { self.config.retention_grace };
-        let waits = self.deps.catalog.observe(tenant, Condition::Expired, expired, self.config.retention_grace).await?;
+        let waits =
+            self.deps.catalog.observe(tenant, GraceCondition::Expired, expired, self.config.retention_grace).await?;
         let is_sudden = warn_if_sudden(tenant, state, &waits, retention, grace);
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);
@@ -55,7 +58,7 @@ impl Compactor {
         if blocks == 0 {
             return Ok(0);
         }
-        let commit = Commit { remove: due, reason: Some(Removal::Expired), ..Commit::default() };
+        let commit = Commit { remove: due, reason: Some(RemovalReason::Expired), ..Commit::default() };
         // The commit fails if a merge has consumed one of the blocks meanwhile. The next round then checks again.
         let CommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? else { return Ok(0) };
         info!(%tenant, blocks, "blocks past their retention removed");
@@ -81,7 +84,7 @@ fn overdue(meta: &BlockMeta, retention: Duration, now_ns: i64) -> Option<Duratio
 fn warn_if_sudden(
     tenant: &TenantId,
     state: &CatalogState,
-    waits: &BTreeMap<Ulid, Wait>,
+    waits: &BTreeMap<Ulid, GraceProgress>,
     retention: Duration,
     grace: Duration,
 ) -> bool {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_formats::otlp::RawExport;
-use flamelake_formats::{Content, DecodeLimits, Decoded, Format, PushSeries, Refused, Source, decode};
+use flamelake_formats::{Content, DecodeLimits, Decoded, Format, FormatError, PushSeries, RequestParams, decode};
 use flamelake_model::label_name;
 use flamelake_pprof::{FieldValue, append_field};
 use prost::Message as _;
@@ -20,27 +20,27 @@ pub fn read_file(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, Refused> {
+) -> Result<Decoded, FormatError> {
     let (plain, is_json) = match decode(body, content_type, stated, source, limits) {
-        Err(Refused::Otlp { plain, is_json }) => (plain, is_json),
+        Err(FormatError::Otlp { plain, is_json }) => (plain, is_json),
         other => return other,
     };
-    let not_otlp = |error: String| Refused::Malformed(format!("invalid OTLP profiles: {error}"));
+    let not_otlp = |error: String| FormatError::Malformed(format!("invalid OTLP profiles: {error}"));
     let request: RawExport = if is_json {
         serde_json::from_slice(&plain).map_err(|error| not_otlp(error.to_string()))?
     } else {
         RawExport::decode(plain).map_err(|error| not_otlp(error.to_string()))?
     };
     let batch =
-        otlp::decode_batch(&request, false, source.from_ns).map_err(|error| Refused::Malformed(error.message))?;
+        otlp::decode_batch(&request, false, source.from_ns).map_err(|error| FormatError::Malformed(error.message))?;
     let series = batch.series.into_iter().map(|series| apply_request_params(series, source)).collect::<Vec<_>>();
     Ok(series.into())
 }
 
 /// Applies the sender's service name, labels and time to an OTLP series. Other labels from the file are kept.
-fn apply_request_params(mut series: PushSeries, source: &Source) -> PushSeries {
+fn apply_request_params(mut series: PushSeries, source: &RequestParams) -> PushSeries {
     let mut set = |name: &str, value: &str| {
         series.labels.retain(|(other, _)| other != name);
         series.labels.push((name.to_owned(), value.to_owned()));

@@ -14,7 +14,7 @@ use axum::routing::any;
 use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_config::Limits;
-use flamelake_formats::{Decoded, Format, PushSeries, Refused, Source};
+use flamelake_formats::{Decoded, Format, FormatError, PushSeries, RequestParams};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::content_encoding::{self, EncodingError};
 use flamelake_rpc::{HttpError, Tenancy};
@@ -120,7 +120,7 @@ impl Distributor {
     async fn decode_body(
         &self,
         tenant: &TenantId,
-        source: Source,
+        source: RequestParams,
         format: Option<Format>,
         content_type: &str,
         body: Bytes,
@@ -139,7 +139,7 @@ impl Distributor {
         let work = move || read_file(&body, &content_type, format, &source, limits);
         self.workers.decode(tenant, bytes, work).await?.map_err(|refused| {
             let status = match &refused {
-                Refused::UnknownType(_) | Refused::Limit { .. } if is_stacks_only => StatusCode::BAD_REQUEST,
+                FormatError::UnknownType(_) | FormatError::Limit { .. } if is_stacks_only => StatusCode::BAD_REQUEST,
                 _ => StatusCode::UNPROCESSABLE_ENTITY,
             };
             let (reason, message) = (refused.reason().into(), refused.to_string());

@@ -1,4 +1,4 @@
-//! Finds the usage groups of a profile, and decides whether sampling keeps it (docs/compatibility/ingest.md#usage-groups-and-sampling).
+//! Finds the usage groups of a profile, and decides whether sampling keeps it (docs/ingest.md#usage-groups-and-sampling).
 
 use flamelake_config::Limits;
 use flamelake_formats::Content;

@@ -27,7 +27,7 @@ pub(crate) struct Workers {
 impl Workers {
     /// If `threads` is 0, there is one thread per CPU.
     pub(crate) fn new(threads: usize, preparer: Preparer) -> Self {
-        let threads = if threads == 0 { FairTurns::one_a_core() } else { FairTurns::new(threads) };
+        let threads = if threads == 0 { FairTurns::one_per_core() } else { FairTurns::new(threads) };
         Self { threads, preparer: Arc::new(preparer) }
     }
 

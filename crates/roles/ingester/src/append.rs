@@ -62,7 +62,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
-    shared.bucket.check_room().map_err(|error| StatusError::from_coded(&error))?;
+    shared.bucket.check_free_space().map_err(|error| StatusError::from_coded(&error))?;
     shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
     let reservation = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {

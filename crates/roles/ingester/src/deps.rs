@@ -15,7 +15,7 @@ use prometheus::Registry;
 pub trait Registrar: Send + Sync + std::fmt::Debug {
     /// Returns once every new query includes this ingester. A peer that sealed the log has also removed this ingester from the ring, so the
     /// ingester awaits this call before it accepts pushes into a new log.
-    async fn register_anew(&self);
+    async fn register_again(&self);
 }
 
 /// The registrar of a single server, which has no ring to register in.
@@ -24,7 +24,7 @@ pub struct NoRing;
 
 #[async_trait]
 impl Registrar for NoRing {
-    async fn register_anew(&self) {}
+    async fn register_again(&self) {}
 }
 
 /// The dependencies of an ingester.

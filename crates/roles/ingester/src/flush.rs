@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, LogRange};
-use flamelake_block::partition::{PartitionStream, no_stacks};
+use flamelake_block::partition::{PartitionStream, unmarked_stacks};
 use flamelake_block::writer::{BlockIdentity, FinishedBlock, PARTITIONS_MAX, block_folder, write_block};
 use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome};
 use flamelake_model::rows::SeriesRows;
@@ -80,7 +80,7 @@ async fn commit_blocks(
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
         }
         // Some generations may be covered already: by an earlier commit whose response was lost, by a peer's recovery or by a repair.
-        generations.retain(|generation| generation.to > state.covered_of(&generation.log));
+        generations.retain(|generation| generation.to > state.watermark(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);
         }
@@ -91,8 +91,7 @@ async fn commit_blocks(
         let ids = add.iter().map(|meta| meta.ulid.to_string()).collect::<Vec<_>>().join(" ");
         let bytes: u64 = add.iter().map(|meta| meta.bytes).sum();
         let profiles: u64 = add.iter().flat_map(|meta| &meta.partitions).map(|partition| partition.profiles).sum();
-        let covered =
-            ranges.iter().map(|range| (range.log.clone(), (state.covered_of(&range.log), range.to))).collect();
+        let covered = ranges.iter().map(|range| (range.log.clone(), (state.watermark(&range.log), range.to))).collect();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
             CommitOutcome::Committed(state) => {
@@ -114,9 +113,9 @@ async fn commit_blocks(
 /// Returns evidence that the catalog has lost commits, if any. A generation begins where this ingester's last commit ended, so it cannot
 /// begin above the watermark otherwise.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
-    let is_ahead = |range: &LogRange| range.from > state.covered_of(&range.log);
+    let is_ahead = |range: &LogRange| range.from > state.watermark(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
-    Some(format!("it covers log {log} up to {}, and the ingester has committed up to {from}", state.covered_of(&log)))
+    Some(format!("it covers log {log} up to {}, and the ingester has committed up to {from}", state.watermark(&log)))
 }
 
 /// The log ranges of the generations that blocks do not cover yet. Adjacent generations of one log become one range.
@@ -128,7 +127,7 @@ fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogR
     }
     by_log
         .into_iter()
-        .map(|(log, (from, to))| LogRange { log: log.to_owned(), from: from.max(state.covered_of(log)), to })
+        .map(|(log, (from, to))| LogRange { log: log.to_owned(), from: from.max(state.watermark(log)), to })
         .collect()
 }
 
@@ -212,7 +211,7 @@ struct UncoveredRows<'a> {
 fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<UncoveredRows<'a>>> {
     let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<UncoveredRows<'a>>> = BTreeMap::new();
     for generation in generations {
-        let above = state.covered_of(&generation.log);
+        let above = state.watermark(&generation.log);
         for (key, head) in generation.partitions.iter().filter(|(_, head)| head.has_rows_above(above)) {
             by_service.entry(key).or_default().push(UncoveredRows { head, above });
         }
@@ -235,7 +234,7 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 /// Streams a partition to the block writer. Series are copied one at a time, because a copy of all of them would be as large as the head.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
-    let (mut used_stacks, mut samples) = (no_stacks(&*symbols), 0);
+    let (mut used_stacks, mut samples) = (unmarked_stacks(&*symbols), 0);
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
     for UncoveredRows { head, above } in heads {
         for (series, chunk) in

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, Late, LogId, LogStore, OldEpoch, older_epochs,
+    Journal, JournalConfig, JournalEntry, JournalError, LateSegment, LogId, LogStore, OldEpoch, older_epochs,
 };
 use flamelake_model::{Coded, ErrorCode};
 use flamelake_pprof::frame::Frame;
@@ -87,7 +87,7 @@ impl LogKeeper {
     /// Opens a new log, and registers in the ring again before it accepts pushes.
     async fn reopen(&self) -> Result<(), IngesterError> {
         let journal = self.open().await?;
-        self.registrar.register_anew().await;
+        self.registrar.register_again().await;
         self.shared.log.set(LogState::Open(journal));
         Ok(())
     }
@@ -127,7 +127,7 @@ impl LogKeeper {
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
         let epoch = OldEpoch::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
-        if let Some(late) = journal.late() {
+        if let Some(late) = journal.late_segment() {
             self.restore_late_ids(&epoch, &late).await?;
         }
         info!(log, applied, profiles = rows, "the sealed log is taken up");
@@ -137,10 +137,10 @@ impl LogKeeper {
 
     /// Adds the profiles of an unconfirmed segment to the dedup window if blocks cover them. The peer that sealed the log may have deleted
     /// the segment since, so the replay does not find it.
-    async fn restore_late_ids(&self, epoch: &OldEpoch, late: &Late) -> Result<(), IngesterError> {
+    async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateSegment) -> Result<(), IngesterError> {
         let (log, now, mut in_blocks) = (epoch.log_name(), self.shared.clock.monotonic(), false);
         for JournalEntry { tenant, frames } in &late.entries {
-            if load_catalog(&self.shared, tenant).await?.covered_of(&log) < late.seq {
+            if load_catalog(&self.shared, tenant).await?.watermark(&log) < late.seq {
                 continue;
             }
             in_blocks = true;

@@ -151,7 +151,7 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
         .map(|tenant| async move { load_catalog(shared, &tenant).await })
         .buffer_unordered(CONCURRENT_TENANTS);
     while let Some(state) = states.next().await {
-        if state?.covered_of(log) >= seq {
+        if state?.watermark(log) >= seq {
             return Ok(true);
         }
     }
@@ -163,7 +163,7 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
         })
         .buffer_unordered(CONCURRENT_TENANTS);
     while let Some(state) = listed.next().await {
-        if state?.covered_of(log) >= seq {
+        if state?.watermark(log) >= seq {
             return Ok(true);
         }
     }

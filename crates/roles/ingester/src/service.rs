@@ -36,7 +36,7 @@ pub struct Ingester {
     /// The rows of unreachable ingesters, read from their logs.
     side_heads: Arc<SideHeads>,
     deps: IngesterDeps,
-    has_left_nothing: AtomicBool,
+    has_deleted_logs: AtomicBool,
 }
 
 impl Ingester {
@@ -63,7 +63,7 @@ impl Ingester {
         shared.tasks.spawn("flush", &shared.stopping, maintenance);
         shared.tasks.spawn("log cleaner", &shared.stopping, cleaning);
         shared.tasks.spawn("log keeper", &shared.stopping, keeper);
-        Ok(Self { shared, side_heads, deps, has_left_nothing: AtomicBool::new(false) })
+        Ok(Self { shared, side_heads, deps, has_deleted_logs: AtomicBool::new(false) })
     }
 
     /// Refuses new pushes, closes the log, and commits all rows to blocks. Use it for an ingester that will not come back. Queries still
@@ -88,13 +88,13 @@ impl Ingester {
         if let Some(log) = delete_covered(&self.shared).await.into_iter().next() {
             return Err(IngesterError::LogStays { log });
         }
-        self.has_left_nothing.store(true, Ordering::Relaxed);
+        self.has_deleted_logs.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     /// Whether [`finish_without_logs`](Self::finish_without_logs) has succeeded.
-    pub fn has_left_nothing(&self) -> bool {
-        self.has_left_nothing.load(Ordering::Relaxed)
+    pub fn has_deleted_logs(&self) -> bool {
+        self.has_deleted_logs.load(Ordering::Relaxed)
     }
 
     /// Recovers the logs under every name other than `own`. Only for a single server, which wrote them itself before `ring.instance-id`
@@ -133,7 +133,7 @@ impl Ingester {
 
     /// Whether the log is on a local disk. If so, other ingesters cannot read it, and this one does not read the logs in the bucket.
     pub fn has_local_log(&self) -> bool {
-        self.deps.logs.renews()
+        self.deps.logs.can_restart_epoch()
     }
 
     /// The names of all ingesters that have a log.

@@ -91,7 +91,7 @@ impl Shared {
             catalog: Arc::clone(&deps.catalog),
             symboliser: deps.symboliser.clone(),
             clock: Arc::clone(&deps.clock),
-            cores: FairTurns::one_a_core(),
+            cores: FairTurns::one_per_core(),
             metrics,
             flush_wanted,
             stopping: CancellationToken::new(),

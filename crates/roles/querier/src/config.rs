@@ -17,7 +17,7 @@ flamelake_config::section! {
         /// `x-flamelake-partial`. If false, the query fails with `unavailable`.
         "querier.partial-results" => pub partial_results: bool = false,
         /// If true, `SelectMergeStacktraces` with `async {type: FORCE}` returns an id at once and the result later
-        /// (`docs/formats/async.md`). Queriers then need write access to the bucket. If false, such requests fail with `unimplemented`.
+        /// (`docs/async-queries.md`). Queriers then need write access to the bucket. If false, such requests fail with `unimplemented`.
         "query-frontend.async-queries-enabled" => pub async_queries_enabled: bool = false,
         /// Maximum size of the result of an asynchronous query. A query with a larger result fails.
         "query-frontend.async-result-bytes-max" => pub async_result_bytes_max: ByteSize = ByteSize(64 << 20),

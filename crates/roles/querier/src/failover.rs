@@ -38,7 +38,7 @@ pub(crate) struct FailoverDeadline {
 
 impl std::fmt::Debug for FailoverDeadline {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Patience until {:?}", self.until)
+        write!(f, "FailoverDeadline until {:?}", self.until)
     }
 }
 
@@ -131,7 +131,7 @@ impl FailoverDeadline {
     async fn until_unreachable(&self, name: &str) {
         loop {
             self.clock.sleep(SILENT_AFTER).await;
-            if !self.ring.is_there(name).await {
+            if !self.ring.is_reachable(name).await {
                 return;
             }
         }

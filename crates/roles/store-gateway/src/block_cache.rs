@@ -52,7 +52,7 @@ impl BlockCache {
         let open = async {
             self.metrics.blocks_opened.inc();
             let reader = BlockReader::open(self.bucket.clone(), tenant, ulid).await?;
-            Ok(Arc::new(reader.keeping(self.samples_bytes_max).keeping_symbols_up_to(self.block_bytes_max)))
+            Ok(Arc::new(reader.with_sample_cache(self.samples_bytes_max).with_symbol_cache_limit(self.block_bytes_max)))
         };
         self.open.try_get_with((tenant.clone(), ulid), open).await
     }

@@ -9,7 +9,7 @@ use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
 use flamelake_debuginfo::Symbolised;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
-use flamelake_query_engine::{BlockPlan, SomePartitions, SourceError, execute};
+use flamelake_query_engine::{BlockPlan, PartitionSubset, SourceError, execute};
 use flamelake_runtime::query_memory::{QueryMemory, within_budget};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
@@ -270,9 +270,9 @@ async fn execute_partitions(
         let samples = plan.samples(&reader, &query, &parts).await?;
         let (mut answers, mut rest) = (Parts::default(), &*parts);
         while !rest.is_empty() {
-            let step = samples.fitting(&reader, rest, ahead_bytes_max).boxed().await?;
+            let step = samples.prefix_that_fits(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch(&reader, step).boxed().await?;
-            let some = SomePartitions::new(&*reader, step);
+            let some = PartitionSubset::new(&*reader, step);
             let source = Symbolised::new(&some, &tenant, shared.symboliser.as_ref(), true);
             answers.push(execute(&source, &query).await?).await;
             rest = &rest[step.len()..];

@@ -46,7 +46,7 @@ impl StoreGatewayService for StoreGatewayRpc {
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let (request, timeout) = peer::accept(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
-        let answer = peer::within(timeout, self.gateway.query(request)).await?;
+        let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         Ok(Response::new(Box::pin(stream::iter(answer_chunks(answer).map(Ok)))))
     }
 }

@@ -48,7 +48,7 @@ impl StoreGateway {
     pub fn new(config: StoreGatewayConfig, deps: StoreGatewayDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
         let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0, metrics.clone());
-        let (turns, cores) = (FairTurns::new(config.blocks_concurrent_max), FairTurns::one_a_core());
+        let (turns, cores) = (FairTurns::new(config.blocks_concurrent_max), FairTurns::one_per_core());
         let logged_damage = Mutex::default();
         let (clock, symboliser) = (deps.clock, deps.symboliser);
         let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));

@@ -197,7 +197,7 @@ mod tests {
     #[tokio::test]
     async fn pushes_pass_only_through_an_open_gate_and_answers_tell_the_epoch() {
         let deps = RingDeps { clock: SystemClock::shared(), registry: Registry::new() };
-        let ring = Ring::over(Arc::new(MemoryStore::new()), RingConfig::default(), deps);
+        let ring = Ring::with_store(Arc::new(MemoryStore::new()), RingConfig::default(), deps);
         let ring = ring.await.unwrap();
         let gate = Gate::default();
         let gated = GatedIngester { inner: Arc::new(AcceptingIngester), gate: gate.clone(), ring: ring.handle() };

@@ -10,7 +10,7 @@ use flamelake_ring::Member;
 use flamelake_rpc::peer::Peers;
 use flamelake_store_gateway::RemoteStoreGateway;
 
-use crate::member_rpc::{noted, view};
+use crate::member_rpc::{view, wait_for_epoch};
 use crate::remote::Remote;
 use crate::ring_view::{KnownIngester, RingView};
 
@@ -35,8 +35,8 @@ impl Remote for GrpcRemote {
         Arc::new(RemoteStoreGateway::new(&member.address, self.0.clone()))
     }
 
-    async fn noted(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
-        noted(&self.0, member, epoch).await
+    async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+        wait_for_epoch(&self.0, member, epoch).await
     }
 
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {

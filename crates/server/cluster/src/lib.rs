@@ -17,7 +17,7 @@ mod member_rpc;
 
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
 pub use grpc::GrpcRemote;
-pub use life::{Life, LifeError};
+pub use life::{Lifecycle, LifecycleError};
 pub use member_rpc::member_service;
 pub use members::RingMembers;
 pub use remote::Remote;

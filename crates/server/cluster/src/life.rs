@@ -1,16 +1,16 @@
 //! The order in which a process starts and stops. The server and the simulation both follow it.
 //!
 //! Startup:
-//! 1. The ports open immediately and report the progress of the start ([`Life::port`]).
-//! 2. The process reads the ring and watches it for changes ([`Life::ring`]).
-//! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`Life::ingester`]).
-//! 4. The background tasks start ([`Life::background`]).
-//! 5. The process joins the ring and starts accepting pushes ([`Life::run`]).
+//! 1. The ports open immediately and report the progress of the start ([`Lifecycle::port`]).
+//! 2. The process reads the ring and watches it for changes ([`Lifecycle::ring`]).
+//! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`Lifecycle::ingester`]).
+//! 4. The background tasks start ([`Lifecycle::background`]).
+//! 5. The process joins the ring and starts accepting pushes ([`Lifecycle::run`]).
 //!
 //! Shutdown, in which each step begins when the previous one has finished or timed out:
 //! 1. The process refuses new pushes, so distributors send them elsewhere. If it leaves permanently, it commits all rows and leaves the
 //!    ring.
-//! 2. Health watchers are notified that the process is stopping ([`Life::tell`]).
+//! 2. Health watchers are notified that the process is stopping ([`Lifecycle::tell`]).
 //! 3. The ports stop accepting connections and finish the requests in flight.
 //! 4. The log is closed with a tombstone. A single server first commits all rows and deletes its log.
 //! 5. The background tasks stop.
@@ -46,7 +46,7 @@ type NeverFails = Result<(), Infallible>;
 
 /// Why a process stopped although no shutdown was requested.
 #[derive(Debug, thiserror::Error)]
-pub enum LifeError {
+pub enum LifecycleError {
     /// The process could not join the ring.
     #[error(transparent)]
     Join(#[from] RingError),
@@ -57,9 +57,9 @@ pub enum LifeError {
 
 /// Runs all tasks of a process under one supervisor, so that the failure of any task is noticed.
 #[derive(Debug)]
-pub struct Life(Supervisor);
+pub struct Lifecycle(Supervisor);
 
-impl Life {
+impl Lifecycle {
     /// Creates a supervisor without tasks.
     pub fn new(clock: SharedClock) -> Self {
         Self(Supervisor::new(clock))
@@ -108,7 +108,7 @@ impl Life {
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.
-    pub fn tell(&mut self, name: &'static str, tell: impl Future<Output = ()> + Send + 'static) {
+    pub fn on_stop_notify(&mut self, name: &'static str, tell: impl Future<Output = ()> + Send + 'static) {
         self.0.stage(NOTIFY).on_stop(name, MARGIN, tell);
     }
 
@@ -119,7 +119,7 @@ impl Life {
         ingester: Option<&Arc<Ingester>>,
         ready: impl FnOnce(),
         shutdown: impl Future<Output = ()>,
-    ) -> Result<(), LifeError> {
+    ) -> Result<(), LifecycleError> {
         self.unless_failed(cluster.join()).await??;
         ready();
         let leave = async {
@@ -164,7 +164,7 @@ mod tests {
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
         // The only member leaves. By default, the ring would distrust the empty list for two minutes.
         let config = RingConfig { drop_grace: Duration::ZERO, ..RingConfig::default() };
-        let ring = Ring::over(Arc::new(MemoryStore::new()), config, deps).await.unwrap();
+        let ring = Ring::with_store(Arc::new(MemoryStore::new()), config, deps).await.unwrap();
         let second = Duration::from_secs(1);
         let config = ClusterConfig { is_alone: false, leaves_at_stop, commit_within: second, lease_ttl: second };
         let instance = Instance {
@@ -199,12 +199,12 @@ mod tests {
                 note(what);
             }
         };
-        let mut life = Life::new(SystemClock::shared());
+        let mut life = Lifecycle::new(SystemClock::shared());
         life.port("port", Duration::ZERO, until_stopped("port"));
         life.ring(&cluster);
         life.background("work", until_stopped("work"));
         let told = note.clone();
-        life.tell("news", async move { told("news") });
+        life.on_stop_notify("news", async move { told("news") });
         let (ready, shutdown) = (note.clone(), note.clone());
         life.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();
         let run_events = events.lock().clone();

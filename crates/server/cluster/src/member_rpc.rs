@@ -46,14 +46,14 @@ impl MemberService for MemberRpc {
 
     async fn view(&self, request: Request<v1::ViewRequest>) -> Result<Response<v1::ViewResponse>, Status> {
         peer::accept(request)?;
-        let RingView { epoch, ingesters } = RingView::of(&self.ring.snapshot());
+        let RingView { epoch, ingesters } = RingView::from_snapshot(&self.ring.snapshot());
         let ingester = |KnownIngester { name, address }| v1::Ingester { id: name, address };
         Ok(Response::new(v1::ViewResponse { epoch, ingesters: ingesters.into_iter().map(ingester).collect() }))
     }
 }
 
 /// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
-pub(crate) async fn noted(peers: &Peers, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+pub(crate) async fn wait_for_epoch(peers: &Peers, member: &Member, epoch: u64) -> Result<u64, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&member.address)?);
     let request = peer::request(v1::NoteRequest { epoch }, CALL_TIMEOUT);
     let answer = client.note(request).await.map_err(|status| peer::call_error(member.id.as_str(), &status))?;

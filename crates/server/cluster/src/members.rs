@@ -10,7 +10,7 @@ use flamelake_api::roles::{
     Member, QueryTargets, StoreGatewayApi, StoreGateways,
 };
 use flamelake_model::{StatusError, TenantId};
-use flamelake_ring::{self as ring, MemberId, RingHandle, RingKey, Role, Seen};
+use flamelake_ring::{self as ring, MemberId, MemberStatus, RingHandle, RingKey, Role};
 use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -107,7 +107,7 @@ impl RingMembers {
         let snapshot = self.ring.snapshot();
         let fetched_view =
             self.fetched_view.lock().clone().filter(|fetched_view| fetched_view.epoch > snapshot.epoch());
-        fetched_view.unwrap_or_else(|| RingView::of(&snapshot))
+        fetched_view.unwrap_or_else(|| RingView::from_snapshot(&snapshot))
     }
 
     /// Fetches a view of at least `epoch` from any ingester. Returns whether one had it.
@@ -128,7 +128,7 @@ impl RingMembers {
 
     /// Waits briefly for an available member of the role. A member is ready slightly before this process learns of it, and one whose lease
     /// has expired usually comes back immediately.
-    async fn until_any(&self, role: Role, is_available: fn(&Seen) -> bool) {
+    async fn until_any(&self, role: Role, is_available: fn(&MemberStatus) -> bool) {
         let has_one = |snapshot: &ring::Snapshot| snapshot.with_role(role).any(is_available);
         if has_one(&self.ring.snapshot()) {
             return;
@@ -166,7 +166,7 @@ impl AppendTargets for RingMembers {
     }
 
     async fn until_writable(&self) {
-        self.until_any(Role::Ingester, Seen::takes_writes).await;
+        self.until_any(Role::Ingester, MemberStatus::takes_writes).await;
     }
 }
 
@@ -216,7 +216,7 @@ impl QueryTargets for RingMembers {
             .collect()
     }
 
-    async fn is_there(&self, name: &str) -> bool {
+    async fn is_reachable(&self, name: &str) -> bool {
         let known = self.view().ingesters.into_iter().find(|known| known.name == name);
         let Some(known) = known.filter(|known| known.name != self.own.as_str()) else { return true };
         tokio::select! {
@@ -241,7 +241,7 @@ impl StoreGateways for RingMembers {
     }
 
     async fn until_readable(&self) {
-        self.until_any(Role::StoreGateway, Seen::is_usable).await;
+        self.until_any(Role::StoreGateway, MemberStatus::is_usable).await;
     }
 }
 
@@ -261,7 +261,7 @@ mod tests {
     async fn requests_wait_a_moment_for_a_member_at_work() {
         let clock = SystemClock::shared();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
-        let ring = Ring::over(Arc::new(MemoryStore::new()), RingConfig::default(), deps).await.unwrap();
+        let ring = Ring::with_store(Arc::new(MemoryStore::new()), RingConfig::default(), deps).await.unwrap();
         let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
         let members = RingMembers::new(ring.handle(), MemberId::parse("front").unwrap(), remote, Arc::clone(&clock));
         let seconds_waited = async || {

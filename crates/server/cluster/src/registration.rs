@@ -151,7 +151,7 @@ impl Registration {
             return;
         }
         loop {
-            if self.remote.noted(member, epoch).await.is_ok_and(|noted| noted >= epoch) {
+            if self.remote.wait_for_epoch(member, epoch).await.is_ok_and(|noted| noted >= epoch) {
                 return;
             }
             if !self.ring.snapshot().get(&member.id).is_some_and(|seen| seen.healthy) {
@@ -164,7 +164,7 @@ impl Registration {
 
 #[async_trait]
 impl Registrar for Registration {
-    async fn register_anew(&self) {
+    async fn register_again(&self) {
         self.gate.close();
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return };
@@ -189,7 +189,7 @@ mod tests {
     async fn pushes_pass_before_the_store_confirms_the_active_state() {
         let (store, clock, gate) = (MemoryStore::new(), SystemClock::shared(), Gate::default());
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
-        let ring = Ring::over(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
+        let ring = Ring::with_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
         let (id, incarnation) = (MemberId::parse("a").unwrap(), Ulid::new());
         let instance = Instance {
             id: id.clone(),

@@ -20,7 +20,7 @@ pub trait Remote: Debug + Send + Sync {
     fn gateway(&self, member: &Member) -> Arc<dyn StoreGatewayApi>;
 
     /// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
-    async fn noted(&self, member: &Member, epoch: u64) -> Result<u64, StatusError>;
+    async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError>;
 
     /// Fetches an ingester's view of the ring.
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError>;

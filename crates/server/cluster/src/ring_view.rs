@@ -22,8 +22,8 @@ pub struct RingView {
 
 impl RingView {
     /// Extracts the view from a snapshot of the ring.
-    pub fn of(snapshot: &ring::Snapshot) -> Self {
-        let ingester = |seen: &ring::Seen| KnownIngester {
+    pub fn from_snapshot(snapshot: &ring::Snapshot) -> Self {
+        let ingester = |seen: &ring::MemberStatus| KnownIngester {
             name: seen.member.id.to_string(),
             address: seen.member.address.clone(),
         };

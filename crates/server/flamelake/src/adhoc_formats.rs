@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_distributor::read_file;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, Source, is_packed};
+use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, is_compressed};
 use flamelake_rpc::{RequestMemory, gunzip};
 use flamelake_tenant_documents::AdHocPprof;
 
@@ -40,7 +40,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         }
     }
     // The memory estimate is based on the size of the file, so another layer of compression would defeat it.
-    if is_packed(&plain) {
+    if is_compressed(&plain) {
         return Err("the file is packed by Zstandard or LZ4, or too often: unpack it, or pack it by gzip".to_owned());
     }
     let worst_bytes = decoded_bytes_estimate(&plain);
@@ -56,7 +56,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     if format == Format::Pprof {
         return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain }]);
     }
-    let source = Source {
+    let source = RequestParams {
         app: AppName::parse("adhoc")?,
         from_ns: 1_000_000_000,
         until_ns: 2_000_000_000,

@@ -75,7 +75,7 @@ pub(crate) async fn sweep(bucket: &Bucket) {
 
 /// Warns if the bucket keeps old versions. Logs and merged blocks are deleted constantly, so such a bucket needs a lifecycle rule.
 pub(crate) async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
-    if !tells_versions(settings) {
+    if !version_id_implies_versioning(settings) {
         return;
     }
     match bucket.keeps_versions().await {
@@ -88,7 +88,7 @@ pub(crate) async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings)
 }
 
 /// Whether a version ID on an object shows that the bucket keeps old versions. Google Cloud Storage, for example, gives every object one.
-pub(crate) fn tells_versions(settings: &ServerSettings) -> bool {
+pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
     matches!(settings.storage.backend.as_str(), "s3" | "azure")
 }
 

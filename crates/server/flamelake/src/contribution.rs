@@ -2,12 +2,12 @@
 //! contributions of all parts.
 
 use axum::Router;
-use flamelake_cluster::Life;
+use flamelake_cluster::Lifecycle;
 use flamelake_rpc::App;
 use tokio_util::sync::CancellationToken;
 
 /// Starts something that runs for the lifetime of the process.
-pub(crate) type Task = Box<dyn FnOnce(&mut Life) + Send>;
+pub(crate) type Task = Box<dyn FnOnce(&mut Lifecycle) + Send>;
 
 /// The routes and tasks of one part of the server, grouped by port. The default is empty.
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl Contribution {
     }
 
     /// Adds a callback that registers its own stage in the lifecycle of the process.
-    pub(crate) fn on_start(mut self, start: impl FnOnce(&mut Life) + Send + 'static) -> Self {
+    pub(crate) fn on_start(mut self, start: impl FnOnce(&mut Lifecycle) + Send + 'static) -> Self {
         self.tasks.push(Box::new(start));
         self
     }

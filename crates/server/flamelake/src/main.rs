@@ -48,7 +48,7 @@ use flamelake_telemetry::BuildInfo;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    BuildInfo::came_from(env!("FLAMELAKE_BUILD_REVISION"), env!("FLAMELAKE_BUILD_BRANCH"));
+    BuildInfo::set_origin(env!("FLAMELAKE_BUILD_REVISION"), env!("FLAMELAKE_BUILD_BRANCH"));
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match cli::run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,

@@ -19,7 +19,7 @@ use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 use prometheus::Registry;
 
-use crate::arbiter::{open_existing_bucket, tells_versions};
+use crate::arbiter::{open_existing_bucket, version_id_implies_versioning};
 use crate::config::ServerSettings;
 use crate::single;
 use crate::wiring::log_url;
@@ -109,7 +109,7 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
 }
 
 async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Result<()> {
-    let findings = bucket.examine(tells_versions(settings)).await;
+    let findings = bucket.examine(version_id_implies_versioning(settings)).await;
     for Finding { what, outcome } in &findings {
         print(&match outcome {
             Ok(text) => format!("good    {what}: {text}\n"),
@@ -248,7 +248,7 @@ impl Offline {
             missing == 0,
             "{missing} live blocks are missing: restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
         );
-        ensure!(kept.is_empty(), "{} blocks are kept: see docs/operations/runbooks/FlamelakeBlocksKept.md", kept.len());
+        ensure!(kept.is_empty(), "{} blocks are kept: see docs/runbooks/compactor.md#flamelakeblockskept", kept.len());
         Ok(())
     }
 
@@ -336,7 +336,7 @@ impl Offline {
         if let Some(&through) = known.get(&key) {
             return Ok(through);
         }
-        let through = self.state(tenant).await?.covered_of(log);
+        let through = self.state(tenant).await?.watermark(log);
         known.insert(key, through);
         Ok(through)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use flamelake_api::{FILE_DESCRIPTOR_SET, METHODS};
 use flamelake_auth::Guard;
-use flamelake_cluster::Life;
+use flamelake_cluster::Lifecycle;
 use flamelake_config::Values;
 use flamelake_ring::Role;
 use flamelake_rpc::{AllowedHosts, App, Health, PathPrefix, RpcRouter, Server, ServerConfig, ServerMetrics};
@@ -53,7 +53,7 @@ pub(crate) struct Listening {
 impl Ports {
     /// Binds all ports. Until [`Ports::serve`] is called, the public port and the admin port only report the progress of the startup.
     pub(crate) async fn open(
-        life: &mut Life,
+        life: &mut Lifecycle,
         process: &Process,
         admin: &Admin,
         values: &Values,
@@ -95,7 +95,7 @@ impl Ports {
     /// Starts to serve the contributed routes. The status routes of `admin` are on both the public port and the admin port.
     pub(crate) fn serve(
         self,
-        life: &mut Life,
+        life: &mut Lifecycle,
         settings: &ServerSettings,
         guard: Guard,
         health: &Health,
@@ -166,7 +166,7 @@ async fn bind(host: &str, port: u16, config: ServerConfig, metrics: &ServerMetri
     Ok(Some(Server::bind_host(host, port, config, metrics.clone()).await?))
 }
 
-fn run(life: &mut Life, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
+fn run(life: &mut Lifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
     life.port(name, config.drain_timeout, |stop| port.run(app, stop));
 }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use flamelake_auth::Guard;
-use flamelake_cluster::{Cluster, Life};
+use flamelake_cluster::{Cluster, Lifecycle};
 use flamelake_config::{Show, Values, show};
 use flamelake_rpc::Health;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_runtime::{Readiness, doom_task, stop_signal};
+use flamelake_runtime::{Readiness, inject_task_panic, stop_signal};
 use flamelake_telemetry::{Exemplars, TelemetryGuard};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -41,7 +41,7 @@ const REPLAY: &str = "replay of older logs";
 const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
 
-/// Runs until SIGTERM or SIGINT. `flamelake_cluster::Life` defines the order in which the parts stop.
+/// Runs until SIGTERM or SIGINT. `flamelake_cluster::Lifecycle` defines the order in which the parts stop.
 pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Result<()> {
     let mut settings = given.clone();
     memory::derive(&mut settings, values);
@@ -56,7 +56,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     let Process { settings, clock, registry, .. } = &process;
     query_budget::install(&process)?;
     let state = State::new();
-    let mut life = Life::new(Arc::clone(clock));
+    let mut life = Lifecycle::new(Arc::clone(clock));
 
     // 1. Open the ports, which report the progress of the startup.
     let admin = Admin {
@@ -107,7 +107,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
         stopped = life.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
     }
-    if let Some(tenure) = tenure.filter(|_| ingester.is_some_and(|ingester| ingester.has_left_nothing())) {
+    if let Some(tenure) = tenure.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
         tenure.release_disks().await;
     }
     info!("stopped");
@@ -147,7 +147,7 @@ fn start_telemetry(settings: &ServerSettings) -> anyhow::Result<TelemetryGuard> 
         [("service.instance.id", settings.ring.instance_id.as_str()), ("flamelake.target", settings.target.as_str())];
     let telemetry = flamelake_telemetry::init(&settings.telemetry, &about)?;
     if !settings.testing_panic.is_empty() {
-        doom_task(&settings.testing_panic);
+        inject_task_panic(&settings.testing_panic);
     }
     Ok(telemetry)
 }
@@ -173,7 +173,7 @@ impl State {
     }
 
     /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.
-    fn watch_tenure(&self, tenure: &Arc<Tenure>, life: &mut Life) {
+    fn watch_tenure(&self, tenure: &Arc<Tenure>, life: &mut Lifecycle) {
         let (tenure, readiness, health) = (Arc::clone(tenure), Arc::clone(&self.readiness), self.health.clone());
         life.background("tenure", |stop| async move {
             if stop.run_until_cancelled(tenure.until_replaced()).await.is_some() {
@@ -185,9 +185,9 @@ impl State {
     }
 
     /// Reports the process as not ready when it stops, even if it stops because one of its parts failed.
-    fn report_shutdown(&self, life: &mut Life) {
+    fn report_shutdown(&self, life: &mut Lifecycle) {
         let state = Self { readiness: Arc::clone(&self.readiness), health: self.health.clone() };
-        life.tell("readiness", async move {
+        life.on_stop_notify("readiness", async move {
             state.set_ready(false);
             state.health.end();
         });

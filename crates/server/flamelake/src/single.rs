@@ -12,7 +12,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_ingester::Ingester;
-use flamelake_journal::{JournalConfig, JournalError, LogPlaces, LogStore, log_folder, open_log_store};
+use flamelake_journal::{CombinedLogStore, JournalConfig, JournalError, LogStore, log_folder, open_log_store};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
@@ -75,7 +75,7 @@ impl Takeover {
         if is_remote || disks != previous.disks {
             tenure.record(disks).await?;
         }
-        Ok(Self { logs: Arc::new(LogPlaces::new(current, others)), tenure, own_disk, has_earlier_disks })
+        Ok(Self { logs: Arc::new(CombinedLogStore::new(current, others)), tenure, own_disk, has_earlier_disks })
     }
 
     /// Takes over the logs written under other ingester names. Call it after the ingester has started and before it serves requests.

@@ -208,7 +208,7 @@ impl Store {
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StatusError> {
-        self.bucket.check_room().map_err(status)?;
+        self.bucket.check_free_space().map_err(status)?;
         self.bucket.put(key, bytes).await.map_err(status)
     }
 

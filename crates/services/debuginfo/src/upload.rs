@@ -117,7 +117,7 @@ impl Uploads {
                 part.extend_from_slice(&bytes.split_to(bytes.len().min(PART_BYTES - part.len())));
                 if part.len() == PART_BYTES {
                     self.store.put_part(tenant, &id, at, part.split().freeze()).await?;
-                    RequestMemory::current().give_back(PART_BYTES);
+                    RequestMemory::current().release(PART_BYTES);
                     at += PART_BYTES as u64;
                 }
             }

@@ -21,10 +21,10 @@ pub mod document;
 
 pub use ast::{Query, Span};
 pub use parse::{SPAN_MS_MAX, parse, parse_duration, parse_selector};
-pub use plan::{LOOKBACK_MS, Wanted};
-pub use query::{Question, Sample, answer, samples};
-pub use source::{Load, SeriesSource};
-pub use values::{Point, RangeSeries, Steps, check_samples, execution};
+pub use plan::{LOOKBACK_MS, LabelProjection};
+pub use query::{QueryRequest, Sample, answer, samples};
+pub use source::{LoadRequest, SeriesSource};
+pub use values::{Point, RangeSeries, Steps, check_samples, execution_error};
 
 #[cfg(test)]
 mod tests;

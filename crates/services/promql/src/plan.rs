@@ -47,7 +47,7 @@ pub(crate) struct SelectorPlan {
     pub(crate) window_ms: i64,
     /// The width of the buckets into which samples are summed, or `None` for single samples. The last bucket ends at `times.last()`.
     pub(crate) bucket_ms: Option<i64>,
-    pub(crate) labels: Wanted,
+    pub(crate) labels: LabelProjection,
 }
 
 /// The evaluation times of one subquery.
@@ -62,7 +62,7 @@ pub(crate) struct SubqueryPlan {
 
 /// The labels that a query needs in order to distinguish series.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum LabelProjection {
     /// All labels.
     All,
     /// Only these labels.
@@ -106,17 +106,17 @@ impl Planner {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps),
             Expr::Instant(selector) => {
-                self.selector(selector, steps, self.scope.lookback_ms, None, Wanted::All);
+                self.selector(selector, steps, self.scope.lookback_ms, None, LabelProjection::All);
                 Ok(())
             }
             Expr::Range(selector, range_ms) => {
-                self.selector(selector, steps, *range_ms, None, Wanted::All);
+                self.selector(selector, steps, *range_ms, None, LabelProjection::All);
                 Ok(())
             }
             Expr::Subquery(subquery) => self.subquery(subquery, steps),
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
-                    self.sums(selector, steps, range_ms, Wanted::All);
+                    self.sums(selector, steps, range_ms, LabelProjection::All);
                     Ok(())
                 }
                 _ => call.arguments.iter().try_for_each(|argument| self.walk(argument, steps)),
@@ -135,8 +135,8 @@ impl Planner {
             && let Some((selector, range_ms)) = window_sum(call, OverTime::is_linear)
         {
             let labels = match &aggregate.grouping {
-                Grouping::By(names) => Wanted::Only(names.clone()),
-                Grouping::Without(names) => Wanted::AllBut(names.clone()),
+                Grouping::By(names) => LabelProjection::Only(names.clone()),
+                Grouping::Without(names) => LabelProjection::AllBut(names.clone()),
             };
             self.sums(selector, steps, range_ms, labels);
             return Ok(());
@@ -147,7 +147,7 @@ impl Planner {
         self.walk(&aggregate.expr, steps)
     }
 
-    fn sums(&mut self, selector: &VectorSelector, steps: Steps, range_ms: i64, labels: Wanted) {
+    fn sums(&mut self, selector: &VectorSelector, steps: Steps, range_ms: i64, labels: LabelProjection) {
         let times = self.shifted(selector.shift, steps);
         self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels);
     }
@@ -158,7 +158,7 @@ impl Planner {
         steps: Steps,
         window_ms: i64,
         bucket_ms: Option<i64>,
-        labels: Wanted,
+        labels: LabelProjection,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {

@@ -15,7 +15,7 @@ use crate::values::{Budget, Series, Steps, Value};
 
 /// A query and how to evaluate it.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct QueryRequest {
     /// The expression.
     pub query: Query,
     /// The time steps to evaluate.
@@ -58,14 +58,14 @@ pub struct Sample {
 /// Evaluates a query and writes the result in the format of Prometheus' HTTP API, with at most `limit` series.
 pub async fn answer(
     source: &dyn SeriesSource,
-    question: Question,
+    question: QueryRequest,
     limit: usize,
 ) -> Result<Answer<Document>, StatusError> {
     execute(source, question, move |evaluated| evaluated.document(limit)).await
 }
 
 /// Evaluates an instant query and returns the elements of its result.
-pub async fn samples(source: &dyn SeriesSource, question: Question) -> Result<Answer<Vec<Sample>>, StatusError> {
+pub async fn samples(source: &dyn SeriesSource, question: QueryRequest) -> Result<Answer<Vec<Sample>>, StatusError> {
     let kind = question.query.root.kind();
     if kind != Kind::Vector {
         return Err(StatusError::invalid_argument(format!("expected type instant vector, got {}", kind.name())));
@@ -92,7 +92,7 @@ fn samples_of(evaluator: &Evaluator<'_>, query: &Query, steps: Steps) -> Result<
 /// Loads the samples, then evaluates the query and passes the result to `finish` on a blocking thread.
 pub(crate) async fn execute<T: Send + 'static>(
     source: &dyn SeriesSource,
-    question: Question,
+    question: QueryRequest,
     finish: impl FnOnce(QueryResult) -> T + Send + 'static,
 ) -> Result<Answer<T>, StatusError> {
     let instant = question.instant;
@@ -105,10 +105,10 @@ pub(crate) async fn execute<T: Send + 'static>(
 /// Plans the query and loads its samples, then runs `work` on a blocking thread.
 async fn execute_with<T: Send + 'static>(
     source: &dyn SeriesSource,
-    question: Question,
+    question: QueryRequest,
     work: impl FnOnce(&Evaluator<'_>, &Query, Steps) -> Result<T, StatusError> + Send + 'static,
 ) -> Result<Answer<T>, StatusError> {
-    let Question { query, steps, instant, lookback_ms, samples_max, range_ms_max, push_down } = question;
+    let QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max, push_down } = question;
     check_kind(&query.root, instant)?;
     let scope = Scope { steps, lookback_ms, push_down };
     let plan = Plan::new(&query, scope)?;

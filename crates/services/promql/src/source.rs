@@ -5,16 +5,16 @@ use flamelake_model::selector::Matcher;
 use flamelake_model::{Answer, StatusError};
 
 use crate::eval::Data;
-use crate::plan::{Plan, SelectorPlan, Wanted};
+use crate::plan::{LabelProjection, Plan, SelectorPlan};
 use crate::values::{RangeSeries, check_samples};
 
 /// A request for the samples in `(after, until]`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Load {
+pub struct LoadRequest {
     /// Selects the series. The metric name is the label `__name__`.
     pub matchers: Vec<Matcher>,
     /// Labels to keep. Series that become equal are merged by adding up their samples.
-    pub labels: Wanted,
+    pub labels: LabelProjection,
     /// Start in Unix milliseconds, exclusive.
     pub after: i64,
     /// End in Unix milliseconds, inclusive.
@@ -27,7 +27,7 @@ pub struct Load {
 #[async_trait]
 pub trait SeriesSource: Send + Sync {
     /// Returns each matching series once, with its samples in order of time.
-    async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError>;
+    async fn load(&self, load: &LoadRequest) -> Result<Answer<Vec<RangeSeries>>, StatusError>;
 }
 
 /// Loads all samples of a plan, and returns them with their count. Fails with `resource_exhausted` if there are more than `samples_max`.
@@ -36,7 +36,7 @@ pub(crate) async fn load_all(
     plan: &Plan,
     samples_max: usize,
 ) -> Result<(Answer<Data>, usize), StatusError> {
-    let mut known: Vec<(Load, Vec<RangeSeries>)> = Vec::new();
+    let mut known: Vec<(LoadRequest, Vec<RangeSeries>)> = Vec::new();
     let (mut data, mut samples) = (Answer::<Data>::default(), 0_usize);
     for plan in &plan.selectors {
         let load = load(plan);
@@ -58,8 +58,8 @@ pub(crate) async fn load_all(
     Ok((data, samples))
 }
 
-fn load(plan: &SelectorPlan) -> Load {
-    Load {
+fn load(plan: &SelectorPlan) -> LoadRequest {
+    LoadRequest {
         matchers: plan.selector.matchers.clone(),
         labels: plan.labels.clone(),
         after: plan.times.start - plan.window_ms,

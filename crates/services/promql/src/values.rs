@@ -121,7 +121,7 @@ impl Vector {
             for (at, value) in series.values.into_iter().enumerate() {
                 let Some(value) = value else { continue };
                 if builder.set(index, at, value).is_some() {
-                    return Err(execution(
+                    return Err(execution_error(
                         "vector cannot contain metrics with the same labelset: keep their names apart, or aggregate",
                     ));
                 }
@@ -261,6 +261,6 @@ pub fn check_samples(count: usize, max: usize) -> Result<(), StatusError> {
 }
 
 /// The error for a well-formed query that cannot be evaluated on this data. Prometheus calls it an execution error.
-pub fn execution(message: impl Into<String>) -> StatusError {
+pub fn execution_error(message: impl Into<String>) -> StatusError {
     StatusError::new(ErrorCode::FailedPrecondition, message)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{GroupTotal, WindowQuery, WindowTotals};
-use flamelake_model::recording_rule::Asked;
+use flamelake_model::recording_rule::RuleQuery;
 use flamelake_model::{Answer, ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
@@ -127,7 +127,8 @@ impl Evaluator {
         span: Span,
         accept_gaps: bool,
     ) -> Result<Vec<GroupTotal>, StatusError> {
-        let Asked { profile_type, selector } = rule.spec.asked().map_err(|error| StatusError::from_coded(&error))?;
+        let RuleQuery { profile_type, selector } =
+            rule.spec.query().map_err(|error| StatusError::from_coded(&error))?;
         let query = WindowQuery {
             tenant: tenant.clone(),
             profile_type,

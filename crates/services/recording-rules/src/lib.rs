@@ -1,5 +1,5 @@
 //! Recording rules compute metrics from profiles and write them to a Prometheus (`settings.v1.RecordingRulesService`;
-//! `docs/formats/recording-rules.md`).
+//! `docs/formats/documents.md#recording-rules`).
 //!
 //! Each rule yields exactly one value per window, even if processes crash, are suspended or run concurrently. This crate does not depend on
 //! the querier: it reads profiles through [`WindowTotals`].

@@ -48,7 +48,7 @@ impl Rule {
             id: self.id.clone(),
             metric_name: spec.metric_name.clone(),
             // This cannot fail, because the rule was validated before it was stored.
-            profile_type: spec.asked().map(|asked| asked.profile_type.to_string()).unwrap_or_default(),
+            profile_type: spec.query().map(|asked| asked.profile_type.to_string()).unwrap_or_default(),
             matchers: spec.matchers.clone(),
             group_by: spec.group_by.clone(),
             external_labels: spec.external_labels.iter().map(pair).collect(),
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn a_rule_asks_what_it_was_given() {
         let rule = Rule::parse(request()).unwrap();
-        let asked = rule.spec.asked().unwrap();
+        let asked = rule.spec.query().unwrap();
         assert_eq!(asked.profile_type.to_string(), "process_cpu:cpu:nanoseconds:cpu:nanoseconds");
         assert_eq!(asked.selector.to_string(), r#"{service_name="x"}"#);
         let labels = rule.spec.labels(&[Some("p".to_owned()), None], Some(("tenant", "t")));

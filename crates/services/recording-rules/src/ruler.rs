@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_config::LimitsSource;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::Place;
+use flamelake_object_storage::StateId;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
@@ -51,7 +51,7 @@ pub(crate) struct Ruler {
 /// The newest window that is known to have been delivered.
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
-    place: Place,
+    place: StateId,
     /// `None` if the tenant has no window yet.
     end_ms: Option<i64>,
     start_ms: i64,
@@ -61,7 +61,7 @@ struct DeliveredWindow {
 }
 
 impl DeliveredWindow {
-    fn of(place: Place, window: &Window) -> Self {
+    fn of(place: StateId, window: &Window) -> Self {
         let rules = window.rules.iter().map(|outcome| outcome.id.clone()).collect();
         let open_series = Arc::new(window.open_series());
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series }
@@ -147,7 +147,7 @@ impl Ruler {
     async fn tenants(&self) -> Result<BTreeSet<TenantId>, StatusError> {
         let mut tenants: BTreeSet<TenantId> = self.store.tenants().await?.into_iter().collect();
         let mut others = self.limits.named();
-        if !self.limits.for_others().recording_rules.is_empty() {
+        if !self.limits.default_limits().recording_rules.is_empty() {
             others.extend(self.store.tenants_with_data().await?);
         }
         tenants.extend(others.into_iter().filter(|tenant| !self.limits.for_tenant(tenant).recording_rules.is_empty()));

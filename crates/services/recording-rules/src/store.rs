@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, Numbered};
+use flamelake_object_storage::{Bucket, NumberedDocument};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
@@ -25,14 +25,15 @@ struct RulesDocument {
 /// The rules and windows of all tenants, as numbered documents in the bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct RuleStore {
-    rules: Numbered<RulesDocument>,
-    pub(crate) windows: Numbered<Window>,
+    rules: NumberedDocument<RulesDocument>,
+    pub(crate) windows: NumberedDocument<Window>,
 }
 
 impl RuleStore {
     pub(crate) fn new(bucket: Bucket, clock: SharedClock) -> Self {
-        let rules = Numbered::new(bucket.clone(), SharedClock::clone(&clock), "recording-rules", "recording rules");
-        let windows = Numbered::new(bucket, clock, "recording-windows", "windows of recording rules");
+        let rules =
+            NumberedDocument::new(bucket.clone(), SharedClock::clone(&clock), "recording-rules", "recording rules");
+        let windows = NumberedDocument::new(bucket, clock, "recording-windows", "windows of recording rules");
         Self { rules, windows }
     }
 

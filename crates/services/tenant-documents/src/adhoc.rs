@@ -1,4 +1,4 @@
-//! Ad hoc profiles: files that users upload for viewing (`adhocprofiles.v1.AdHocProfileService`; `docs/formats/adhoc.md`).
+//! Ad hoc profiles: files that users upload for viewing (`adhocprofiles.v1.AdHocProfileService`; `docs/formats/documents.md#ad-hoc-profiles`).
 
 mod download;
 mod store;
@@ -109,7 +109,7 @@ impl AdHocProfiles {
         }
         let (file, text_bytes) = (Bytes::from(file), request.profile.len());
         drop(request.profile);
-        RequestMemory::current().give_back(text_bytes);
+        RequestMemory::current().release(text_bytes);
         let types = self.read(file.clone()).await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
         run_blocking(move || build_response(stored, &types, None, nodes)).await
@@ -198,7 +198,7 @@ fn build_response(
         uploaded_at: stored.uploaded_at_ms,
         profile_type: chosen.api_name.clone(),
         profile_types: types.iter().map(|one| one.api_name.clone()).collect(),
-        flamebearer_profile: json(&Document::still(graph.into(), &chosen.profile_type))?,
+        flamebearer_profile: json(&Document::without_timeline(graph.into(), &chosen.profile_type))?,
     })
 }
 

@@ -1,4 +1,4 @@
-//! Asynchronous queries: submitting, polling, and what happens when a querier stops or crashes (`docs/formats/async.md`).
+//! Asynchronous queries: submitting, polling, and what happens when a querier stops or crashes (`docs/async-queries.md`).
 
 mod slots;
 mod store;

@@ -1,4 +1,4 @@
-//! Per-tenant settings (`settings.v1.SettingsService`; `docs/formats/settings.md`).
+//! Per-tenant settings (`settings.v1.SettingsService`; `docs/formats/documents.md#settings`).
 
 #[cfg(test)]
 mod tests;
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use flamelake_api::settings::v1;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_object_storage::{Bucket, Numbered};
+use flamelake_object_storage::{Bucket, NumberedDocument};
 use flamelake_rpc::{Idempotent, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
@@ -33,14 +33,14 @@ struct SettingsDocument {
 /// The service that stores each tenant's settings. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    store: Numbered<SettingsDocument>,
+    store: NumberedDocument<SettingsDocument>,
     clock: SharedClock,
 }
 
 impl Settings {
     /// Creates the service, which stores settings in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock) -> Self {
-        Self { store: Numbered::new(bucket, SharedClock::clone(&clock), "settings", "settings"), clock }
+        Self { store: NumberedDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"), clock }
     }
 
     #[cfg(test)]

@@ -168,14 +168,14 @@ impl BlockReader {
     /// Sets the memory for decoded samples, for a reader that answers many queries. Complete profile types get up to three quarters. The
     /// rest caches the single profiles and rollups that [`summed`](Self::summed) has read most recently.
     #[must_use]
-    pub fn keeping(self, bytes_max: usize) -> Self {
+    pub fn with_sample_cache(self, bytes_max: usize) -> Self {
         let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
         Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
     }
 
     /// Stops caching symbols once the reader uses this much memory. A block with many services can decode to more than the whole cache.
     #[must_use]
-    pub fn keeping_symbols_up_to(self, kept_bytes_max: usize) -> Self {
+    pub fn with_symbol_cache_limit(self, kept_bytes_max: usize) -> Self {
         Self { kept_bytes_max, ..self }
     }
 

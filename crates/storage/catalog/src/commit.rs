@@ -1,4 +1,4 @@
-//! A commit: one step of the chain, both as a writer requests it and as it is stored (docs/formats/catalog.md).
+//! A commit: one step of the chain, both as a writer requests it and as it is stored (docs/design/catalog.md#format-version-1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Commit {
     pub remove: Vec<Ulid>,
     /// Why the blocks in `remove` are removed. Earlier releases do not write it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<Removal>,
+    pub reason: Option<RemovalReason>,
     /// For each log, `(from, to)`: this tenant's rows with `from < seq <= to` are stored in the blocks of `add`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub covered: BTreeMap<String, (u64, u64)>,
@@ -39,7 +39,7 @@ pub struct Commit {
 /// Why a commit removes blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Removal {
+pub enum RemovalReason {
     /// Another block holds their rows.
     Merged,
     /// Their rows have been past the retention for the grace period.

@@ -15,7 +15,7 @@ use crate::{CatalogError, CatalogStore};
 /// Maximum number of objects that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// Names of the objects that the compactor writes for a delete, and that a repair reads (docs/formats/delete.md).
+/// Names of the objects that the compactor writes for a delete, and that a repair reads (docs/design/deletes.md#format-version-1).
 pub mod delete_objects {
     use flamelake_model::TenantId;
 

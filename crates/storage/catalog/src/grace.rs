@@ -19,7 +19,7 @@ const SAVES_PER_PERIOD: u32 = 8;
 
 /// The condition that a block must stay in throughout its grace period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Condition {
+pub enum GraceCondition {
     /// Live, and past the retention.
     Expired,
     /// Stored, but not live.
@@ -28,7 +28,7 @@ pub enum Condition {
 
 /// How far one block is into its grace period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wait {
+pub struct GraceProgress {
     waited_ms: u64,
     /// A flag that the caller set when it first saw the block in the condition. The compactor sets it for a block that was already long
     /// overdue.
@@ -36,7 +36,7 @@ pub struct Wait {
     pub is_sudden: bool,
 }
 
-impl Wait {
+impl GraceProgress {
     /// Returns how long the block has been seen in the condition.
     pub fn elapsed(self) -> Duration {
         Duration::from_millis(self.waited_ms)
@@ -44,12 +44,12 @@ impl Wait {
 }
 
 /// This process's observations, for the tenants that it cleans up.
-pub(crate) type Countdowns = HashMap<(TenantId, Condition), Countdown>;
+pub(crate) type Countdowns = HashMap<(TenantId, GraceCondition), Countdown>;
 
 /// The waiting blocks of one tenant. Times are monotonic.
 #[derive(Clone, Debug)]
 pub(crate) struct Countdown {
-    blocks: BTreeMap<Ulid, Wait>,
+    blocks: BTreeMap<Ulid, GraceProgress>,
     began_at: Duration,
     seen_at: Duration,
     /// When these blocks were last saved. `None` if the stored object has a different set of blocks.
@@ -59,20 +59,20 @@ pub(crate) struct Countdown {
 #[derive(Debug, Serialize, Deserialize)]
 struct StoredWaits {
     format: u32,
-    blocks: BTreeMap<Ulid, Wait>,
+    blocks: BTreeMap<Ulid, GraceProgress>,
 }
 
 impl CatalogStore {
     /// Records that exactly the blocks in `seen` are in the condition now, and returns how long each has been in it. Any other block starts
-    /// from zero the next time. For a newly seen block, its value in `seen` becomes [`Wait::is_sudden`].
+    /// from zero the next time. For a newly seen block, its value in `seen` becomes [`GraceProgress::is_sudden`].
     pub async fn observe(
         &self,
         tenant: &TenantId,
-        condition: Condition,
+        condition: GraceCondition,
         seen: BTreeMap<Ulid, bool>,
         period: Duration,
-    ) -> Result<BTreeMap<Ulid, Wait>, CatalogError> {
-        let key = keys::grace(tenant, if condition == Condition::Expired { "expired" } else { "unlisted" });
+    ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
+        let key = keys::grace(tenant, if condition == GraceCondition::Expired { "expired" } else { "unlisted" });
         let known = self.inner.countdowns.lock().get(&(tenant.clone(), condition)).cloned();
         let mut countdown = match known {
             Some(countdown) => countdown,
@@ -97,7 +97,7 @@ impl CatalogStore {
     /// Call this when another process takes over the tenant's cleanup. The time until this process resumes must not count as observed.
     pub fn stop_observing(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
-        for condition in [Condition::Expired, Condition::Unlisted] {
+        for condition in [GraceCondition::Expired, GraceCondition::Unlisted] {
             countdowns.remove(&(tenant.clone(), condition));
         }
     }
@@ -117,7 +117,7 @@ impl CatalogStore {
         Ok(Countdown { blocks: blocks.unwrap_or_default(), began_at: now, seen_at: now, saved_at })
     }
 
-    async fn save_countdown(&self, key: &str, blocks: &BTreeMap<Ulid, Wait>) -> Result<(), StorageError> {
+    async fn save_countdown(&self, key: &str, blocks: &BTreeMap<Ulid, GraceProgress>) -> Result<(), StorageError> {
         if blocks.is_empty() {
             return self.inner.bucket.delete(key).await;
         }
@@ -133,8 +133,8 @@ impl Countdown {
         }
         let passed_ms = u64::try_from(now.saturating_sub(self.seen_at).as_millis()).unwrap_or(0);
         let wait = |(block, is_sudden)| match self.blocks.get(&block) {
-            Some(wait) => (block, Wait { waited_ms: wait.waited_ms.saturating_add(passed_ms), ..*wait }),
-            None => (block, Wait { waited_ms: 0, is_sudden }),
+            Some(wait) => (block, GraceProgress { waited_ms: wait.waited_ms.saturating_add(passed_ms), ..*wait }),
+            None => (block, GraceProgress { waited_ms: 0, is_sudden }),
         };
         self.blocks = seen.into_iter().map(wait).collect();
         self.seen_at = now;

@@ -33,12 +33,12 @@ mod metrics;
 #[cfg(test)]
 mod fuzz;
 
-pub use commit::{Commit, Removal, StoredCommit};
+pub use commit::{Commit, RemovalReason, StoredCommit};
 pub use config::CatalogConfig;
 pub use erasures::{EmptiedBlock, delete_objects};
 pub use error::CatalogError;
 pub use flamelake_block::meta::{LogRange, Ulid};
-pub use grace::{Condition, Wait};
+pub use grace::{GraceCondition, GraceProgress};
 pub use repair::Verification;
 pub use state::{CatalogState, InvalidCommit};
 pub use store::CatalogStore;

@@ -242,7 +242,7 @@ impl CatalogStore {
             // Without the start of the chain, lost rows cannot be told apart from expired ones.
             state.lost.clear();
         } else {
-            let skipped = before.into_iter().map(|(log, from)| LogRange { to: state.covered_of(&log), log, from });
+            let skipped = before.into_iter().map(|(log, from)| LogRange { to: state.watermark(&log), log, from });
             let mut lost: Vec<LogRange> = skipped.filter(|range| range.from < range.to).collect();
             lost.extend(state.lost.iter().chain(&survey.left_out).cloned());
             state.lost = subtract(&lost, held.iter().chain(&survey.erased));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, LogRange, Ulid, with_checksum};
 use serde::{Deserialize, Serialize};
 
-use crate::commit::{Commit, FORMAT, Removal, StoredCommit, check_format};
+use crate::commit::{Commit, FORMAT, RemovalReason, StoredCommit, check_format};
 use crate::ranges::subtract;
 
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
@@ -25,7 +25,7 @@ pub struct CatalogState {
     /// Rows below a watermark that no known block holds, because both their commit and their block were lost.
     pub lost: Vec<LogRange>,
     /// Why each block in `removed` was removed, if its commit gave a reason.
-    pub reasons: BTreeMap<Ulid, Removal>,
+    pub reasons: BTreeMap<Ulid, RemovalReason>,
     /// Folders that had no `block.json` during a repair. They may have been live blocks, so they must not be treated as unfinished uploads.
     pub unexplained: BTreeSet<Ulid>,
 }
@@ -84,14 +84,14 @@ pub enum InvalidCommit {
 
 impl CatalogState {
     /// Returns the watermark of a log, or 0 for an unknown log.
-    pub fn covered_of(&self, log: &str) -> u64 {
+    pub fn watermark(&self, log: &str) -> u64 {
         self.covered.get(log).copied().unwrap_or(0)
     }
 
     /// Checks that a commit is valid on this state.
     pub fn check(&self, commit: &Commit) -> Result<(), InvalidCommit> {
         for (log, (from, to)) in &commit.covered {
-            let at = self.covered_of(log);
+            let at = self.watermark(log);
             if at != *from || from >= to {
                 return Err(InvalidCommit::Watermark { log: log.clone(), at, from: *from, to: *to });
             }
@@ -128,7 +128,7 @@ impl CatalogState {
     pub(crate) fn apply_after_damage(&mut self, stored: &StoredCommit) {
         let mut stored = stored.clone();
         for (log, (from, to)) in &mut stored.commit.covered {
-            let at = self.covered_of(log);
+            let at = self.watermark(log);
             if *from > at {
                 self.lost.push(LogRange { log: log.clone(), from: at, to: *from });
             }
@@ -138,8 +138,8 @@ impl CatalogState {
     }
 
     /// Returns why a block in `removed` was removed.
-    pub(crate) fn reason_of(&self, block: Ulid) -> Removal {
-        self.reasons.get(&block).copied().unwrap_or(Removal::Unknown)
+    pub(crate) fn reason_of(&self, block: Ulid) -> RemovalReason {
+        self.reasons.get(&block).copied().unwrap_or(RemovalReason::Unknown)
     }
 
     /// Whether the block is live, or removed but not yet destroyed.
@@ -200,7 +200,7 @@ struct Checkpoint {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost: Vec<LogRange>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    reasons: BTreeMap<Ulid, Removal>,
+    reasons: BTreeMap<Ulid, RemovalReason>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     unexplained: BTreeSet<Ulid>,
 }

@@ -13,7 +13,7 @@ use crate::erasures::Erasures;
 use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{is_part_of_a_flush, subtract};
 use crate::select::{Candidate, Selection};
-use crate::{CatalogError, CatalogState, CatalogStore, Removal};
+use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
 
 /// Why a block is neither live nor destroyed. An operator has to decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +96,8 @@ impl CatalogStore {
         let mut reads = unlisted;
         if !is_whole {
             // The sources of a merge can replace its result if that is missing.
-            let was_merged = |block: &Ulid| matches!(state.reason_of(*block), Removal::Merged | Removal::Unknown);
+            let was_merged =
+                |block: &Ulid| matches!(state.reason_of(*block), RemovalReason::Merged | RemovalReason::Unknown);
             reads.extend(inventory.blocks().filter(|block| state.removed.contains_key(block)).filter(was_merged));
         }
         let (found, erasures) = futures::try_join!(self.read_metas(tenant, reads), self.read_erasures(tenant))?;
@@ -146,7 +147,7 @@ impl Survey {
         // The last block of a flush is uploaded last. The watermark must not move while that block is missing.
         let is_flush_complete = |meta: &BlockMeta| {
             !is_part_of_a_flush(meta)
-                || meta.log_ranges.iter().all(|range| range.to <= state.covered_of(&range.log))
+                || meta.log_ranges.iter().all(|range| range.to <= state.watermark(&range.log))
                 || all
                     .iter()
                     .any(|last| !is_part_of_a_flush(last) && subtract(&meta.log_ranges, &last.log_ranges).is_empty())
@@ -204,7 +205,7 @@ impl Survey {
     /// Returns evidence that the catalog has lost a commit. Returns `None` if every adoptable block could be from a flush that has yet to
     /// commit.
     pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
-        let continues = |range: &LogRange| range.from == state.covered_of(&range.log);
+        let continues = |range: &LogRange| range.from == state.watermark(&range.log);
         let was_committed = |meta: &&Arc<BlockMeta>| !meta.sources.is_empty() || !meta.log_ranges.iter().all(continues);
         if let Some(meta) = self.adoptable.iter().find(was_committed) {
             return Some(format!("it does not list block {}, which holds rows that no live block holds", meta.ulid));

@@ -15,7 +15,7 @@ use crate::keys::{self, CatalogListing};
 use crate::load::ListingPolicy;
 use crate::repair::RepairCause;
 use crate::survey::{GarbageReason, Survey};
-use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, Condition, Removal, Wait};
+use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, GraceCondition, GraceProgress, RemovalReason};
 
 /// Number of checkpoints that are kept regardless of their age.
 const CHECKPOINTS_KEPT: usize = 2;
@@ -48,7 +48,7 @@ impl CatalogStore {
     /// removed blocks.
     pub async fn evict(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
-        let commit = Commit { remove: expired.to_vec(), reason: Some(Removal::Expired), ..Commit::default() };
+        let commit = Commit { remove: expired.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
         let mut intact = expired.iter();
         let state = loop {
             match self.commit(tenant, commit.clone()).await {
@@ -56,7 +56,9 @@ impl CatalogStore {
                 // There is not even room for a commit, so destroy a block first. If the process stops before the commit, a live block has
                 // no files until the next round.
                 Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
-                    Some(block) => self.destroy(tenant, &inventory, *block, reason_name(Removal::Expired)).await?,
+                    Some(block) => {
+                        self.destroy(tenant, &inventory, *block, reason_name(RemovalReason::Expired)).await?
+                    }
                     None => return Err(error),
                 },
                 Err(error) => return Err(error),
@@ -64,9 +66,9 @@ impl CatalogStore {
         };
         let destroyed = &expired[..expired.len() - intact.len()];
         let forget: Vec<Ulid> =
-            state.removed.keys().copied().filter(|block| state.reason_of(*block) == Removal::Expired).collect();
+            state.removed.keys().copied().filter(|block| state.reason_of(*block) == RemovalReason::Expired).collect();
         for block in forget.iter().filter(|block| !destroyed.contains(block)) {
-            self.destroy(tenant, &inventory, *block, reason_name(Removal::Expired)).await?;
+            self.destroy(tenant, &inventory, *block, reason_name(RemovalReason::Expired)).await?;
         }
         self.inner.metrics.swept.with_label_values(&["removed"]).inc_by(forget.len() as u64);
         self.commit(tenant, Commit { forget, ..Commit::default() }).await?;
@@ -85,7 +87,7 @@ impl CatalogStore {
         let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
         self.confirm_duplicates(tenant, &mut survey, has_waited).await?;
         for (block, reason) in survey.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
-            warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/operations/runbooks/FlamelakeBlocksKept.md");
+            warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/runbooks/compactor.md#flamelakeblockskept");
         }
         // The rows of garbage blocks may be only in adoptable blocks, which must become live first.
         let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
@@ -130,17 +132,22 @@ impl CatalogStore {
         tenant: &TenantId,
         state: &CatalogState,
         survey: &Survey,
-    ) -> Result<BTreeMap<Ulid, Wait>, CatalogError> {
+    ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
         let unlisted = survey.inventory.blocks().filter(|block| !state.lists(*block));
         // These blocks were removed while a clock was ahead, so their removal time is useless. Measure their wait instead.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(survey.kept.keys().copied()).map(|block| (block, false)).collect();
-        self.observe(tenant, Condition::Unlisted, seen, self.inner.config.orphan_grace).await
+        self.observe(tenant, GraceCondition::Unlisted, seen, self.inner.config.orphan_grace).await
     }
 
     /// Returns the removed blocks that neither a running query nor a repair can still need.
-    fn removed_long_ago(&self, state: &CatalogState, survey: &Survey, waits: &BTreeMap<Ulid, Wait>) -> Vec<Ulid> {
+    fn removed_long_ago(
+        &self,
+        state: &CatalogState,
+        survey: &Survey,
+        waits: &BTreeMap<Ulid, GraceProgress>,
+    ) -> Vec<Ulid> {
         let delay = self.inner.config.delete_delay;
         let before_ms = self.ms_before(delay);
         let has_waited = |block: &Ulid| waits.get(block).is_some_and(|wait| wait.elapsed() >= delay);
@@ -186,12 +193,12 @@ impl CatalogStore {
     }
 }
 
-fn reason_name(removal: Removal) -> &'static str {
+fn reason_name(removal: RemovalReason) -> &'static str {
     match removal {
-        Removal::Merged => "merged",
-        Removal::Expired => "expired",
-        Removal::Deleted => "deleted",
-        Removal::Unknown => "removed",
+        RemovalReason::Merged => "merged",
+        RemovalReason::Expired => "expired",
+        RemovalReason::Deleted => "deleted",
+        RemovalReason::Unknown => "removed",
     }
 }
 

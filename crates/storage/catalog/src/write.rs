@@ -171,7 +171,7 @@ fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<Comm
         return done();
     }
     if coverages.iter().any(|coverage| *coverage != Coverage::Open) {
-        let watermarks = commit.covered.keys().map(|log| (log.clone(), state.covered_of(log))).collect();
+        let watermarks = commit.covered.keys().map(|log| (log.clone(), state.watermark(log))).collect();
         return Some(CommitOutcome::Rebuild { state: Arc::clone(state), watermarks });
     }
     let why = state.check(commit).err()?;

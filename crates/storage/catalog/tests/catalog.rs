@@ -73,7 +73,7 @@ async fn what_one_commits_another_loads() {
     for step in 0..11 {
         let written = flushed(&one, step * 10, step * 10 + 10).await;
         assert_eq!(two.load(&tenant()).await.unwrap(), written);
-        assert_eq!(written.covered_of(LOG), step * 10 + 10);
+        assert_eq!(written.watermark(LOG), step * 10 + 10);
     }
     let fresh = store_on(&bucket, SystemClock::shared());
     let loaded = fresh.load(&tenant()).await.unwrap();
@@ -139,7 +139,7 @@ async fn unclear_answers_are_judged_by_what_is_stored() {
             assert!(matches!(outcome, CommitOutcome::Committed(_)), "{fault:?}: {outcome:?}");
         }
         let fresh = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-        assert_eq!((fresh.version, fresh.blocks.len(), fresh.covered_of(LOG)), (6, 6, 6), "{fault:?}");
+        assert_eq!((fresh.version, fresh.blocks.len(), fresh.watermark(LOG)), (6, 6, 6), "{fault:?}");
     }
 }
 
@@ -216,7 +216,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
             let is_gone = version == 6 && cut.is_none();
             let catalog = store_on(&bucket, SystemClock::shared());
             let state = catalog.load(&tenant()).await.unwrap();
-            assert_eq!((state.blocks.len(), state.covered_of(LOG)), if is_gone { (5, 5) } else { (6, 6) });
+            assert_eq!((state.blocks.len(), state.watermark(LOG)), if is_gone { (5, 5) } else { (6, 6) });
             assert_eq!(catalog.uncommitted(&tenant(), &state).await.unwrap().len(), usize::from(is_gone));
             assert!(state.lost.is_empty(), "{version} {cut:?}: {:?}", state.lost);
             if !is_gone {
@@ -225,7 +225,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
                 // The chain continues, both for the process that saw the damage and for a new one.
                 flushed(&catalog, 6, 7).await;
                 let fresh = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-                assert_eq!((fresh.version, fresh.covered_of(LOG)), (state.version + 1, 7));
+                assert_eq!((fresh.version, fresh.watermark(LOG)), (state.version + 1, 7));
             }
         }
     }
@@ -242,7 +242,7 @@ async fn what_no_block_holds_is_noted_as_lost() {
     for _ in 0..2 {
         let state = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
         assert_eq!(state.lost, [LogRange { log: LOG.to_owned(), from: 2, to: 3 }]);
-        assert_eq!((state.blocks.len(), state.covered_of(LOG)), (5, 6));
+        assert_eq!((state.blocks.len(), state.watermark(LOG)), (5, 6));
     }
 }
 
@@ -341,7 +341,7 @@ async fn old_commits_go_and_a_sleeper_starts_anew() {
     let late = flush(&sleeper, &sleeper.cached(&tenant()).unwrap(), 13, 14);
     let outcome = sleeper.commit(&tenant(), late).await.unwrap();
     assert!(matches!(&outcome, CommitOutcome::Committed(state) if state.version == 14), "{outcome:?}");
-    assert_eq!(store_on(&bucket, clock.shared()).load(&tenant()).await.unwrap().covered_of(LOG), 14);
+    assert_eq!(store_on(&bucket, clock.shared()).load(&tenant()).await.unwrap().watermark(LOG), 14);
 }
 
 #[tokio::test]

@@ -43,8 +43,8 @@ async fn flusher(catalog: CatalogStore, mut random: StdRng) {
                 Err(_) => continue,
             },
         };
-        let from = state.covered_of(LOG);
-        if from == ROWS && catalog.load(&tenant()).await.is_ok_and(|state| state.covered_of(LOG) == ROWS) {
+        let from = state.watermark(LOG);
+        if from == ROWS && catalog.load(&tenant()).await.is_ok_and(|state| state.watermark(LOG) == ROWS) {
             return;
         }
         let to = (from + random.random_range(1..8)).min(ROWS);
@@ -85,7 +85,7 @@ fn check_exactly_once(state: &CatalogState) {
         .flat_map(|meta| meta.log_ranges.iter().flat_map(|range| range.from + 1..=range.to))
         .collect();
     rows.sort_unstable();
-    assert_eq!(rows, (1..=state.covered_of(LOG)).collect::<Vec<_>>());
+    assert_eq!(rows, (1..=state.watermark(LOG)).collect::<Vec<_>>());
 }
 
 async fn run(seed: u64) {
@@ -111,7 +111,7 @@ async fn run(seed: u64) {
     Box::pin(all).await;
     faults.clear();
     let last = catalog().load(&tenant()).await.unwrap();
-    assert_eq!(last.covered_of(LOG), ROWS);
+    assert_eq!(last.watermark(LOG), ROWS);
     check_exactly_once(&last);
     check_every_version(&store).await;
 }
@@ -154,7 +154,7 @@ proptest! {
         let commit = Commit {
             add: vec![block(Ulid::from_parts(version, 2), &[])],
             remove: vec![Ulid::from_parts(3, 4)],
-            reason: Some(flamelake_catalog::Removal::Merged),
+            reason: Some(flamelake_catalog::RemovalReason::Merged),
             covered,
             floor: floor.map(Ulid::from),
             forget: vec![Ulid::nil()],

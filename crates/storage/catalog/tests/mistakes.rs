@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, LogRange};
 use flamelake_catalog::{
-    CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, Condition, KeepReason, Removal, SweepReport, Ulid,
+    CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, GraceCondition, KeepReason, RemovalReason,
+    SweepReport, Ulid,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
@@ -99,7 +100,7 @@ impl Installation {
     }
 
     async fn flush(&self) -> Arc<BlockMeta> {
-        let from = self.state().await.covered_of(LOG);
+        let from = self.state().await.watermark(LOG);
         let meta = self.upload(from, from + 1, &[]).await;
         let covered = BTreeMap::from([(LOG.to_owned(), (from, from + 1))]);
         self.commit(Commit { add: vec![Arc::clone(&meta)], covered, ..Commit::default() }).await;
@@ -112,7 +113,7 @@ impl Installation {
         self.commit(Commit {
             add: vec![Arc::clone(&meta)],
             remove,
-            reason: Some(Removal::Merged),
+            reason: Some(RemovalReason::Merged),
             ..Commit::default()
         })
         .await;
@@ -222,7 +223,7 @@ async fn a_running_process_notices_within_a_minute_and_all_agree_afterwards() {
     // This flush extends the chain that was lost.
     old.flush().await;
     old.clock.advance(Duration::from_secs(60));
-    assert_eq!(other.load(&tenant()).await.unwrap().covered_of(LOG), 7);
+    assert_eq!(other.load(&tenant()).await.unwrap().watermark(LOG), 7);
     old.flush().await;
     assert_eq!(other.load(&tenant()).await.unwrap(), old.state().await);
     assert_eq!(old.rows().await, up_to(8));
@@ -304,7 +305,7 @@ async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtim
     let block = Ulid::from_parts(1, 1);
     let observe = async |old: &Installation, is_expired: bool| {
         let seen = is_expired.then_some((block, false)).into_iter().collect();
-        let waits = old.catalog.observe(&tenant(), Condition::Expired, seen, 2 * DAY).await.unwrap();
+        let waits = old.catalog.observe(&tenant(), GraceCondition::Expired, seen, 2 * DAY).await.unwrap();
         waits.get(&block).map(|wait| wait.elapsed())
     };
     assert_eq!(observe(&old, true).await, Some(Duration::ZERO));

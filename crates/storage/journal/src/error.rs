@@ -108,7 +108,7 @@ pub enum JournalError {
     },
     /// The object store keeps reporting that a segment exists when it is created, and that it does not exist when it is read.
     #[error(
-        "the store refuses to create {key} because it exists, and says that it does not exist when it is read: remove what is left of it there (docs/operations/runbooks/bucket-down.md)"
+        "the store refuses to create {key} because it exists, and says that it does not exist when it is read: remove what is left of it there (docs/runbooks/storage.md#flamelakebucketdown)"
     )]
     Contradiction {
         /// Key of the object.

@@ -1,5 +1,5 @@
 //! The log on a disk: append-only files of segments, with one fdatasync per segment (docs/design/log.md#the-log-on-a-disk;
-//! docs/formats/journal.md).
+//! docs/design/log.md#format-version-1).
 //!
 //! The folder is locked, so there is only one writer. An epoch that is not open in this process therefore has no owner.
 
@@ -112,7 +112,7 @@ impl LogStore for FileLogStore {
         1 << 20
     }
 
-    fn renews(&self) -> bool {
+    fn can_restart_epoch(&self) -> bool {
         true
     }
 

@@ -84,13 +84,13 @@ struct Shared {
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
-    late: Mutex<Option<Late>>,
+    late: Mutex<Option<LateSegment>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
 /// A segment whose put succeeded too late to be trusted. Its callers were told that the log is sealed.
 #[derive(Clone, Debug)]
-pub struct Late {
+pub struct LateSegment {
     /// Number of the segment.
     pub seq: u64,
     /// The segment's entries, in order.
@@ -238,7 +238,7 @@ impl Journal {
         let ended = self.shared.ended.lock().iter().find(|(id, _)| id.name() == log_name).cloned();
         let Some((id, last)) = ended.filter(|(_, last)| *last <= through) else { return Ok(()) };
         // In a bucket, a suspended writer may still hold the sealed log, so cleanup is left to the next start.
-        if self.shared.store.renews() {
+        if self.shared.store.can_restart_epoch() {
             OldEpoch::open(&self.shared.store, id.clone()).await?.delete().await?;
             tracing::info!(log = log_name, last, "an ended epoch of the log is covered and deleted");
         }
@@ -261,7 +261,7 @@ impl Journal {
     }
 
     /// Returns the last segment if its put succeeded too late. The result is final after [`close`](Self::close).
-    pub fn late(&self) -> Option<Late> {
+    pub fn late_segment(&self) -> Option<LateSegment> {
         self.shared.late.lock().clone()
     }
 

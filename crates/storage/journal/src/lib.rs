@@ -21,18 +21,18 @@ mod journal;
 mod old_epoch;
 mod metrics;
 mod open;
-mod places;
+mod combined;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
+pub use combined::CombinedLogStore;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{Apply, Attachment, Journal, Late};
+pub use journal::{Apply, Attachment, Journal, LateSegment};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;
 pub use old_epoch::{OldEpoch, SegmentStream, older_epochs};
 pub use open::{log_folder, open_log_store};
-pub use places::LogPlaces;
 pub use segment::{JournalEntry, Segment, SegmentError};

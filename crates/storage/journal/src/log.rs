@@ -58,7 +58,7 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
 
     /// Whether the owner may begin a new epoch on its own after one has ended. This is false where other processes watch the log, because
     /// the owner must then register again.
-    fn renews(&self) -> bool;
+    fn can_restart_epoch(&self) -> bool;
 
     /// Lists the names of all ingesters that have a log.
     async fn ingesters(&self) -> Result<Vec<String>, JournalError>;

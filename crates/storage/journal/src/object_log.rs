@@ -68,7 +68,7 @@ impl LogStore for ObjectLogStore {
         8 << 20
     }
 
-    fn renews(&self) -> bool {
+    fn can_restart_epoch(&self) -> bool {
         false
     }
 

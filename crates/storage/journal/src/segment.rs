@@ -1,4 +1,4 @@
-//! The segment: a group of pushes that are made durable together (docs/formats/journal.md).
+//! The segment: a group of pushes that are made durable together (docs/design/log.md#format-version-1).
 //!
 //! The body is encoded when a group is closed. The number and epoch are added only when it is written, because the next group reuses the
 //! number of a failed write. Decoding never panics, and never allocates more than the input can account for.

@@ -189,7 +189,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     let old = OldEpoch::open(&store, id.clone()).await.unwrap();
     assert_eq!(old.seal().await.unwrap(), 3);
     assert_eq!(replay(&old, 0).await.len(), 3);
-    if !store.renews() {
+    if !store.can_restart_epoch() {
         // The second handle simulates an owner that has not noticed the seal.
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(PutError::Ended(JournalError::Sealed { .. }))));

@@ -22,7 +22,7 @@ use tracing::{Instrument as _, Span};
 use self::arbiter::Arbiter;
 use self::local_cache::LocalCache;
 use self::upload::Upload;
-use crate::disk::{Disk, Room};
+use crate::disk::{Disk, FreeSpace};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::metrics::Metrics;
@@ -213,7 +213,7 @@ impl Bucket {
     }
 
     /// Returns a notice for users who need data to be deleted for good, if the store keeps deleted objects for some time.
-    pub fn keeps_deleted(&self) -> Option<&'static str> {
+    pub fn soft_delete_notice(&self) -> Option<&'static str> {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
     }
 
@@ -223,13 +223,13 @@ impl Bucket {
     }
 
     /// Returns how much free space the disk has. A bucket that is not a folder always has enough.
-    pub fn room(&self) -> Room {
-        self.inner.disk.as_ref().map_or(Room::Enough, |disk| disk.room(&self.inner.clock))
+    pub fn free_space(&self) -> FreeSpace {
+        self.inner.disk.as_ref().map_or(FreeSpace::Enough, |disk| disk.room(&self.inner.clock))
     }
 
     /// Fails if only the reserve is left, which is for flushes, deletes and commits. Call this before accepting new data.
-    pub fn check_room(&self) -> Result<(), StorageError> {
-        if self.room() == Room::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
+    pub fn check_free_space(&self) -> Result<(), StorageError> {
+        if self.room() == FreeSpace::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
 
     pub(crate) fn arbiter(&self) -> Option<Arc<dyn Arbiter>> {

@@ -15,7 +15,7 @@ const PLENTY_FOR_MS: u64 = 1000;
 
 /// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Room {
+pub enum FreeSpace {
     /// Only the reserve is left, or less. New data is refused.
     Reserve,
     /// Less than twice the reserve is left. Expired data is destroyed without its grace period.
@@ -38,13 +38,13 @@ impl Disk {
         Self { folder, reserve_bytes_max, has_plenty_until_ms: AtomicU64::new(0) }
     }
 
-    pub(crate) fn room(&self, clock: &SharedClock) -> Room {
+    pub(crate) fn room(&self, clock: &SharedClock) -> FreeSpace {
         let now_ms = u64::try_from(clock.monotonic().as_millis()).unwrap_or(u64::MAX);
         if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
-            return Room::Enough;
+            return FreeSpace::Enough;
         }
         // Assume enough space on an error, because missing information must not end a grace period.
-        let Ok(stats) = fs4::statvfs(&self.folder) else { return Room::Enough };
+        let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpace::Enough };
         let (available, size) = (stats.available_space(), stats.total_space());
         if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
             self.has_plenty_until_ms.store(now_ms + PLENTY_FOR_MS, Ordering::Relaxed);
@@ -54,11 +54,11 @@ impl Disk {
 }
 
 /// Classifies the free space. A file system that reports no size, as some network file systems do, has no reserve.
-fn room(available: u64, size: u64, reserve_bytes_max: u64) -> Room {
+fn room(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpace {
     match reserve_bytes_max.min(size / RESERVE_SHARE) {
-        reserve if available < reserve => Room::Reserve,
-        reserve if available < 2 * reserve => Room::Little,
-        _ => Room::Enough,
+        reserve if available < reserve => FreeSpace::Reserve,
+        reserve if available < 2 * reserve => FreeSpace::Little,
+        _ => FreeSpace::Enough,
     }
 }
 
@@ -69,13 +69,13 @@ mod tests {
     #[test]
     fn the_reserve_is_the_smaller_of_the_key_and_a_twentieth() {
         const GIB: u64 = 1 << 30;
-        assert_eq!(room(40, 1000, GIB), Room::Reserve);
-        assert_eq!(room(90, 1000, GIB), Room::Little);
-        assert_eq!(room(100, 1000, GIB), Room::Enough);
+        assert_eq!(room(40, 1000, GIB), FreeSpace::Reserve);
+        assert_eq!(room(90, 1000, GIB), FreeSpace::Little);
+        assert_eq!(room(100, 1000, GIB), FreeSpace::Enough);
         // A laptop with 3 % of a large disk left has no reason to destroy anything early.
-        assert_eq!(room(30 * GIB, 1000 * GIB, GIB), Room::Enough);
-        assert_eq!(room(GIB - 1, 1000 * GIB, GIB), Room::Reserve);
-        assert_eq!(room(0, 1000, 0), Room::Enough);
-        assert_eq!(room(0, 0, GIB), Room::Enough);
+        assert_eq!(room(30 * GIB, 1000 * GIB, GIB), FreeSpace::Enough);
+        assert_eq!(room(GIB - 1, 1000 * GIB, GIB), FreeSpace::Reserve);
+        assert_eq!(room(0, 1000, 0), FreeSpace::Enough);
+        assert_eq!(room(0, 0, GIB), FreeSpace::Enough);
     }
 }

@@ -1,6 +1,6 @@
 //! The bucket, which holds all durable data: backends, retries, metrics, the startup probe, fault injection, and a conformance suite.
 //!
-//! The crate knows only keys and bytes, and the [`Numbered`] documents of a tenant. It knows nothing about blocks, logs or catalogs. Those
+//! The crate knows only keys and bytes, and the [`NumberedDocument`] documents of a tenant. It knows nothing about blocks, logs or catalogs. Those
 //! rely on two properties of a store, which [`Bucket::probe_put_if_absent`] checks at startup:
 //!
 //! - If several writers create the same name, exactly one wins.
@@ -30,10 +30,10 @@ pub use bucket::local_cache::{LocalCache, LocalCacheConfig};
 pub use bucket::upload::Upload;
 pub use bucket::{Bucket, BucketDeps, ObjectEntry, PutOutcome};
 pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, TestingConfig};
-pub use disk::Room;
+pub use disk::FreeSpace;
 pub use error::StorageError;
 pub use leftovers::remove_leftovers;
-pub use numbered::{Numbered, Place};
+pub use numbered::{NumberedDocument, StateId};
 pub use probe::{Finding, KEEPS_VERSIONS};
 pub use retry::RetryPolicy;
 pub use store_time::StoreTime;

@@ -1,5 +1,5 @@
 //! A small document per tenant, stored as a sequence of numbered states. Put-if-absent decides which writer creates the next state
-//! (`docs/formats/settings.md`).
+//! (`docs/formats/documents.md#settings`).
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -43,7 +43,7 @@ struct StoredState<T> {
 
 /// Identifies one state of a document. The default value comes before the first state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct StateId {
     /// Starts at 1. 0 means that no state exists yet.
     pub number: u64,
     writer: String,
@@ -51,7 +51,7 @@ pub struct Place {
 
 /// Reads and changes one kind of per-tenant document, with optimistic concurrency control.
 #[derive(Debug)]
-pub struct Numbered<T> {
+pub struct NumberedDocument<T> {
     bucket: Bucket,
     clock: SharedClock,
     /// The document's folder, relative to the tenant's folder.
@@ -61,7 +61,7 @@ pub struct Numbered<T> {
     content: PhantomData<fn() -> T>,
 }
 
-impl<T> Clone for Numbered<T> {
+impl<T> Clone for NumberedDocument<T> {
     fn clone(&self) -> Self {
         let Self { bucket, clock, folder, what, content } = self;
         let (bucket, clock) = (bucket.clone(), SharedClock::clone(clock));
@@ -69,7 +69,7 @@ impl<T> Clone for Numbered<T> {
     }
 }
 
-impl<T: Serialize + DeserializeOwned> Numbered<T> {
+impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// Stores the states in `tenants/<tenant>/<folder>/`. `what` names the document in error messages.
     pub fn new(bucket: Bucket, clock: SharedClock, folder: &'static str, what: &'static str) -> Self {
         Self { bucket, clock, folder, what, content: PhantomData }
@@ -81,12 +81,12 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
     }
 
     /// Returns the newest state, or `None` if the document has never been written.
-    pub async fn newest(&self, tenant: &TenantId) -> Result<Option<(Place, T)>, StatusError> {
+    pub async fn newest(&self, tenant: &TenantId) -> Result<Option<(StateId, T)>, StatusError> {
         for _ in 0..ATTEMPTS_MAX {
             let Some((number, _)) = self.list(tenant).await?.pop() else { return Ok(None) };
             // If the state was deleted between the two requests, a newer one exists, so list again.
             if let Some(state) = self.read(&self.key(tenant, number)).await? {
-                return Ok(Some((Place { number, writer: state.writer }, state.content)));
+                return Ok(Some((StateId { number, writer: state.writer }, state.content)));
             }
         }
         Err(StatusError::unavailable(format!("the {} cannot be read: what is listed is not there", self.what)))
@@ -116,11 +116,11 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
     /// written.
     pub async fn put_after(
         &self,
-        before: &Place,
+        before: &StateId,
         tenant: &TenantId,
         content: &T,
-    ) -> Result<Option<Place>, StatusError> {
-        let own = Place { number: before.number.saturating_add(1), writer: format!("{:032x}", self.clock.random()) };
+    ) -> Result<Option<StateId>, StatusError> {
+        let own = StateId { number: before.number.saturating_add(1), writer: format!("{:032x}", self.clock.random()) };
         let state = NewState { format: FORMAT, writer: &own.writer, previous: &before.writer, content };
         let bytes = serde_json::to_vec(&state).map_err(|error| StatusError::internal(error.to_string()))?;
         let key = self.key(tenant, own.number);
@@ -134,7 +134,7 @@ impl<T: Serialize + DeserializeOwned> Numbered<T> {
     }
 
     /// Checks that readers will see the new state, and deletes old states.
-    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &Place) -> Result<(), StatusError> {
+    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &StateId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
         // If newer states exist, ours may have reused a deleted number. In that case the next state does not build on it.
         if listed.last().is_none_or(|(newest, _)| *newest != own.number) {

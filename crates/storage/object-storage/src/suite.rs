@@ -5,7 +5,7 @@ mod overwriting;
 use bytes::Bytes;
 use futures::future::join_all;
 
-pub use overwriting::Overwriting;
+pub use overwriting::OverwritingStore;
 
 use crate::{Bucket, PutOutcome, StorageError};
 

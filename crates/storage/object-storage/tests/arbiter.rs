@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_config::Secret;
 use flamelake_object_storage::faulty::{Faults, FaultyStore};
-use flamelake_object_storage::suite::{self, Overwriting};
+use flamelake_object_storage::suite::{self, OverwritingStore};
 use flamelake_object_storage::{
     Arbiter, ArbiterError, Bucket, BucketDeps, PutOutcome, RetryPolicy, S3Config, StorageConfig,
 };
@@ -102,7 +102,7 @@ impl Arbiter for StallingArbiter {
 /// One store and one arbiter, shared by simulated processes.
 #[derive(Default)]
 struct World {
-    store: Arc<Overwriting>,
+    store: Arc<OverwritingStore>,
     names: Arc<MemoryArbiter>,
 }
 
@@ -156,7 +156,7 @@ fn won(outcome: Option<PutOutcome>) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn memory_passes_the_suite_by_an_arbiter_and_is_refused_without() {
-    let store = Arc::new(Overwriting::default());
+    let store = Arc::new(OverwritingStore::default());
     let bucket = Bucket::from_store(store, RetryPolicy::once(), BucketDeps::default());
     assert!(bucket.probe_put_if_absent().await.unwrap_err().to_string().contains("set log.arbiter: etcd"));
     suite::run(&bucket.with_arbiter(Arc::new(MemoryArbiter::default()))).await;

@@ -85,7 +85,7 @@ async fn a_full_disk_is_said_so_and_not_retried() {
 
 #[tokio::test]
 async fn a_store_that_overwrites_is_refused_with_a_remedy() {
-    let bucket = Bucket::from_store(Arc::new(suite::Overwriting::default()), quick(1), BucketDeps::default());
+    let bucket = Bucket::from_store(Arc::new(suite::OverwritingStore::default()), quick(1), BucketDeps::default());
     let error = bucket.probe_put_if_absent().await.unwrap_err();
     assert!(
         error.to_string().contains("Use a store with atomic conditional creates")

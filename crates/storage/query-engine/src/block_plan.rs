@@ -65,7 +65,7 @@ impl BlockPlan {
         let mut index = None;
         if !filter.selects_only_by_service() && needs != Needs::default() {
             index = Some(reader.read_index_ahead(&parts, needs).boxed().await?);
-            let selected = select(&SomePartitions::new(reader, &parts), &filter).await?;
+            let selected = select(&PartitionSubset::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         }
         Ok(Some(Self { parts, needs, index }))
@@ -111,7 +111,7 @@ impl BlockPlan {
         // The profiles are available, so the samples can be located too. If they are too large, the caller fetches them in steps.
         let samples = async {
             let plan = self.samples(reader, query, parts).await?;
-            let fits = plan.fitting(reader, parts, AHEAD_BYTES_MAX).boxed().await? == parts;
+            let fits = plan.prefix_that_fits(reader, parts, AHEAD_BYTES_MAX).boxed().await? == parts;
             let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAhead::default() };
             Ok((ahead, plan))
         };
@@ -135,7 +135,7 @@ impl BlockPlan {
         if !reader.lacks_samples(parts, samples)? {
             return Ok(SamplePlan::default());
         }
-        let selected = select(&SomePartitions::new(reader, parts), &filter).await?;
+        let selected = select(&PartitionSubset::new(reader, parts), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
         Ok(reader.plan_samples(&wanted, filter.from, filter.to, samples).boxed().await?)
@@ -190,18 +190,18 @@ fn samples(filter: &SampleFilter) -> SampleNeeds {
 }
 
 /// A view of a source that has only some of its partitions.
-pub struct SomePartitions<'a> {
+pub struct PartitionSubset<'a> {
     source: &'a dyn ProfileSource,
     parts: &'a [u16],
 }
 
-impl std::fmt::Debug for SomePartitions<'_> {
+impl std::fmt::Debug for PartitionSubset<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SomePartitions").field("of", &self.source.name()).field("parts", &self.parts).finish()
     }
 }
 
-impl<'a> SomePartitions<'a> {
+impl<'a> PartitionSubset<'a> {
     /// `parts` must be ascending.
     pub fn new(source: &'a dyn ProfileSource, parts: &'a [u16]) -> Self {
         Self { source, parts }
@@ -209,7 +209,7 @@ impl<'a> SomePartitions<'a> {
 }
 
 #[async_trait]
-impl ProfileSource for SomePartitions<'_> {
+impl ProfileSource for PartitionSubset<'_> {
     fn name(&self) -> String {
         self.source.name()
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionPlace};
+use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
 use flamelake_model::label_name;
 use flamelake_model::query::PartialQuery;
 use flamelake_runtime::pause;
@@ -36,7 +36,7 @@ pub(crate) async fn functions(
 struct PartitionDetails {
     part: u32,
     service: String,
-    at: FunctionPlace,
+    at: FunctionOccurrence,
 }
 
 async fn partition_details(
@@ -58,7 +58,7 @@ async fn partition_details(
 }
 
 fn details_from_summary(partition: &PartitionInfo) -> PartitionDetails {
-    let at = FunctionPlace {
+    let at = FunctionOccurrence {
         profile_types: partition.profile_types.iter().map(ToString::to_string).collect(),
         files: BTreeSet::new(),
         first: partition.min_time,
@@ -70,7 +70,7 @@ fn details_from_summary(partition: &PartitionInfo) -> PartitionDetails {
 /// Computes the details from the matching series only.
 fn details_from_series(partition: &SelectedPartition, service: String) -> PartitionDetails {
     let entries = || partition.series.iter().map(|series| &partition.entries[*series as usize]);
-    let at = FunctionPlace {
+    let at = FunctionOccurrence {
         profile_types: entries()
             .map(|entry| entry.labels.value_or_empty(label_name::PROFILE_TYPE))
             .filter(|id| !id.is_empty())

@@ -25,7 +25,7 @@ mod heatmap;
 mod merge;
 mod bounds;
 
-pub use block_plan::{BlockPlan, SomePartitions};
+pub use block_plan::{BlockPlan, PartitionSubset};
 pub use execute::execute;
 pub use merge::Merger;
 pub use source::{PartitionInfo, ProfileSource, SourceError, each_function};

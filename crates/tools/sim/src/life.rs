@@ -1,11 +1,11 @@
-//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::Life`, as in the server, but with short intervals.
+//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::Lifecycle`, as in the server, but with short intervals.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{AdminTargets, IngesterAdminApi, IngesterApi, Member};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, Life};
+use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, Lifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, OwnsAll};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_distributor::{DistributorConfig, Distributors, RouteDeps, RoutedIngesters};
@@ -100,7 +100,7 @@ impl ProcessContext {
             clock: Arc::clone(&self.clock),
         };
         let deps = RingDeps { clock: Arc::clone(&self.clock), registry: Registry::new() };
-        let ring = Ring::over(Arc::new(etcd), config, deps).await.map_err(text)?;
+        let ring = Ring::with_store(Arc::new(etcd), config, deps).await.map_err(text)?;
         let now_ms = u64::try_from(self.clock.unix_nanos() / 1_000_000).unwrap_or(0);
         let instance = Instance {
             id: MemberId::parse(&self.name)?,
@@ -129,7 +129,7 @@ impl ProcessContext {
 
     /// Runs an ingester until it is stopped or superseded.
     pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        let mut life = Life::new(Arc::clone(&self.clock));
+        let mut life = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Ingester]).await?;
         life.ring(&cluster);
         let Storage { bucket, catalog, registry } = self.storage();
@@ -160,7 +160,7 @@ impl ProcessContext {
 
     /// Runs a front-end process, which combines a distributor, a querier and a store-gateway.
     pub(crate) async fn front(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        let mut life = Life::new(Arc::clone(&self.clock));
+        let mut life = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
         life.ring(&cluster);
         let Storage { bucket, catalog, registry } = self.storage();
@@ -229,7 +229,7 @@ impl ProcessContext {
     /// Runs as a member of the ring until the process is told to stop, or another process takes its id.
     async fn run_member(
         &self,
-        life: Life,
+        life: Lifecycle,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
         stop: oneshot::Receiver<ShutdownMode>,
@@ -263,14 +263,14 @@ struct WorldLimits(Arc<World>);
 
 impl LimitsSource for WorldLimits {
     fn for_tenant(&self, _: &TenantId) -> Arc<Limits> {
-        self.for_others()
+        self.default_limits()
     }
 
     fn named(&self) -> Vec<TenantId> {
         Vec::new()
     }
 
-    fn for_others(&self) -> Arc<Limits> {
+    fn default_limits(&self) -> Arc<Limits> {
         Arc::new(Limits {
             max_query_lookback: Duration::ZERO,
             max_query_length: Duration::ZERO,

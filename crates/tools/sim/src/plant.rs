@@ -145,8 +145,8 @@ impl LogStore for PlantedLogs {
         self.logs.flush_bytes()
     }
 
-    fn renews(&self) -> bool {
-        self.logs.renews()
+    fn can_restart_epoch(&self) -> bool {
+        self.logs.can_restart_epoch()
     }
 
     async fn ingesters(&self) -> Result<Vec<String>, JournalError> {

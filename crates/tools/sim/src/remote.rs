@@ -50,7 +50,7 @@ impl Remote for SimRemote {
         unreachable!("no member of a simulation registers as a store-gateway")
     }
 
-    async fn noted(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+    async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
         let noted = move |service: Service| async move {
             let Some((ring, clock)) = service.ring else { return Err(StatusError::unavailable("it is starting")) };
             tokio::select! {
@@ -66,7 +66,7 @@ impl Remote for SimRemote {
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
         let view = |service: Service| async move {
             let (ring, _) = service.ring.ok_or_else(|| StatusError::unavailable("it is starting"))?;
-            Ok(RingView::of(&ring.snapshot()))
+            Ok(RingView::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await
     }

@@ -45,7 +45,7 @@ pub struct Crate {
     /// The folder of the crate, relative to [`root`].
     pub folder: PathBuf,
     /// The sorted names of its dependencies, without dev-dependencies.
-    pub knows: Vec<String>,
+    pub dependencies: Vec<String>,
 }
 
 /// Lists the crates of the workspace with `cargo metadata`.
@@ -89,10 +89,10 @@ impl Package {
             .dependencies
             .into_iter()
             .filter(|dependency| dependency.path.is_some() && dependency.kind.as_deref() != Some("dev"));
-        let mut knows: Vec<String> = ours.map(|dependency| short(&dependency.name)).collect();
-        knows.sort();
-        knows.dedup();
-        Crate { name: short(&self.name), folder, knows }
+        let mut dependencies: Vec<String> = ours.map(|dependency| short(&dependency.name)).collect();
+        dependencies.sort();
+        dependencies.dedup();
+        Crate { name: short(&self.name), folder, dependencies }
     }
 }
 

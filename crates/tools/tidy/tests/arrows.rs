@@ -77,9 +77,9 @@ fn crates_know_each_other_as_the_table_says() {
             wrong.push(format!("{} has no line in this table", one.name));
             continue;
         };
-        let unknown = one.knows.iter().filter(|known| !allowed.contains(&known.as_str()));
+        let unknown = one.dependencies.iter().filter(|known| !allowed.contains(&known.as_str()));
         wrong.extend(unknown.map(|known| format!("{} -> {known} is no allowed arrow", one.name)));
-        let unused = allowed.iter().filter(|known| !one.knows.iter().any(|used| used == *known));
+        let unused = allowed.iter().filter(|known| !one.dependencies.iter().any(|used| used == *known));
         wrong.extend(unused.map(|known| format!("{} -> {known} is allowed and not used: take it out", one.name)));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -100,8 +100,9 @@ fn every_dependency_is_used() {
             let name = format!("flamelake_{}", known.replace('-', "_"));
             own.iter().any(|text| text.contains(&name))
         };
-        unused
-            .extend(one.knows.iter().filter(|known| !is_named(known)).map(|known| format!("{} -> {known}", one.name)));
+        unused.extend(
+            one.dependencies.iter().filter(|known| !is_named(known)).map(|known| format!("{} -> {known}", one.name)),
+        );
     }
     assert!(unused.is_empty(), "no file outside of tests/ names these:\n{}", unused.join("\n"));
 }
@@ -118,7 +119,7 @@ fn dependencies_follow_the_order_of_the_folders() {
     let mut upwards = Vec::new();
     for one in &crates {
         let own = height(one);
-        let higher = crates.iter().filter(|other| one.knows.contains(&other.name) && height(other) > own);
+        let higher = crates.iter().filter(|other| one.dependencies.contains(&other.name) && height(other) > own);
         upwards.extend(higher.map(|other| format!("{} -> {}", one.folder.display(), other.folder.display())));
     }
     assert!(upwards.is_empty(), "these dependencies point to a higher layer:\n{}", upwards.join("\n"));

@@ -8,7 +8,7 @@ use crate::skipped::Skipped;
 use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text::{lines, short};
 use crate::text_type::TextType;
-use crate::{DecodeLimits, Decoded, Refused, Source};
+use crate::{DecodeLimits, Decoded, FormatError, RequestParams};
 
 const NS_PER_US: i64 = 1000;
 
@@ -36,7 +36,7 @@ fn meta<'a>(line: &'a str, key: &str) -> Option<&'a str> {
 }
 
 /// Decodes one series per measured quantity.
-pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Result<Decoded, Refused> {
+pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<Decoded, FormatError> {
     let header_value = |key| lines(text).find_map(|(_, line)| meta(line, key));
     let mode = match header_value("mode").unwrap_or("wall") {
         "wall" => Mode::Wall,
@@ -45,7 +45,7 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         "full" => Mode::Full,
         other => {
             let text = format!("unknown mode {:?} of Austin: it must be wall, cpu, memory or full", short(other));
-            return Err(Refused::malformed(text));
+            return Err(FormatError::malformed(text));
         }
     };
     let interval_us = header_value("interval").and_then(|interval| interval.parse().ok()).unwrap_or(0_i64);
@@ -64,7 +64,9 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
                 continue;
             }
             let metrics = short(metrics);
-            return Err(Refused::malformed(format!("line {at}: {metrics:?} is not what Austin writes in this mode")));
+            return Err(FormatError::malformed(format!(
+                "line {at}: {metrics:?} is not what Austin writes in this mode"
+            )));
         };
         add(&mut wall, stack, if mode == Mode::Cpu { 0 } else { time })?;
         add(&mut cpu, stack, if mode == Mode::Wall || is_idle { 0 } else { time })?;

@@ -7,14 +7,14 @@ use flamelake_model::ProfileId;
 use flamelake_pprof::inflate::Inflater;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::detect::{Unrecognised, structured};
+use crate::detect::{DetectError, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
 use crate::text_type::TextType;
 use crate::unpack::{is_zstd_or_lz4, unpacked};
 use crate::{
-    DecodeLimits, Decoded, Format, PushSeries, Refused, Source, austin, cpuprofile, flamebearer, folded, jfr,
-    multipart, perf_script, pprof, speedscope, stackprof, tree,
+    DecodeLimits, Decoded, Format, FormatError, PushSeries, RequestParams, austin, cpuprofile, flamebearer, folded,
+    jfr, multipart, perf_script, pprof, speedscope, stackprof, tree,
 };
 
 const FORM: &str = "multipart/form-data";
@@ -22,7 +22,7 @@ const FORM: &str = "multipart/form-data";
 /// The format that a request states, in the parameter `format` or, for older clients, in the content type. `None` if it states no known
 /// format.
 pub fn stated_format(format: &str, content_type: &str) -> Option<Format> {
-    match (Format::of_word(format), content_type) {
+    match (Format::from_name(format), content_type) {
         (Some(format), _) => Some(format),
         (None, "binary/octet-stream+trie") => Some(Format::Trie),
         (None, "binary/octet-stream+tree") => Some(Format::Tree),
@@ -41,14 +41,14 @@ struct Attachments<'a> {
 /// Decodes a request body in the `stated` format. A body that is unmistakably in another format is decoded in that one.
 ///
 /// # Errors
-/// See [`Refused`].
+/// See [`FormatError`].
 pub fn decode(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, Refused> {
+) -> Result<Decoded, FormatError> {
     let mut decoded = if content_type.contains(FORM) {
         decode_form(body, content_type, stated, source, limits)?
     } else {
@@ -70,15 +70,15 @@ fn decode_form(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, Refused> {
-    let parts = multipart::parts(content_type, body).map_err(Refused::Malformed)?;
+) -> Result<Decoded, FormatError> {
+    let parts = multipart::parts(content_type, body).map_err(FormatError::Malformed)?;
     let file = |name: &str| parts.iter().find(|part| part.is_file && part.name == name).map(|part| &part.content);
     if file("prev_profile").is_some_and(|previous| !previous.is_empty()) {
         let text =
             "unsupported client version: prev_profile is not taken any more; update the SDK, or send deltas only";
-        return Err(Refused::malformed(text));
+        return Err(FormatError::malformed(text));
     }
     if let Some(recording) = file("jfr") {
         let labels = file("labels").filter(|labels| !labels.is_empty());
@@ -96,13 +96,13 @@ fn decode_form(
     let attachments = Attachments { sample_types: types.as_ref(), ..Attachments::default() };
     if let Some(profile) = file("profile") {
         return match stated {
-            Some(Format::Jfr) => Err(Refused::malformed(NO_RECORDING)),
+            Some(Format::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
             _ => decode_file(profile, Some(stated.unwrap_or(Format::Pprof)), attachments, source, limits),
         };
     }
     match only_profile(&parts) {
         Some(profile) => decode_file(profile, stated, attachments, source, limits),
-        None if stated == Some(Format::Jfr) => Err(Refused::malformed(NO_RECORDING)),
+        None if stated == Some(Format::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
         None => {
             Ok(Decoded { series: Vec::new(), skipped: vec!["the form has no file named profile or jfr".to_owned()] })
         }
@@ -128,9 +128,9 @@ fn decode_file(
     body: &Bytes,
     stated: Option<Format>,
     attachments: Attachments<'_>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, Refused> {
+) -> Result<Decoded, FormatError> {
     let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
     if stated == Some(Format::Pprof) && !is_zstd_or_lz4(body) {
         // The pprof decoder handles gzip itself, under the size limit of a profile.
@@ -145,10 +145,10 @@ fn decode_file(
         Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
         None => match Format::of(&plain) {
             Ok(format) => read(format, &plain),
-            Err(Unrecognised::Empty) => Ok(Decoded::default()),
+            Err(DetectError::Empty) => Ok(Decoded::default()),
             // Text without a stated format defaults to folded stacks, whose decoder reports the offending line.
-            Err(Unrecognised::Unknown) if is_text(&plain) => read(Format::Folded, &plain),
-            Err(unrecognised) => Err(Refused::malformed(unrecognised.to_string())),
+            Err(DetectError::Unknown) if is_text(&plain) => read(Format::Folded, &plain),
+            Err(unrecognised) => Err(FormatError::malformed(unrecognised.to_string())),
         },
     }
 }
@@ -157,29 +157,29 @@ fn decode_file(
 fn fall_back(
     stated: Format,
     plain: &Bytes,
-    refused: Refused,
-    read: impl Fn(Format, &Bytes) -> Result<Decoded, Refused>,
-) -> Result<Decoded, Refused> {
-    if !matches!(refused, Refused::Malformed(_)) {
+    refused: FormatError,
+    read: impl Fn(Format, &Bytes) -> Result<Decoded, FormatError>,
+) -> Result<Decoded, FormatError> {
+    if !matches!(refused, FormatError::Malformed(_)) {
         return Err(refused);
     }
     match Format::of(plain) {
         Ok(found) if found != stated && found.is_certain() => read(found, plain),
-        Err(foreign @ Unrecognised::Foreign { .. }) => Err(Refused::malformed(foreign.to_string())),
+        Err(foreign @ DetectError::Foreign { .. }) => Err(FormatError::malformed(foreign.to_string())),
         _ => Err(refused),
     }
 }
 
 /// Checks whether a body that is stated to be folded stacks or lines has another format. This must come first, because any text parses as
 /// stacks.
-fn text_format(stated: Format, plain: &[u8]) -> Result<Format, Refused> {
+fn text_format(stated: Format, plain: &[u8]) -> Result<Format, FormatError> {
     if plain.is_empty() {
         return Ok(stated);
     }
     let found = if is_text(plain) { structured(&text(plain)) } else { Some(Format::of(plain)) };
     match found {
         Some(Ok(found)) if found.is_certain() => Ok(found),
-        Some(Err(unrecognised)) => Err(Refused::malformed(unrecognised.to_string())),
+        Some(Err(unrecognised)) => Err(FormatError::malformed(unrecognised.to_string())),
         _ => Ok(stated),
     }
 }
@@ -188,9 +188,9 @@ fn read(
     format: Format,
     body: &Bytes,
     attachments: Attachments<'_>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, Refused> {
+) -> Result<Decoded, FormatError> {
     let text = || -> Cow<'_, str> { text(body) };
     match format {
         Format::Pprof => {
@@ -216,7 +216,7 @@ fn read(
             Ok(Decoded { series: stacks_to_series(stacks, per_count, source)?, skipped: skipped.messages() })
         }
         Format::Otlp | Format::OtlpJson => {
-            Err(Refused::Otlp { plain: body.clone(), is_json: format == Format::OtlpJson })
+            Err(FormatError::Otlp { plain: body.clone(), is_json: format == Format::OtlpJson })
         }
     }
 }
@@ -230,7 +230,7 @@ fn with_recording_id(mut decoded: Decoded, recording: &[u8]) -> Decoded {
 }
 
 /// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
-fn stacks_to_series(stacks: Stacks, per_count: i64, source: &Source) -> Result<Vec<PushSeries>, Refused> {
+fn stacks_to_series(stacks: Stacks, per_count: i64, source: &RequestParams) -> Result<Vec<PushSeries>, FormatError> {
     let (service, kind) = TextType::of(&source.app.app);
     // Per-span profiles belong to an older protocol and no query reads them, so drop them.
     if source.app.labels.get("profile_id").is_some_and(|id| !id.is_empty()) {

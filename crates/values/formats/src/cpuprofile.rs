@@ -18,7 +18,7 @@ use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 use crate::json::{self, Integer, IntegerVisitor, Number, Rounder, Text};
 use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text_type::TextType;
-use crate::{DecodeLimits, PushSeries, Refused, Source};
+use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// The JSON may be this many times larger than the size limit of the resulting pprof.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -129,7 +129,11 @@ impl Node<'_> {
 }
 
 /// Decodes one series, of wall-clock time or of memory.
-pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
+pub(crate) fn series(
+    body: &[u8],
+    source: &RequestParams,
+    limits: DecodeLimits,
+) -> Result<Vec<PushSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
@@ -173,8 +177,8 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)).into_iter().collect())
 }
 
-fn not_cpuprofile(error: impl fmt::Display) -> Refused {
-    Refused::malformed(format!("not a .cpuprofile file: {error}"))
+fn not_cpuprofile(error: impl fmt::Display) -> FormatError {
+    FormatError::malformed(format!("not a .cpuprofile file: {error}"))
 }
 
 /// Microseconds per node, summed over the samples that hit it.
@@ -183,7 +187,7 @@ fn values_from_samples(
     samples: &[SampledNode],
     start: Option<f64>,
     end: Option<f64>,
-) -> Result<Vec<f64>, Refused> {
+) -> Result<Vec<f64>, FormatError> {
     let known: HashMap<i64, usize> = file.nodes.iter().enumerate().map(|(at, node)| (node.id.0, at)).collect();
     let list = |times: &Option<Vec<Number>>| times.as_deref().filter(|times| !times.is_empty()).map(<[Number]>::to_vec);
     let lengths = match (list(&file.time_deltas), list(&file.timestamps)) {
@@ -217,7 +221,7 @@ struct Tree {
 }
 
 impl Tree {
-    fn of(nodes: &[Node<'_>]) -> Result<Self, Refused> {
+    fn of(nodes: &[Node<'_>]) -> Result<Self, FormatError> {
         let known: HashMap<i64, usize> = nodes.iter().enumerate().map(|(at, node)| (node.id.0, at)).collect();
         let find = |Integer(id): &Integer<i64>| {
             let at = known.get(id).copied();
@@ -235,7 +239,7 @@ impl Tree {
     }
 
     /// Inserts the tree into `stacks` and returns the stack node of each file node. The root is skipped, because it is not a function.
-    fn nodes(&self, nodes: &[Node<'_>], stacks: &mut Stacks) -> Result<Vec<u32>, Refused> {
+    fn nodes(&self, nodes: &[Node<'_>], stacks: &mut Stacks) -> Result<Vec<u32>, FormatError> {
         let mut inserted: Vec<Option<u32>> = vec![None; nodes.len()];
         let mut path = Vec::new();
         for at in 0..nodes.len() {

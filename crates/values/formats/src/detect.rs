@@ -10,7 +10,7 @@ use crate::{Format, austin, folded, perf_script, tree};
 
 /// Why a file is not in a supported format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unrecognised {
+pub enum DetectError {
     /// The file has no content.
     #[error("the file is empty")]
     Empty,
@@ -47,9 +47,9 @@ impl Format {
     ///
     /// # Errors
     /// If the format is not supported. The error describes the file, if it is recognised.
-    pub fn of(body: &[u8]) -> Result<Self, Unrecognised> {
+    pub fn of(body: &[u8]) -> Result<Self, DetectError> {
         if body.is_empty() {
-            return Err(Unrecognised::Empty);
+            return Err(DetectError::Empty);
         }
         // Recording pipelines often compress while they write.
         if body.starts_with(JFR_MAGIC) || first_bytes::<{ JFR_MAGIC.len() }>(body) == JFR_MAGIC {
@@ -61,19 +61,19 @@ impl Format {
         if is_text(body) {
             return of_text(&text(body));
         }
-        protobuf::format(body).or_else(|| tree::format(body)).ok_or(Unrecognised::Unknown)
+        protobuf::format(body).or_else(|| tree::format(body)).ok_or(DetectError::Unknown)
     }
 }
 
-fn of_text(text: &str) -> Result<Format, Unrecognised> {
+fn of_text(text: &str) -> Result<Format, DetectError> {
     if text.trim().is_empty() {
-        return Err(Unrecognised::Empty);
+        return Err(DetectError::Empty);
     }
     structured(text).unwrap_or_else(|| stacks(text).map_err(|error| foreign::report(text).unwrap_or(error)))
 }
 
 /// Detects the text formats that can be recognised from their beginning. `None` if the text may be plain stacks.
-pub(crate) fn structured(text: &str) -> Option<Result<Format, Unrecognised>> {
+pub(crate) fn structured(text: &str) -> Option<Result<Format, DetectError>> {
     let found = json::format(text).or_else(|| foreign::text(text).map(Err));
     let is_found = |is_recognised: fn(&str) -> bool, format| is_recognised(text).then_some(Ok(format));
     found
@@ -116,7 +116,7 @@ impl LineCounts {
 
 /// Classifies a text by its lines. In folded stacks, all but a few stray lines end in a count. If no line does, each line may be one stack.
 /// Prose is neither, because its lines have spaces and no `;`.
-fn stacks(text: &str) -> Result<Format, Unrecognised> {
+fn stacks(text: &str) -> Result<Format, DetectError> {
     let mut counts = LineCounts::default();
     let lines = lines(text).map(|(_, line)| line.trim_start_matches([' ', '\t']));
     lines
@@ -125,23 +125,23 @@ fn stacks(text: &str) -> Result<Format, Unrecognised> {
         .for_each(|line| counts.add(line));
     let LineCounts { lines: all, counted, numbered, table_rows, count_first, stacks, multi_frame } = counts;
     match counted {
-        0 if all == 0 => Err(Unrecognised::Empty),
+        0 if all == 0 => Err(DetectError::Empty),
         // Allow one line for the table's header.
-        0 if table_rows > 0 && table_rows + 1 >= all => Err(Unrecognised::Foreign {
+        0 if table_rows > 0 && table_rows + 1 >= all => Err(DetectError::Foreign {
             what: "a table of stacks and counts",
             advice: "put a space in place of the separator before each count",
         }),
-        0 if count_first == all => Err(Unrecognised::Foreign {
+        0 if count_first == all => Err(DetectError::Foreign {
             what: "a list with the counts before the stacks",
             advice: "put each count behind its stack",
         }),
         // These are counts with units, such as `5ms`. Let the decoder report the invalid line.
         0 if numbered == all => Ok(Format::Folded),
         0 if stacks == all && multi_frame > 0 => Ok(Format::Lines),
-        0 => Err(Unrecognised::Unknown),
+        0 => Err(DetectError::Unknown),
         _ if counted == all || (counted * 2 >= all && stacks > 0) => Ok(Format::Folded),
-        _ if stacks * 2 >= all => Err(Unrecognised::Mixed { counted, lines: all }),
-        _ => Err(Unrecognised::Unknown),
+        _ if stacks * 2 >= all => Err(DetectError::Mixed { counted, lines: all }),
+        _ => Err(DetectError::Unknown),
     }
 }
 

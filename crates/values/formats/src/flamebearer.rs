@@ -6,7 +6,7 @@ use serde::Deserialize;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::short;
 use crate::text_type::TextType;
-use crate::{DecodeLimits, PushSeries, Refused, Source};
+use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 const VERSION: u32 = 1;
 const SECOND_NS: i64 = 1_000_000_000;
@@ -40,16 +40,16 @@ struct Metadata {
 }
 
 /// Decodes one series, of the type that the document names.
-pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
+pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<Vec<PushSeries>, FormatError> {
     let document: Document = serde_json::from_str(text)
-        .map_err(|error| Refused::malformed(format!("the flamebearer document is not valid: {error}")))?;
+        .map_err(|error| FormatError::malformed(format!("the flamebearer document is not valid: {error}")))?;
     let metadata = document.metadata;
     if document.version.unwrap_or(VERSION) != VERSION || !["", "single"].contains(&metadata.format.as_str()) {
-        return Err(Refused::malformed("the flamebearer document is not of version 1 and format single"));
+        return Err(FormatError::malformed("the flamebearer document is not of version 1 and format single"));
     }
     let mut stacks = Stacks::new(limits, text.len());
     if !add_bars(&mut stacks, &document.flamebearer)? {
-        return Err(Refused::malformed("the flamebearer document's levels are damaged"));
+        return Err(FormatError::malformed("the flamebearer document's levels are damaged"));
     }
     let is_time = metadata.units == "samples" && metadata.sample_rate > 0;
     let unit = match metadata.units.as_str() {
@@ -90,7 +90,7 @@ struct Bar {
 }
 
 /// Adds the bars to `stacks`. Returns false if the levels are inconsistent.
-fn add_bars(stacks: &mut Stacks, bars: &Bars) -> Result<bool, Refused> {
+fn add_bars(stacks: &mut Stacks, bars: &Bars) -> Result<bool, FormatError> {
     let mut parents: Vec<Bar> = Vec::new();
     for (depth, level) in bars.levels.iter().enumerate() {
         let (quadruples, rest) = level.as_chunks();
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn the_timeline_says_when() {
-        let silent = Source { has_time: false, ..source("s") };
+        let silent = RequestParams { has_time: false, ..source("s") };
         let start = silent.from_ns / SECOND_NS - 600;
         let timeline = format!(r#""timeline":{{"startTime":{start},"durationDelta":10,"samples":[1,0,4]}},"metadata""#);
         let taken = |document: &str| {

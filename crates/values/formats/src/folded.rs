@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use crate::skipped::Skipped;
 use crate::stacks::{NO_STACK, Stacks};
 use crate::text::{lines, short};
-use crate::{DecodeLimits, Refused};
+use crate::{DecodeLimits, FormatError};
 
 /// Maximum length of a line in the format `lines`.
 const LINE_BYTES_MAX: usize = 64 << 10;
@@ -23,16 +23,16 @@ pub(crate) struct Folded {
 }
 
 /// Parses lines of `<stack> <count>`. The count is the text after the last space or tab.
-pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<Folded, Refused> {
+pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<Folded, FormatError> {
     match read(text, limits, 1)? {
         Some(folded) => Ok(folded),
         // Fractional counts are rare, so only files that have them pay for a second pass.
-        None => read(text, limits, MILLION)?.ok_or_else(|| Refused::malformed("a count is too exact")),
+        None => read(text, limits, MILLION)?.ok_or_else(|| FormatError::malformed("a count is too exact")),
     }
 }
 
 /// Returns `None` at the first fractional count if `per_count` is 1.
-fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folded>, Refused> {
+fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folded>, FormatError> {
     let mut folded = Folded { stacks: Stacks::new(limits, text.len()), per_count, skipped: Skipped::default() };
     let (mut counted, mut twice, mut negative) = (0_usize, 0_usize, 0_usize);
     for (at, line) in lines(text) {
@@ -61,7 +61,7 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
                 folded.skipped.add_line(at);
                 continue;
             }
-            None => return Err(Refused::malformed(format!("line {at}: {}", bad_count_message(count)))),
+            None => return Err(FormatError::malformed(format!("line {at}: {}", bad_count_message(count)))),
         };
         counted += 1;
         twice += usize::from(ends_in_count(stack));
@@ -70,10 +70,12 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
     }
     if counted > 0 && counted == twice {
         let text = "each line ends in two counts, as difffolded.pl writes them: send the two profiles that were compared, each by itself";
-        return Err(Refused::malformed(text));
+        return Err(FormatError::malformed(text));
     }
     if counted == 0 && folded.skipped.lines > 0 {
-        return Err(Refused::malformed("no line ends in a count; stacks that count one each have the format lines"));
+        return Err(FormatError::malformed(
+            "no line ends in a count; stacks that count one each have the format lines",
+        ));
     }
     if negative > 0 {
         folded.skipped.report(format!("{negative} negative counts were left out"));
@@ -82,11 +84,11 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
 }
 
 /// Parses one stack per line, skipping blank lines and comments.
-pub(crate) fn each_line(text: &str, limits: DecodeLimits) -> Result<Stacks, Refused> {
+pub(crate) fn each_line(text: &str, limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, text.len());
     for (at, line) in lines(text) {
         if line.len() > LINE_BYTES_MAX {
-            return Err(Refused::malformed(format!("line {at} is longer than {LINE_BYTES_MAX} bytes")));
+            return Err(FormatError::malformed(format!("line {at} is longer than {LINE_BYTES_MAX} bytes")));
         }
         if !line.is_empty() && !is_comment(line) {
             stacks.add_folded(line.as_bytes(), 1)?;

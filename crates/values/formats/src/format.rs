@@ -69,7 +69,7 @@ impl Format {
     }
 
     /// Looks up a format by name. `groups` and `collapsed` are aliases of `folded`.
-    pub fn of_word(word: &str) -> Option<Self> {
+    pub fn from_name(word: &str) -> Option<Self> {
         match word {
             "groups" | "collapsed" => Some(Self::Folded),
             _ => Self::ALL.into_iter().find(|format| format.word() == word),

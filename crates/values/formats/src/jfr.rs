@@ -24,7 +24,7 @@ mod tests;
 use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::broken;
-use crate::{DecodeLimits, Decoded, Refused, Source};
+use crate::{DecodeLimits, Decoded, FormatError, RequestParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
@@ -33,11 +33,11 @@ pub(crate) use labels_snapshot::LabelsSnapshot;
 pub(crate) fn series(
     body: &[u8],
     labels: Option<&[u8]>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, Refused> {
+) -> Result<Decoded, FormatError> {
     if body.is_empty() {
-        return Err(Refused::malformed("the recording is empty"));
+        return Err(FormatError::malformed("the recording is empty"));
     }
     let labels = labels.map(LabelsSnapshot::parse).transpose()?.unwrap_or_default();
     let mut profiles = Profiles::new(source, &labels, limits);
@@ -50,7 +50,7 @@ pub(crate) fn series(
         };
         match read_chunk(raw, &mut profiles) {
             // In a chunk that is still being written, the header and the tables may be out of step.
-            Err(Refused::Malformed(_)) if raw.is_open() => {
+            Err(FormatError::Malformed(_)) if raw.is_open() => {
                 profiles.drop_chunk();
                 unfinished = before;
                 break;
@@ -69,7 +69,7 @@ pub(crate) fn series(
         }
     }
     let Some(time_ns) = time_ns else {
-        return Err(Refused::malformed(
+        return Err(FormatError::malformed(
             "the recording is unfinished: it has no complete chunk; stop it, or copy it with `jcmd PID JFR.dump`",
         ));
     };
@@ -77,7 +77,7 @@ pub(crate) fn series(
     // An agent, which always states the time, sends empty recordings when the program is idle. A user who uploads a file needs to know that
     // it is empty.
     if series.is_empty() && !source.has_time {
-        return Err(Refused::malformed(
+        return Err(FormatError::malformed(
             "the recording has no samples of CPU time, allocations, locks or anything else that becomes a profile: turn on \
              jdk.ExecutionSample, or record with settings=profile",
         ));
@@ -86,7 +86,7 @@ pub(crate) fn series(
     Ok(Decoded { series, skipped: if unfinished > 0 { vec![message] } else { Vec::new() } })
 }
 
-fn read_chunk(raw: RawChunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), Refused> {
+fn read_chunk(raw: RawChunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), FormatError> {
     let chunk = Chunk::read(raw)?;
     events::read(&chunk, profiles)?;
     profiles.end_chunk(&chunk.pools)

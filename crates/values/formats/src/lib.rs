@@ -32,12 +32,12 @@ use flamelake_pprof::{DecodeError, RejectReason, Tables};
 
 pub use app_name::{AppName, quoted_value};
 pub use body::{decode, stated_format};
-pub use detect::Unrecognised;
+pub use detect::DetectError;
 pub use format::Format;
 pub use pprof::pprof_name;
 pub use series::{Content, Decoded, PushSeries, RawProfile};
-pub use text_type::is_kind;
-pub use unpack::{is_packed, unpacked};
+pub use text_type::is_type_suffix;
+pub use unpack::{is_compressed, unpacked};
 
 /// Smaller timestamps count from the boot of a machine: no profile predates 2001, and no machine has been up for 31 years.
 const YEAR_2001_NS: i64 = 1_000_000_000_000_000_000;
@@ -78,7 +78,7 @@ impl DecodeLimits {
 
 /// What the query string of a request states about its profile.
 #[derive(Clone, Debug)]
-pub struct Source {
+pub struct RequestParams {
     /// The name of the application, with its labels.
     pub app: AppName,
     /// Start of the profile, in nanoseconds since the Unix epoch.
@@ -95,7 +95,7 @@ pub struct Source {
     pub spy: String,
 }
 
-impl Source {
+impl RequestParams {
     /// Nanoseconds between two samples; `None`: values are not scaled.
     pub(crate) fn period_ns(&self) -> Option<i64> {
         (self.sample_rate > 0).then(|| 1_000_000_000 / i64::from(self.sample_rate))
@@ -156,7 +156,7 @@ impl Source {
 
 /// Why a body is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum FormatError {
     /// The body does not match its format.
     #[error("{0}")]
     Malformed(String),
@@ -183,7 +183,7 @@ pub enum Refused {
     },
 }
 
-impl Refused {
+impl FormatError {
     pub(crate) fn malformed(what: impl Into<String>) -> Self {
         Self::Malformed(what.into())
     }
@@ -197,7 +197,7 @@ impl Refused {
     }
 }
 
-impl From<DecodeError> for Refused {
+impl From<DecodeError> for FormatError {
     fn from(error: DecodeError) -> Self {
         match error.reason() {
             RejectReason::MalformedProfile => Self::Malformed(error.to_string()),

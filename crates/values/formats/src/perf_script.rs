@@ -14,7 +14,7 @@ use crate::skipped::Skipped;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::lines;
 use crate::text_type::TextType;
-use crate::{DecodeLimits, Decoded, Refused, Source};
+use crate::{DecodeLimits, Decoded, FormatError, RequestParams};
 
 /// Maximum number of event kinds in one file.
 const KINDS_MAX: usize = 100;
@@ -62,7 +62,7 @@ struct EventStacks {
 }
 
 /// Decodes the series of every kind of event.
-pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Result<Decoded, Refused> {
+pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<Decoded, FormatError> {
     let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
     let (mut skipped, mut odd, mut frames) = (Skipped::default(), 0_usize, Vec::new());
     let mut lines = lines(text).filter(|(_, line)| !line.starts_with('#')).peekable();
@@ -88,7 +88,7 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         }
         let key = (event.kind, event.period.is_some());
         if kinds.len() >= KINDS_MAX && !kinds.contains_key(&key) {
-            return Err(Refused::malformed(format!("the text has more than {KINDS_MAX} kinds of events")));
+            return Err(FormatError::malformed(format!("the text has more than {KINDS_MAX} kinds of events")));
         }
         let kind = kinds.entry(key).or_insert_with(|| {
             let new = || Stacks::new(limits, 0);
@@ -100,7 +100,7 @@ pub(crate) fn series(text: &str, source: &Source, limits: DecodeLimits) -> Resul
         }
     }
     if kinds.is_empty() {
-        return Err(Refused::malformed("the text of perf script has no events"));
+        return Err(FormatError::malformed("the text of perf script has no events"));
     }
     let period_ns = sampling_period_ns(text).or(source.period_ns());
     let (service, _) = TextType::split_suffix(&source.app.app);
@@ -139,8 +139,8 @@ fn measures(
     events: Stacks,
     periods: Option<Stacks>,
     period_ns: Option<i64>,
-    source: &Source,
-) -> Result<Vec<Measure>, Refused> {
+    source: &RequestParams,
+) -> Result<Vec<Measure>, FormatError> {
     let cpu = TextType::of_suffix("cpu")?;
     match (event.rsplit('/').next().unwrap_or(event), periods) {
         // The periods of clock events are nanoseconds.

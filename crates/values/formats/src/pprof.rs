@@ -11,7 +11,7 @@ use flamelake_pprof::{DecodeError, FieldValue, append_field};
 use serde::Deserialize;
 
 use crate::{Content, PushSeries};
-use crate::{DecodeLimits, Refused, Source};
+use crate::{DecodeLimits, FormatError, RequestParams};
 
 /// A time within the year 1970 is treated as missing.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
@@ -34,9 +34,9 @@ pub(crate) struct SampleType {
 pub(crate) type SampleTypes = HashMap<String, SampleType>;
 
 /// Reads a `sample_type_config`.
-pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, Refused> {
+pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
     serde_json::from_slice(json)
-        .map_err(|error| Refused::malformed(format!("sample_type_config is not valid: {error}")))
+        .map_err(|error| FormatError::malformed(format!("sample_type_config is not valid: {error}")))
 }
 
 /// Derives the `__name__` of a profile from its sample types, for clients that send no name. `message` must be uncompressed.
@@ -55,9 +55,9 @@ fn parts(message: &[u8]) -> Result<ProfileFields<'_>, DecodeError> {
 pub(crate) fn series(
     body: &[u8],
     types: Option<&SampleTypes>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Option<PushSeries>, Refused> {
+) -> Result<Option<PushSeries>, FormatError> {
     if body.is_empty() {
         return Ok(None);
     }
@@ -66,7 +66,7 @@ pub(crate) fn series(
     let parts = parts(message)?;
     let name = parts.name(types);
     let mut message =
-        parts.repair_message(message, types, &source.spy, limits.bytes_max).map_err(Refused::malformed)?;
+        parts.repair_message(message, types, &source.spy, limits.bytes_max).map_err(FormatError::malformed)?;
     if source.is_now || parts.time_ns < YEAR_1970_NS {
         append_field(&mut message, 9, FieldValue::Int(source.from_ns as u64));
     }

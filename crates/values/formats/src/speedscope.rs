@@ -17,7 +17,7 @@ use self::samples::Samples;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{NO_STACK, ROOT, SourcePosition, Stacks};
 use crate::text_type::TextType;
-use crate::{DecodeLimits, PushSeries, Refused, Source};
+use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
 /// The JSON may be this many times larger than the size limit of the resulting pprof.
@@ -95,7 +95,7 @@ struct Measure {
 
 impl Measure {
     /// Chooses the type from the file's unit. The type `stated` from the request's name is used only if it has a matching unit.
-    fn of(unit: &str, stated: Option<TextType>, source: &Source) -> Result<Self, Refused> {
+    fn of(unit: &str, stated: Option<TextType>, source: &RequestParams) -> Result<Self, FormatError> {
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
             "nanoseconds" => ("nanoseconds", "wall", 1.0),
@@ -110,7 +110,7 @@ impl Measure {
             }
             _ => {
                 let units = "none, nanoseconds, microseconds, milliseconds, seconds, bytes";
-                return Err(Refused::malformed(format!("the unit {:?} is not one of {units}", short(unit))));
+                return Err(FormatError::malformed(format!("the unit {:?} is not one of {units}", short(unit))));
             }
         };
         let kind = measured_in(unit).map_or_else(|| TextType::of_suffix(default), Ok)?;
@@ -118,7 +118,7 @@ impl Measure {
     }
 
     /// The profile's header. Its period is 0 if the weights are durations.
-    fn head(&self, source: &Source) -> ProfileHead {
+    fn head(&self, source: &RequestParams) -> ProfileHead {
         if !self.timed {
             return self.kind.head(source, source.period_ns()).0;
         }
@@ -131,11 +131,11 @@ impl Measure {
         timing: &mut Timing,
         frames: &mut Frames<'_>,
         stacks: &mut Stacks,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), FormatError> {
         let shortest = match &*profile.kind.0.trim().to_ascii_lowercase() {
             "evented" => evented::read(profile, self.factor, frames, stacks).map(|()| 0)?,
             "sampled" => sampled(profile, self.factor, frames, stacks)?,
-            _ => return Err(Refused::malformed("a profile's type is neither evented nor sampled")),
+            _ => return Err(FormatError::malformed("a profile's type is neither evented nor sampled")),
         };
         if self.timed {
             let ns = |at: f64| (at * self.factor) as i64;
@@ -162,7 +162,7 @@ impl Timing {
     }
 
     /// Overrides the header's period, time and duration wherever the file provides them.
-    fn apply_to(self, head: &mut ProfileHead, source: &Source, limits: DecodeLimits) {
+    fn apply_to(self, head: &mut ProfileHead, source: &RequestParams, limits: DecodeLimits) {
         let Self { period, start, end } = self;
         head.period = period.max(head.period);
         head.time_nanos = source.time_of((start, end), limits).0;
@@ -171,7 +171,11 @@ impl Timing {
 }
 
 /// Decodes one series per distinct profile name and type, which usually means one per thread.
-pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
+pub(crate) fn series(
+    body: &[u8],
+    source: &RequestParams,
+    limits: DecodeLimits,
+) -> Result<Vec<PushSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
@@ -179,7 +183,7 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     let file: File<'_> = serde_json::from_str(&text).map_err(not_speedscope)?;
     // The earliest speedscope files have no schema.
     let Some(shared) = file.shared.filter(|_| file.schema.is_empty() || file.schema.contains("speedscope")) else {
-        return Err(Refused::malformed(format!("not a speedscope file: $schema must be {SCHEMA}")));
+        return Err(FormatError::malformed(format!("not a speedscope file: $schema must be {SCHEMA}")));
     };
     let (service, stated) = TextType::split_suffix(&source.app.app);
     let mut groups: Vec<Vec<(Measure, &Profile<'_>)>> = Vec::new();
@@ -191,7 +195,9 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
             Some(group) => group.push((measure, profile)),
             None if group < PROFILES_MAX => groups.push(vec![(measure, profile)]),
             None => {
-                return Err(Refused::malformed(format!("the file holds more than {PROFILES_MAX} different profiles")));
+                return Err(FormatError::malformed(format!(
+                    "the file holds more than {PROFILES_MAX} different profiles"
+                )));
             }
         }
     }
@@ -215,8 +221,8 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     Ok(series)
 }
 
-fn not_speedscope(error: impl fmt::Display) -> Refused {
-    Refused::malformed(format!("not a speedscope file: {error}"))
+fn not_speedscope(error: impl fmt::Display) -> FormatError {
+    FormatError::malformed(format!("not a speedscope file: {error}"))
 }
 
 /// Truncates text, so that hostile input cannot inflate the error response.
@@ -238,10 +244,10 @@ impl Frames<'_> {
         self.known.resize(self.frames.len(), 0);
     }
 
-    fn child(&mut self, stacks: &mut Stacks, parent: u32, frame: u32) -> Result<u32, Refused> {
+    fn child(&mut self, stacks: &mut Stacks, parent: u32, frame: u32) -> Result<u32, FormatError> {
         let Some((found, number)) = self.frames.get(frame as usize).zip(self.known.get_mut(frame as usize)) else {
             let text = format!("frame {frame} is not among the {} shared frames", self.frames.len());
-            return Err(Refused::malformed(text));
+            return Err(FormatError::malformed(text));
         };
         if *number == 0 {
             let line = (found.line.unwrap_or_default().0 as i64).max(0);
@@ -257,15 +263,20 @@ impl Frames<'_> {
 }
 
 /// Adds the samples of a sampled profile, and returns the smallest weight above 0.
-fn sampled(profile: &Profile<'_>, factor: f64, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<i64, Refused> {
+fn sampled(
+    profile: &Profile<'_>,
+    factor: f64,
+    frames: &mut Frames<'_>,
+    stacks: &mut Stacks,
+) -> Result<i64, FormatError> {
     if profile.samples.len() != profile.weights.len() {
         let (samples, weights) = (profile.samples.len(), profile.weights.len());
-        return Err(Refused::malformed(format!("a profile has {samples} samples and {weights} weights")));
+        return Err(FormatError::malformed(format!("a profile has {samples} samples and {weights} weights")));
     }
     let (mut rounder, mut smallest) = (Rounder::default(), i64::MAX);
     for (sample, Number(weight)) in profile.samples.iter().zip(&profile.weights) {
         if !(*weight >= 0.0 && weight.is_finite()) {
-            return Err(Refused::malformed(format!("a weight is {weight}, and cannot be negative")));
+            return Err(FormatError::malformed(format!("a weight is {weight}, and cannot be negative")));
         }
         let node = match sample {
             [] => stacks.child(ROOT, NO_STACK.as_bytes())?,

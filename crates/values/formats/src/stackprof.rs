@@ -12,7 +12,7 @@ use serde::Deserialize;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text_type::TextType;
-use crate::{DecodeLimits, PushSeries, Refused, Source};
+use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// The JSON may be this many times larger than the size limit of the resulting pprof.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -58,7 +58,11 @@ impl Frame<'_> {
 }
 
 /// Decodes one series, whose type follows from `mode`.
-pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Result<Vec<PushSeries>, Refused> {
+pub(crate) fn series(
+    body: &[u8],
+    source: &RequestParams,
+    limits: DecodeLimits,
+) -> Result<Vec<PushSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
@@ -75,12 +79,12 @@ pub(crate) fn series(body: &[u8], source: &Source, limits: DecodeLimits) -> Resu
     Ok(tables.map(|tables| source.series_of_app(service, name, &[], tables)).into_iter().collect())
 }
 
-fn not_stackprof(error: impl fmt::Display) -> Refused {
-    Refused::malformed(format!("not a JSON file of stackprof: {error}"))
+fn not_stackprof(error: impl fmt::Display) -> FormatError {
+    FormatError::malformed(format!("not a JSON file of stackprof: {error}"))
 }
 
 /// Returns the profile's name, its header, and the value of one sample.
-fn measure(file: &File<'_>, source: &Source) -> Result<(&'static str, ProfileHead, f64), Refused> {
+fn measure(file: &File<'_>, source: &RequestParams) -> Result<(&'static str, ProfileHead, f64), FormatError> {
     let interval = file.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0);
     let time = |kind: &str| {
         let kind = TextType::of_suffix(kind)?;
@@ -105,7 +109,7 @@ fn measure(file: &File<'_>, source: &Source) -> Result<(&'static str, ProfileHea
     }
 }
 
-fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), Refused> {
+fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), FormatError> {
     let cut = || not_stackprof("raw is cut short");
     let lines = file.raw_lines.as_deref().filter(|lines| lines.len() == raw.len());
     let (mut rounder, mut known) = (Rounder::default(), HashMap::new());
@@ -136,7 +140,11 @@ fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &m
 
 /// Approximates stacks by placing each function under its most frequent caller. Self values and the overall sum are exact, but callers'
 /// totals are estimates.
-fn add_estimated_stacks(frames: &BTreeMap<u64, Frame<'_>>, factor: f64, stacks: &mut Stacks) -> Result<(), Refused> {
+fn add_estimated_stacks(
+    frames: &BTreeMap<u64, Frame<'_>>,
+    factor: f64,
+    stacks: &mut Stacks,
+) -> Result<(), FormatError> {
     let mut callers: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for (caller, frame) in frames {
         // Ignore direct recursion, so that a function is never its own caller.

@@ -3,7 +3,7 @@
 use flamelake_pprof::{DecodeError, FunctionRow, ProfileHead, Tables, TablesBuilder};
 use hashbrown::HashMap;
 
-use crate::{DecodeLimits, Refused};
+use crate::{DecodeLimits, FormatError};
 
 /// The frame for samples without a stack. The pprof decoder uses the same name.
 pub(crate) const NO_STACK: &str = "[no stack]";
@@ -164,7 +164,7 @@ impl Stacks {
     }
 
     /// Converts to tables, multiplying each value by `factor`. `None` if there are no stacks.
-    pub(crate) fn into_tables(self, head: &ProfileHead, factor: i64) -> Result<Option<Tables>, Refused> {
+    pub(crate) fn into_tables(self, head: &ProfileHead, factor: i64) -> Result<Option<Tables>, FormatError> {
         self.into_tables_of(head, factor, 1)
     }
 
@@ -175,14 +175,14 @@ impl Stacks {
         head: &ProfileHead,
         factor: i64,
         parts: i64,
-    ) -> Result<Option<Tables>, Refused> {
+    ) -> Result<Option<Tables>, FormatError> {
         if self.stacks == 0 {
             return Ok(None);
         }
         let sum: i128 = self.nodes.iter().map(|node| i128::from(node.value)).sum();
         if sum * i128::from(factor) / i128::from(parts) > i128::from(i64::MAX) {
             let text = "the counts add up to more than a profile holds: if they are nanoseconds already, set the sample rate to 1000000000";
-            return Err(Refused::malformed(text));
+            return Err(FormatError::malformed(text));
         }
         self.tables.reserve_samples(self.stacks, self.locations);
         let (mut stack, mut left_over) = (Vec::new(), 0);

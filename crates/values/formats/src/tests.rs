@@ -9,13 +9,21 @@ use super::app_name::AppName;
 use super::stacks::Stacks;
 use super::text::text;
 use super::text_type::TextType;
-use super::{DecodeLimits, Refused, Source, folded, jfr, pprof, speedscope, tree};
+use super::{DecodeLimits, FormatError, RequestParams, folded, jfr, pprof, speedscope, tree};
 use crate::{Format, PushSeries, decode};
 
-pub(crate) fn source(name: &str) -> Source {
+pub(crate) fn source(name: &str) -> RequestParams {
     let app = AppName::parse(name).unwrap();
     let from_ns = 1_795_359_600_000_000_000;
-    Source { app, from_ns, until_ns: 0, is_now: false, has_time: true, sample_rate: 100, spy: "unknown".to_owned() }
+    RequestParams {
+        app,
+        from_ns,
+        until_ns: 0,
+        is_now: false,
+        has_time: true,
+        sample_rate: 100,
+        spy: "unknown".to_owned(),
+    }
 }
 
 pub(crate) fn limits() -> DecodeLimits {
@@ -46,20 +54,20 @@ fn label<'a>(series: &'a PushSeries, name: &str) -> &'a str {
     series.label(name)
 }
 
-fn groups(text: &str, limits: DecodeLimits) -> Result<Stacks, Refused> {
+fn groups(text: &str, limits: DecodeLimits) -> Result<Stacks, FormatError> {
     folded::groups(text, limits).map(|folded| folded.stacks)
 }
 
 /// The estimated pprof size of the stacks, which is enough to show that something was written.
-fn pprof_of(stacks: Result<Stacks, Refused>) -> Result<usize, Refused> {
+fn pprof_of(stacks: Result<Stacks, FormatError>) -> Result<usize, FormatError> {
     let source = source("a.cpu");
     let (_, kind) = TextType::of("a.cpu");
     let (head, factor) = kind.head(&source, source.period_ns());
     Ok(stacks?.into_tables(&head, factor)?.map_or(0, |tables| tables.bytes()))
 }
 
-fn same(a: Result<Stacks, Refused>, b: Result<Stacks, Refused>) {
-    let pprof = |stacks: Result<Stacks, Refused>| {
+fn same(a: Result<Stacks, FormatError>, b: Result<Stacks, FormatError>) {
+    let pprof = |stacks: Result<Stacks, FormatError>| {
         let source = source("a.cpu");
         let (head, factor) = TextType::of("a.cpu").1.head(&source, source.period_ns());
         stacks.unwrap().into_tables(&head, factor).unwrap().unwrap().encode()
@@ -80,7 +88,7 @@ fn four_formats_say_the_same() {
 
 #[test]
 fn bad_texts_and_trees_are_told() {
-    let told = |stacks: Result<Stacks, Refused>| stacks.unwrap_err().to_string();
+    let told = |stacks: Result<Stacks, FormatError>| stacks.unwrap_err().to_string();
     let limits = limits();
     let count = "line 2: \"x\" is not a count; write a whole number after the last space";
     assert_eq!(told(groups("a 1\na x", limits)), count);
@@ -95,7 +103,7 @@ fn bad_texts_and_trees_are_told() {
 
 #[test]
 fn what_a_body_grows_to_is_bounded() {
-    let reason = |stacks: Result<Stacks, Refused>| stacks.unwrap_err().reason().as_str();
+    let reason = |stacks: Result<Stacks, FormatError>| stacks.unwrap_err().reason().as_str();
     assert_eq!(reason(groups("a 1\nb 1\nc 1\nd 1", small())), "samples_limit");
     assert_eq!(reason(groups(&format!("{} 1", "a".repeat(2000)), small())), "profile_size_limit");
     // Frames beyond the depth limit are cut, so these become one stack.
@@ -189,8 +197,8 @@ fn a_config_names_the_profile() {
     assert!(pprof::sample_types(b"[1").is_err());
 }
 
-fn spied(spy: &str) -> Source {
-    Source { spy: spy.to_owned(), ..source("a.b") }
+fn spied(spy: &str) -> RequestParams {
+    RequestParams { spy: spy.to_owned(), ..source("a.b") }
 }
 
 #[test]

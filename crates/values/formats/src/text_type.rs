@@ -3,7 +3,7 @@
 
 use flamelake_pprof::ProfileHead;
 
-use crate::{Refused, Source};
+use crate::{FormatError, RequestParams};
 
 /// The profile type that a name suffix selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -31,7 +31,7 @@ impl TextType {
         stated.map_or((app, None), |(service, kind)| (service, Some(kind)))
     }
 
-    pub(crate) fn of_suffix(suffix: &str) -> Result<Self, Refused> {
+    pub(crate) fn of_suffix(suffix: &str) -> Result<Self, FormatError> {
         let plain = |name, kind, unit| Ok(Self { name, kind, unit, scaled: None });
         let timed = |name, scaled| Ok(Self { name, kind: "samples", unit: "count", scaled: Some(scaled) });
         match suffix {
@@ -53,12 +53,12 @@ impl TextType {
             "block_count" | "lock_count" => plain("block", "contentions", "count"),
             "block_duration" | "lock_duration" => plain("block", "delay", "nanoseconds"),
             "exceptions" => plain("exceptions", "samples", "count"),
-            other => Err(Refused::UnknownType(other[..other.floor_char_boundary(256)].to_owned())),
+            other => Err(FormatError::UnknownType(other[..other.floor_char_boundary(256)].to_owned())),
         }
     }
 
     /// Returns the profile's header and the factor for its values. For time profiles, `scale` is the number of nanoseconds per count.
-    pub(crate) fn head(self, source: &Source, scale: Option<i64>) -> (ProfileHead, i64) {
+    pub(crate) fn head(self, source: &RequestParams, scale: Option<i64>) -> (ProfileHead, i64) {
         let mut head = ProfileHead {
             sample_types: vec![(self.kind.to_owned(), self.unit.to_owned())],
             time_nanos: source.from_ns,
@@ -74,7 +74,7 @@ impl TextType {
 }
 
 /// Whether a word is a known type suffix, such as `cpu` or `inuse_space`.
-pub fn is_kind(word: &str) -> bool {
+pub fn is_type_suffix(word: &str) -> bool {
     TextType::of_suffix(word).is_ok()
 }
 
@@ -89,6 +89,6 @@ mod tests {
         assert_eq!(TextType::of("app"), ("app", TextType::of_suffix("cpu").unwrap()));
         assert_eq!(TextType::of("com.acme.checkout"), ("com.acme.checkout", CPU));
         assert_eq!(TextType::split_suffix("com.acme.checkout.wall").1, TextType::of_suffix("wall").ok());
-        assert_eq!(TextType::of_suffix("service"), Err(Refused::UnknownType("service".to_owned())));
+        assert_eq!(TextType::of_suffix("service"), Err(FormatError::UnknownType("service".to_owned())));
     }
 }

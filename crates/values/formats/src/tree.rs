@@ -6,7 +6,7 @@
 use flamelake_pprof::reader::Reader;
 
 use crate::stacks::{ROOT, Stacks};
-use crate::{DecodeLimits, Format, Refused};
+use crate::{DecodeLimits, Format, FormatError};
 
 /// Maximum total length of the frames looked up for one trie. A small body can give a long frame many endings, and each repeats the lookup.
 const TRIE_FRAME_BYTES_MAX: usize = 256 << 20;
@@ -18,23 +18,23 @@ struct Record<'a> {
     children: u64,
 }
 
-fn record<'a>(reader: &mut Reader<'a>, limits: Option<DecodeLimits>) -> Result<Record<'a>, Refused> {
-    let fault = |what| Refused::malformed(format!("the body is not a tree: {what}"));
+fn record<'a>(reader: &mut Reader<'a>, limits: Option<DecodeLimits>) -> Result<Record<'a>, FormatError> {
+    let fault = |what| FormatError::malformed(format!("the body is not a tree: {what}"));
     let length = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.name_bytes_max as u64).filter(|max| length > *max) {
-        return Err(Refused::malformed(format!("tree node name length {length} exceeds maximum {max}")));
+        return Err(FormatError::malformed(format!("tree node name length {length} exceeds maximum {max}")));
     }
     let name = reader.take(length).map_err(fault)?;
     let value = reader.varint().map_err(fault)?;
     let children = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.samples_max as u64).filter(|max| children > *max) {
-        return Err(Refused::malformed(format!("tree node children count {children} exceeds maximum {max}")));
+        return Err(FormatError::malformed(format!("tree node children count {children} exceeds maximum {max}")));
     }
     Ok(Record { name, value, children })
 }
 
 /// Decodes the format `tree`, in which each node is a frame. The root's value and any bytes after the last node are ignored.
-pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused> {
+pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, body.len());
     let mut reader = Reader::new(body);
     if reader.is_empty() {
@@ -71,7 +71,7 @@ struct OpenNode {
 
 /// Decodes the format `trie`. Each node appends bytes to its parent's key and may end in the middle of a frame. A key with a value is a
 /// folded stack. The input may end between any two nodes.
-pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused> {
+pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, body.len());
     let mut reader = Reader::new(body);
     let mut looked_up = 0_usize;
@@ -79,7 +79,7 @@ pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, Refused>
         looked_up = looked_up.saturating_add(frame.len());
         if looked_up > TRIE_FRAME_BYTES_MAX {
             let text = format!("the frames of the trie hold more than {TRIE_FRAME_BYTES_MAX} bytes");
-            return Err(Refused::malformed(text));
+            return Err(FormatError::malformed(text));
         }
         Ok(stacks.child(node, frame)?)
     };

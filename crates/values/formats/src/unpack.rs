@@ -7,7 +7,7 @@ use flamelake_pprof::DecodeError;
 use flamelake_pprof::inflate::Inflater;
 use lz4_flex::frame::FrameDecoder;
 
-use crate::Refused;
+use crate::FormatError;
 
 /// Maximum number of nested compression layers.
 const LAYERS_MAX: usize = 3;
@@ -26,12 +26,12 @@ enum Codec {
 ///
 /// # Errors
 /// If the file is damaged, too large, or has too many layers.
-pub fn unpacked(body: &Bytes, bytes_max: usize) -> Result<Bytes, Refused> {
+pub fn unpacked(body: &Bytes, bytes_max: usize) -> Result<Bytes, FormatError> {
     let mut plain = body.clone();
     for layer in 0.. {
         let Some(codec) = Codec::of(&plain) else { break };
         if layer == LAYERS_MAX {
-            return Err(Refused::malformed("the file is packed more than three times"));
+            return Err(FormatError::malformed("the file is packed more than three times"));
         }
         plain = match codec {
             Codec::Gzip => Bytes::copy_from_slice(Inflater::default().run(&plain, bytes_max)?),
@@ -42,7 +42,7 @@ pub fn unpacked(body: &Bytes, bytes_max: usize) -> Result<Bytes, Refused> {
 }
 
 /// Whether a file is compressed with gzip, Zstandard or LZ4.
-pub fn is_packed(body: &[u8]) -> bool {
+pub fn is_compressed(body: &[u8]) -> bool {
     Codec::of(body).is_some()
 }
 
@@ -68,10 +68,10 @@ impl Codec {
         }
     }
 
-    fn unpack(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, Refused> {
+    fn unpack(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, FormatError> {
         let name = if self == Self::Lz4 { "LZ4" } else { "Zstandard" };
         let plain = self.read(packed, bytes_max.saturating_add(1));
-        let plain = plain.map_err(|_| Refused::malformed(format!("the {name} file is damaged or cut short")))?;
+        let plain = plain.map_err(|_| FormatError::malformed(format!("the {name} file is damaged or cut short")))?;
         if plain.len() > bytes_max { Err(DecodeError::TooLarge { limit: bytes_max }.into()) } else { Ok(plain.into()) }
     }
 

@@ -10,7 +10,7 @@ use crate::function_series::FunctionRegex;
 use crate::selection::Selection;
 
 /// Maximum number of (function, service) pairs in one result.
-pub const FUNCTION_PLACES_MAX: usize = 100_000;
+pub const FUNCTION_OCCURRENCES_MAX: usize = 100_000;
 /// Maximum number of source files reported for one function in one service.
 const FILES_MAX: usize = 8;
 
@@ -27,7 +27,7 @@ pub struct FunctionIndexQuery {
 
 /// The occurrence of a function in the profiles of one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FunctionPlace {
+pub struct FunctionOccurrence {
     /// The ids of the service's profile types.
     pub profile_types: BTreeSet<String>,
     /// The function's source files. Only the first eight by name are kept.
@@ -38,7 +38,7 @@ pub struct FunctionPlace {
     pub last: TimestampNs,
 }
 
-impl FunctionPlace {
+impl FunctionOccurrence {
     fn merge(&mut self, other: Self) {
         self.profile_types.extend(other.profile_types);
         other.files.into_iter().for_each(|file| self.add_file(file));
@@ -64,7 +64,7 @@ impl FunctionPlace {
 /// that the final one needs, and only the final result is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionIndex {
-    functions: BTreeMap<String, BTreeMap<String, FunctionPlace>>,
+    functions: BTreeMap<String, BTreeMap<String, FunctionOccurrence>>,
     limit: usize,
     /// Number of (function, service) pairs.
     places: usize,
@@ -76,7 +76,7 @@ pub struct FunctionIndex {
 impl FunctionIndex {
     /// Creates an empty index for at most `limit` functions.
     pub fn new(limit: usize) -> Self {
-        Self::within(limit, FUNCTION_PLACES_MAX)
+        Self::within(limit, FUNCTION_OCCURRENCES_MAX)
     }
 
     /// Like [`new`](Self::new), with a custom bound on (function, service) pairs.
@@ -85,7 +85,7 @@ impl FunctionIndex {
     }
 
     /// The functions by name, each with its occurrences by service.
-    pub fn functions(&self) -> &BTreeMap<String, BTreeMap<String, FunctionPlace>> {
+    pub fn functions(&self) -> &BTreeMap<String, BTreeMap<String, FunctionOccurrence>> {
         &self.functions
     }
 
@@ -103,7 +103,7 @@ impl FunctionIndex {
     }
 
     /// Adds an occurrence of a function, and evicts the last names if the index is then too large.
-    pub fn add(&mut self, name: &str, service: &str, place: FunctionPlace) {
+    pub fn add(&mut self, name: &str, service: &str, place: FunctionOccurrence) {
         if !self.admits(name) {
             return;
         }
@@ -137,7 +137,7 @@ impl FunctionIndex {
     }
 
     /// Number of (function, service) pairs.
-    pub fn count_places(&self) -> usize {
+    pub fn count_occurrences(&self) -> usize {
         self.places
     }
 }
@@ -149,7 +149,7 @@ mod tests {
     fn part(limit: usize, places: &[(&str, &str, i64)]) -> FunctionIndex {
         let mut index = FunctionIndex::new(limit);
         for (name, service, at) in places {
-            let place = FunctionPlace {
+            let place = FunctionOccurrence {
                 profile_types: BTreeSet::from([format!("type{at}")]),
                 files: BTreeSet::from([format!("file{at}")]),
                 first: TimestampNs(*at),
@@ -161,10 +161,10 @@ mod tests {
     }
 
     fn text(index: &FunctionIndex) -> String {
-        let place = |(service, place): (&String, &FunctionPlace)| {
+        let place = |(service, place): (&String, &FunctionOccurrence)| {
             format!("{service} {}..{} {} types", place.first.0, place.last.0, place.profile_types.len())
         };
-        let function = |(name, places): (&String, &BTreeMap<String, FunctionPlace>)| {
+        let function = |(name, places): (&String, &BTreeMap<String, FunctionOccurrence>)| {
             format!("{name}: {}", places.iter().map(place).collect::<Vec<_>>().join(", "))
         };
         let lines: Vec<String> = index.functions().iter().map(function).collect();
@@ -183,7 +183,7 @@ mod tests {
             let mut all = FunctionIndex::new(2);
             order.into_iter().for_each(|at| all.merge(parts[at].clone()));
             assert_eq!(text(&all), expected);
-            assert_eq!(all.count_places(), 3);
+            assert_eq!(all.count_occurrences(), 3);
         }
         assert_eq!(text(&part(2, &[("b", "s", 1), ("a", "s", 2)])), "a: s 2..2 1 types; b: s 1..1 1 types");
     }

@@ -50,7 +50,7 @@ impl<P: ProfileSum> Merger<P> {
     pub fn within(query: &PartialQuery, bounds: Bounds) -> Self {
         let result = match query {
             PartialQuery::Functions(query) => {
-                PartialResult::Functions(FunctionIndex::within(query.limit, bounds.function_places))
+                PartialResult::Functions(FunctionIndex::within(query.limit, bounds.function_occurrences))
             }
             other => PartialResult::empty(other),
         };

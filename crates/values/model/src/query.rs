@@ -185,7 +185,7 @@ impl PartialResult {
             Self::FunctionSeries(series) => {
                 series.functions.len() * LABELS_BYTES + series.count_points() * POINT_BYTES / 2
             }
-            Self::Functions(index) => index.count_places() * LABELS_BYTES,
+            Self::Functions(index) => index.count_occurrences() * LABELS_BYTES,
             Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
             Self::TimeSpan(_) => 0,
         }

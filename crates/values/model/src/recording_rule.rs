@@ -54,7 +54,7 @@ pub struct RuleSpec {
 
 /// The profiles that a rule selects, parsed from its matchers.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Asked {
+pub struct RuleQuery {
     /// The profile type to read.
     pub profile_type: ProfileType,
     /// All matchers except the one for the profile type.
@@ -73,7 +73,7 @@ impl RuleSpec {
                 truncate(&self.metric_name)
             )));
         }
-        self.asked()?;
+        self.query()?;
         self.check_external_labels()?;
         if let Some(function) = &self.function
             && (function.is_empty() || function.len() > FUNCTION_BYTES_MAX)
@@ -126,7 +126,7 @@ impl RuleSpec {
     }
 
     /// Parses the matchers into the rule's profile type and a selector for its series.
-    pub fn asked(&self) -> Result<Asked, RecordingRuleError> {
+    pub fn query(&self) -> Result<RuleQuery, RecordingRuleError> {
         if self.matchers.len() > MATCHERS_MAX {
             return Err(invalid(format!(
                 "{} matchers are given, at most {MATCHERS_MAX} are allowed",
@@ -152,7 +152,7 @@ impl RuleSpec {
         };
         let profile_type = ProfileType::parse(found.value()).map_err(|error| invalid(error.to_string()))?;
         let rest = all.matchers().iter().filter(|matcher| !is_type(matcher)).cloned().collect();
-        Ok(Asked { profile_type, selector: Selector::from_matchers(rest) })
+        Ok(RuleQuery { profile_type, selector: Selector::from_matchers(rest) })
     }
 
     /// The labels of one output series. `group` has an optional value for each name in `group_by`.

@@ -1,4 +1,4 @@
-//! Usage groups and sampling (docs/compatibility/ingest.md#usage-groups-and-sampling). Groups attribute usage to an owner, and sampling
+//! Usage groups and sampling (docs/ingest.md#usage-groups-and-sampling). Groups attribute usage to an owner, and sampling
 //! decides what share of their profiles is kept.
 
 use std::collections::BTreeMap;

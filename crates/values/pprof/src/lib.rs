@@ -45,6 +45,6 @@ pub use merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder, PprofMeta
 pub use series_labels::{series_fingerprint, series_labels};
 pub use split::{Split, SplitGroup};
 pub use sum::PprofSum;
-pub use tables::{FunctionRow, Known, MappingRow, ProfileHead, Tables, TablesBuilder};
+pub use tables::{FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
 pub use unnamed::unnamed_frame;
 pub use validate::ProfileLimits;

@@ -170,7 +170,7 @@ pub struct MappingRow {
 
 /// Which symbol information the locations of a mapping have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct SymbolFlags {
     /// All locations have functions.
     pub functions: bool,
     /// All functions have file names.
@@ -327,7 +327,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn mapping(&mut self, row: MappingRow, known: Known) -> Result<u64, DecodeError> {
+    pub fn mapping(&mut self, row: MappingRow, known: SymbolFlags) -> Result<u64, DecodeError> {
         self.count_bytes(4 * ROW_BYTES)?;
         let id = self.tables.profile.mappings.len() as u64 + 1;
         self.tables.profile.mappings.push(RawMapping {
@@ -347,7 +347,7 @@ impl TablesBuilder {
 
     /// Updates a mapping's flags for one more location. A flag stays set only if all locations have it, except `inline_frames`, where one
     /// is enough.
-    pub fn narrow(&mut self, mapping: u64, known: Known) {
+    pub fn update_mapping_flags(&mut self, mapping: u64, known: SymbolFlags) {
         let at = usize::try_from(mapping).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
             mapping.has_functions &= known.functions;
@@ -428,7 +428,7 @@ impl TablesBuilder {
         }
         self.tables.profile.period_type = self.value_type(&head.period_type.0, &head.period_type.1)?;
         if head.has_mapping {
-            let known = Known { functions: true, ..Known::default() };
+            let known = SymbolFlags { functions: true, ..SymbolFlags::default() };
             let mapping = self.mapping(MappingRow::default(), known)?;
             let nowhere = self.tables.profile.locations.iter_mut().filter(|location| location.mapping_id == 0);
             nowhere.for_each(|location| location.mapping_id = mapping);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
-use flamelake_auth::{challenge_of, random_text};
+use flamelake_auth::{pkce_challenge, random_text};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -49,7 +49,7 @@ impl Login {
         let verifier = random_text()?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let port = listener.local_addr()?.port();
-        let page = format!("{url}/auth/login?port={port}&challenge={}", challenge_of(&verifier));
+        let page = format!("{url}/auth/login?port={port}&challenge={}", pkce_challenge(&verifier));
         print(&format!("Sign in at {page}\n"))?;
         if !self.no_browser {
             open_browser(&page);

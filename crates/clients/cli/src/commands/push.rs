@@ -14,7 +14,7 @@ use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::push;
 use flamelake_client::{CallError, Client, retry_transient};
-use flamelake_formats::{Format, Unrecognised, is_packed, pprof_name, unpacked};
+use flamelake_formats::{DetectError, Format, is_compressed, pprof_name, unpacked};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 use flate2::read::GzDecoder;
@@ -70,7 +70,7 @@ pub(crate) struct Push {
 
 /// A file to push, with the labels and kind from the command line or from its path.
 #[derive(Debug)]
-struct Source {
+struct RequestParams {
     path: PathBuf,
     push: Push,
     /// Whether the file was found in a folder. Such a file is skipped if it is not a profile.
@@ -79,7 +79,7 @@ struct Source {
 
 fn format_parser() -> impl TypedValueParser<Value = Format> {
     let words = PossibleValuesParser::new(Format::ALL.map(Format::word));
-    words.try_map(|word| Format::of_word(&word.to_ascii_lowercase()).ok_or("unknown format"))
+    words.try_map(|word| Format::from_name(&word.to_ascii_lowercase()).ok_or("unknown format"))
 }
 
 /// The format of a pushed file, and the server's messages about parts that it skipped.
@@ -90,7 +90,7 @@ fn label(text: &str) -> Result<(String, String), String> {
     if name.is_empty() { Err("the name is empty".to_owned()) } else { Ok((name.to_owned(), value.to_owned())) }
 }
 
-impl Source {
+impl RequestParams {
     /// Pushes the file. Returns `None` if it was skipped because it is not a profile.
     async fn send(&self, client: &Client) -> anyhow::Result<Option<PushOutcome>> {
         if self.is_found && self.push.format.is_none() && self.format()?.is_none() {
@@ -120,7 +120,7 @@ impl Source {
 }
 
 /// Prints what would be pushed, for `--dry-run`.
-fn print_dry_run(sources: &[Source]) -> anyhow::Result<()> {
+fn print_dry_run(sources: &[RequestParams]) -> anyhow::Result<()> {
     let mut profiles = 0;
     for source in sources {
         let (path, labels) = (name(&source.path), source.labels());
@@ -135,7 +135,7 @@ fn print_dry_run(sources: &[Source]) -> anyhow::Result<()> {
     if sources.len() == 1 { Ok(()) } else { print(&format!("would push {profiles} profiles\n")) }
 }
 
-fn report(sources: &[Source], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
+fn report(sources: &[RequestParams], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
     let (mut all, mut failed) = (0, Vec::new());
     for (source, outcome) in sources.iter().zip(outcomes) {
         let path = name(&source.path);
@@ -170,11 +170,11 @@ impl Push {
     }
 
     /// Lists the files to push, expanding folders.
-    fn sources(&self) -> anyhow::Result<Vec<Source>> {
+    fn sources(&self) -> anyhow::Result<Vec<RequestParams>> {
         let mut sources = Vec::new();
         for path in &self.files {
             if !path.is_dir() {
-                sources.push(Source { path: path.clone(), push: self.clone(), is_found: false });
+                sources.push(RequestParams { path: path.clone(), push: self.clone(), is_found: false });
                 continue;
             }
             for found in folder::files(path)? {
@@ -183,7 +183,7 @@ impl Push {
                 push.labels.retain(|(name, _)| self.label(name).is_none());
                 push.labels.extend(self.labels.iter().cloned());
                 push.kind = self.kind.clone().or(found.kind);
-                sources.push(Source { path: found.path, push, is_found: true });
+                sources.push(RequestParams { path: found.path, push, is_found: true });
             }
         }
         Ok(sources)
@@ -288,7 +288,7 @@ impl Request {
 
 fn detect_format(file: &[u8]) -> anyhow::Result<Format> {
     Format::of(file).map_err(|why| match why {
-        Unrecognised::Unknown | Unrecognised::Mixed { .. } => anyhow!("{why}: specify it with --format"),
+        DetectError::Unknown | DetectError::Mixed { .. } => anyhow!("{why}: specify it with --format"),
         why => why.into(),
     })
 }
@@ -321,7 +321,7 @@ fn read_limited(input: impl Read) -> anyhow::Result<Vec<u8>> {
 /// Whether a file is uncompressed or gzipped exactly once, which every reader of pprof supports.
 fn is_plain_or_gzip(file: &[u8]) -> bool {
     let mut inner = [0; 4];
-    !is_packed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_packed(&inner))
+    !is_compressed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_compressed(&inner))
 }
 
 /// Derives `__name__` in the same way as the server's other ingest paths. Go's mutex and block profiles look the same, so `hint`, which is

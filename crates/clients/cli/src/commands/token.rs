@@ -3,7 +3,7 @@
 
 use anyhow::Error;
 use clap::Args;
-use flamelake_auth::{Rights, TenantScope, TokenGrant, draw};
+use flamelake_auth::{Rights, TenantScope, TokenGrant, generate_token};
 
 use crate::output::terminal::print;
 
@@ -26,7 +26,7 @@ impl Token {
             tenants: TenantScope::parse(&self.tenants.join(",")).map_err(Error::msg)?,
             rights: Rights::parse(&self.rights.join(",")).map_err(Error::msg)?,
         };
-        let drawn = draw(&grant, &self.name).map_err(Error::msg)?;
+        let drawn = generate_token(&grant, &self.name).map_err(Error::msg)?;
         print(&format!("{}\n{}\n", drawn.token.expose(), drawn.line))
     }
 }

@@ -1,7 +1,7 @@
 //! Converts function searches and their results to and from `flamelake.query.v1`.
 
 use flamelake_model::TimestampNs;
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionPlace};
+use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::{partial_query, partial_result};
@@ -15,7 +15,7 @@ impl From<&FunctionIndexQuery> for partial_query::Functions {
 
 impl From<FunctionIndex> for partial_result::Functions {
     fn from(index: FunctionIndex) -> Self {
-        let place = |(service, place): (&String, &FunctionPlace)| v1::FunctionPlace {
+        let place = |(service, place): (&String, &FunctionOccurrence)| v1::FunctionPlace {
             service_name: service.clone(),
             profile_types: place.profile_types.iter().cloned().collect(),
             files: place.files.iter().cloned().collect(),
@@ -38,7 +38,7 @@ impl From<partial_result::Functions> for FunctionIndex {
         for entry in found.entries {
             for place in entry.places {
                 let v1::FunctionPlace { service_name, profile_types, files, first_ns, last_ns } = place;
-                let place = FunctionPlace {
+                let place = FunctionOccurrence {
                     profile_types: profile_types.into_iter().collect(),
                     files: files.into_iter().collect(),
                     first: TimestampNs(first_ns),

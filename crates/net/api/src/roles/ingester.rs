@@ -131,7 +131,7 @@ pub trait QueryTargets: Send + Sync {
         Vec::new()
     }
     /// Checks whether an ingester is reachable, however busy it is. Returns within about a second.
-    async fn is_there(&self, _name: &str) -> bool {
+    async fn is_reachable(&self, _name: &str) -> bool {
         true
     }
     /// Returns true if other ingesters would recover this ingester's rows after its loss. A query then waits for the recovery.

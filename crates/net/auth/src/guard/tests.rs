@@ -1,7 +1,7 @@
 //! Tests of which requests the guard admits, and for which tenants.
 
 use super::*;
-use crate::{Rights, TenantScope, draw};
+use crate::{Rights, TenantScope, generate_token};
 
 fn access(path: &str) -> Access {
     match path {
@@ -23,7 +23,7 @@ fn guard(lines: &[&str]) -> (Guard, Vec<String>) {
         let (tenants, rights) = line.split_once(' ').unwrap();
         let grant =
             TokenGrant { tenants: TenantScope::parse(tenants).unwrap(), rights: Rights::parse(rights).unwrap() };
-        let drawn = draw(&grant, "").unwrap();
+        let drawn = generate_token(&grant, "").unwrap();
         text.push_str(&(drawn.line + "\n"));
         tokens.push(drawn.token.expose().to_owned());
     }

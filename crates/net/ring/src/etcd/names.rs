@@ -1,7 +1,7 @@
 //! A registry of unique names in etcd, for processes that must agree on one winner. The first caller binds a name to a holder, and later
 //! callers learn that holder. Releasing a name requires knowing its holder.
 //!
-//! Names are opaque to this module. Keys and values are described in `docs/formats/ring.md`.
+//! Names are opaque to this module. Keys and values are described in `docs/design/ring.md#format-version-1`.
 
 use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
 use flamelake_runtime::clock::SharedClock;

@@ -37,7 +37,7 @@ fn config() -> RingConfig {
 
 async fn ring_over(store: &MemoryStore, clock: SharedClock) -> Ring {
     let deps = RingDeps { clock, registry: Registry::new() };
-    Ring::over(Arc::new(store.clone()), config(), deps).await.unwrap()
+    Ring::with_store(Arc::new(store.clone()), config(), deps).await.unwrap()
 }
 
 impl Cluster {

@@ -37,7 +37,7 @@ fn worst(members: &[Member]) -> f64 {
     largest as f64 * members.len() as f64 / CIRCLE as f64
 }
 
-/// The shares that docs/decisions/0005-own-token-ring.md promises.
+/// The shares that docs/decisions.md#5-our-own-token-circle-with-chosen-tokens promises.
 #[test]
 fn nobody_owns_much_more_than_its_fair_share() {
     for (count, bound, sizes) in [(128, 1.25, &[2, 3, 5, 16, 100, 600][..]), (1024, 1.1, &[2, 3, 10, 60])] {

@@ -51,7 +51,8 @@ impl Change {
         let Self { token, caller, tenants, method, path } = self;
         let caller = caller.map(|caller| caller.to_string()).unwrap_or_default();
         let status = outcome(response).as_u16();
-        info!(audit = "request", token, caller, tenants, %method, path, status, "a change was requested");
+        // Log pipelines may select audit lines by this target, so it does not follow the module.
+        info!(target: "flamelake_rpc::auth::audit", audit = "request", token, caller, tenants, %method, path, status, "a change was requested");
     }
 }
 

@@ -38,7 +38,7 @@ impl Compactor {
             purged.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
         }
         let removed = folder.removed().await?;
-        let kept = self.deps.bucket.keeps_deleted().map(str::to_owned);
+        let kept = self.deps.bucket.soft_delete_notice().map(str::to_owned);
         let receipt = Receipt { kept, ..Receipt::new(request, rewritten, self.now_ms(), &removed) };
         let receipt = folder.put_or_get(&receipt).await?;
         self.metrics.deletes_total.with_label_values(&["done"]).inc();

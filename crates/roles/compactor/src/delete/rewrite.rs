@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, Needs};
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, Removal};
+use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, RemovalReason};
 use flamelake_model::{TenantId, TimestampNs, label_name};
 use tracing::info;
 
@@ -131,7 +131,8 @@ impl Compactor {
         }
         folder.put_removed(&Removed::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes)).await?;
         let add: Vec<Arc<BlockMeta>> = rest.into_iter().map(|block| Arc::new(block.meta)).collect();
-        let commit = Commit { add, remove: vec![source.ulid], reason: Some(Removal::Deleted), ..Commit::default() };
+        let commit =
+            Commit { add, remove: vec![source.ulid], reason: Some(RemovalReason::Deleted), ..Commit::default() };
         match self.deps.catalog.commit(tenant, commit).await? {
             CommitOutcome::Committed(_) => {
                 let Removed { profiles, samples, .. } =

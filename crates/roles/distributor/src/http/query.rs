@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use flamelake_analysis::moment::moment_ns;
-use flamelake_formats::{AppName, Format, Source, stated_format};
+use flamelake_formats::{AppName, Format, RequestParams, stated_format};
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
 
 /// Returns the parameters and the declared format. Only an invalid `name` is an error; other parameters fall back to defaults.
-pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Source, Option<Format>), String> {
+pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(RequestParams, Option<Format>), String> {
     let mut values: HashMap<String, String> = HashMap::new();
     for (key, value) in form_urlencoded::parse(query.as_bytes()) {
         values.entry(key.into_owned()).or_insert_with(|| value.into_owned());
@@ -19,7 +19,7 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Sou
     let time_param = |key: &str| if is_now { "" } else { get(key) };
     // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
     let time = |key: &str| moment_ns(time_param(key), now_ns).unwrap_or(now_ns);
-    let source = Source {
+    let source = RequestParams {
         app: AppName::parse(get("name"))?,
         from_ns: time("from"),
         until_ns: time("until"),

@@ -46,7 +46,7 @@ impl IngesterService for IngesterRpc {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
         let (request, timeout) = peer::accept(request)?;
         let request = AppendRequest::new(parse_tenant(&request.tenant)?, request.frames);
-        let outcomes = peer::within(timeout, self.ingester.append(request)).await?;
+        let outcomes = peer::with_deadline(timeout, self.ingester.append(request)).await?;
         Ok(Response::new(v1::AppendResponse { outcomes: outcomes.into_iter().map(outcome).collect() }))
     }
 
@@ -55,7 +55,7 @@ impl IngesterService for IngesterRpc {
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let (request, timeout) = peer::accept(request)?;
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
-        let answer = peer::within(timeout, self.ingester.query(request)).await?;
+        let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
         Ok(Response::new(Box::pin(stream::iter(answer_chunks(answer).map(Ok)))))
     }
 
@@ -64,20 +64,20 @@ impl IngesterService for IngesterRpc {
     async fn query_for(&self, request: Request<v1::QueryForRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let (v1::QueryForRequest { ingester, query }, timeout) = peer::accept(request)?;
         let request = IngesterQuery::try_from(query.unwrap_or_default()).map_err(|error| to_grpc_status(&error))?;
-        let answer = peer::within(timeout, self.ingester.query_for(&ingester, request)).await?;
+        let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
         Ok(Response::new(Box::pin(stream::iter(answer_chunks(answer).map(Ok)))))
     }
 
     async fn flush(&self, request: Request<v1::FlushRequest>) -> Result<Response<v1::FlushResponse>, Status> {
         let (request, timeout) = peer::accept(request)?;
         let tenant = if request.tenant.is_empty() { None } else { Some(parse_tenant(&request.tenant)?) };
-        peer::within(timeout, self.ingester.flush(tenant)).await?;
+        peer::with_deadline(timeout, self.ingester.flush(tenant)).await?;
         Ok(Response::new(v1::FlushResponse {}))
     }
 
     async fn purge_log(&self, request: Request<v1::PurgeLogRequest>) -> Result<Response<v1::PurgeLogResponse>, Status> {
         let (_, timeout) = peer::accept(request)?;
-        peer::within(timeout, self.ingester.purge_log()).await?;
+        peer::with_deadline(timeout, self.ingester.purge_log()).await?;
         Ok(Response::new(v1::PurgeLogResponse {}))
     }
 }

@@ -101,7 +101,7 @@ impl QueryTargets for Fakes {
         self.ingesters.iter().skip(1).map(Self::member).collect()
     }
 
-    async fn is_there(&self, _: &str) -> bool {
+    async fn is_reachable(&self, _: &str) -> bool {
         self.is_there
     }
 

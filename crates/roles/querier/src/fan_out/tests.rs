@@ -8,7 +8,9 @@ use flamelake_api::roles::{
     IngesterQuery, IngesterQueryApi, IngesterSet, Member, QueryTargets, SingleIngester, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
-use flamelake_model::function_index::{FUNCTION_PLACES_MAX, FunctionIndex, FunctionIndexQuery, FunctionPlace};
+use flamelake_model::function_index::{
+    FUNCTION_OCCURRENCES_MAX, FunctionIndex, FunctionIndexQuery, FunctionOccurrence,
+};
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan};
 use flamelake_model::selector::Selector;
@@ -379,7 +381,7 @@ struct Services(std::ops::Range<usize>);
 impl Services {
     fn answer(&self) -> PartialAnswer {
         let (no_files, at) = (BTreeSet::new(), TimestampNs(0));
-        let place = FunctionPlace { profile_types: no_files.clone(), files: no_files, first: at, last: at };
+        let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
         let mut index = FunctionIndex::new(10);
         self.0.clone().for_each(|service| index.add("main", &service.to_string(), place.clone()));
         PartialAnswer { result: PartialResult::Functions(index), stats: QueryStats::default() }
@@ -423,12 +425,12 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         };
         fan_out.query(&TenantId::parse_list("t").unwrap(), &query).await
     };
-    for (services, fits) in [(FUNCTION_PLACES_MAX, true), (FUNCTION_PLACES_MAX + 1, false)] {
+    for (services, fits) in [(FUNCTION_OCCURRENCES_MAX, true), (FUNCTION_OCCURRENCES_MAX + 1, false)] {
         for recent in [0, services / 2, services] {
             match ask(0..recent, recent..services).await {
                 Ok(answer) => {
                     let PartialResult::Functions(index) = answer.result else { panic!("not about functions") };
-                    assert!(fits && index.count_places() == services);
+                    assert!(fits && index.count_occurrences() == services);
                 }
                 Err(error) => {
                     assert!(!fits);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
-use flamelake_model::function_index::{FunctionIndex, FunctionPlace};
+use flamelake_model::function_index::{FunctionIndex, FunctionOccurrence};
 use flamelake_model::function_series::{FunctionPoint, FunctionSeries, FunctionValue};
 use flamelake_model::{StatusError, label_name};
 use flamelake_rpc::HttpError;
@@ -151,13 +151,13 @@ async fn shares(
     };
     let Some(query) = querier.check_functions(caller, &asked)? else { return Ok(Answer::default()) };
     let grid = Grid::of(&query)?;
-    grid.check(index.count_places())?;
+    grid.check(index.count_occurrences())?;
     let series = querier.execute_function_series(caller, query).await?;
     Ok(series.map(|series| Some(Shares::of(grid, series))))
 }
 
 fn document(index: &FunctionIndex, shares: Option<&Shares>) -> Document {
-    let service = |name: &str, service: &str, place: &FunctionPlace| Service {
+    let service = |name: &str, service: &str, place: &FunctionOccurrence| Service {
         service_name: service.to_owned(),
         profile_types: place.profile_types.clone(),
         files: place.files.clone(),

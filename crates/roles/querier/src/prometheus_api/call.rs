@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_promql::document::json_text;
-use flamelake_promql::{LOOKBACK_MS, Query, Question, Span, Steps};
+use flamelake_promql::{LOOKBACK_MS, Query, QueryRequest, Span, Steps};
 use flamelake_rpc::Tenancy;
 use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode, header};
@@ -83,7 +83,7 @@ impl Prometheus {
         query: Query,
         steps: Steps,
         instant: bool,
-    ) -> Result<Question, ApiError> {
+    ) -> Result<QueryRequest, ApiError> {
         let lookback_ms = call.params.duration("lookback_delta")?.filter(|ms| *ms > 0).unwrap_or(LOOKBACK_MS);
         let length = self.querier.limits(&call.caller).length;
         let range_ms_max = i64::try_from(length.as_millis()).unwrap_or(i64::MAX);
@@ -95,7 +95,7 @@ impl Prometheus {
             ))
             .into());
         }
-        Ok(Question {
+        Ok(QueryRequest {
             query,
             steps,
             instant,

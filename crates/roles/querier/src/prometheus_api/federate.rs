@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
 use flamelake_promql::document::Plain;
-use flamelake_promql::{self as promql, Query, Steps, execution};
+use flamelake_promql::{self as promql, Query, Steps, execution_error};
 use http::{HeaderMap, header};
 
 use super::call::{ApiError, Prometheus};
@@ -71,7 +71,7 @@ fn named(query: &Query, found: Vec<promql::Sample>) -> Result<Samples, StatusErr
     let named = |sample: promql::Sample| {
         let promql::Sample { name, labels, value, time_ms } = sample;
         let name = name.ok_or_else(|| {
-            execution(format!(
+            execution_error(format!(
                 "the result of {query} has no name: give it one, as label_replace({query}, \"__name__\", \"my_metric\", \"\", \"\")"
             ))
         })?;

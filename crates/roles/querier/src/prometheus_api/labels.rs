@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{Load, RangeSeries, Wanted, document};
+use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -88,7 +88,7 @@ pub(crate) async fn values(
     for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() && name == FUNCTION {
-            let labels = Wanted::Only(vec![FUNCTION.to_owned()]);
+            let labels = LabelProjection::Only(vec![FUNCTION.to_owned()]);
             let found = load_function_series(querier, caller, selected, selection.range, labels).await?;
             set_aside.extend(found.set_aside);
             values.extend(found.value.iter().map(|series| series.labels.value_or_empty(FUNCTION).to_owned()));
@@ -122,7 +122,7 @@ pub(crate) async fn series(
     for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() {
-            let found = load_function_series(querier, caller, selected, selection.range, Wanted::All).await?;
+            let found = load_function_series(querier, caller, selected, selection.range, LabelProjection::All).await?;
             set_aside.extend(found.set_aside);
             sets.extend(found.value.into_iter().map(|series| (metric.name(), series.labels)));
             continue;
@@ -142,12 +142,12 @@ async fn load_function_series(
     caller: &Caller,
     selected: SelectedMetric,
     range: TimeRange,
-    labels: Wanted,
+    labels: LabelProjection,
 ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
     // Loading reads one extra bucket before the range. Several short buckets keep that overhead small.
     let (start, end) = (range.start().0, range.end().0);
     let bucket_ms = (end - start) / BUCKETS + 1;
-    let load = Load { matchers: Vec::new(), labels, after: end - bucket_ms * BUCKETS, until: end, bucket_ms };
+    let load = LoadRequest { matchers: Vec::new(), labels, after: end - bucket_ms * BUCKETS, until: end, bucket_ms };
     ProfileSource { querier, caller }.load_metric(&selected, &load).await
 }
 

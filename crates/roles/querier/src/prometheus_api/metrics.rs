@@ -5,7 +5,7 @@
 
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
-use flamelake_promql::execution;
+use flamelake_promql::execution_error;
 
 /// The label that holds the profile type.
 pub(crate) const PROFILE_TYPE: &str = "profile_type";
@@ -114,7 +114,7 @@ pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<SelectedMetric>, Status
     let metrics: Vec<Metric> = Metric::ALL.into_iter().filter(named).collect();
     if let Some(metric) = metrics.first().filter(|_| !says_which && metrics.iter().all(|metric| metric.has_function()))
     {
-        return Err(execution(format!(
+        return Err(execution_error(format!(
             "{} needs a matcher that says which functions, as {{function=\"main.work\"}} or {{function=~\"main\\\\..+\"}}: there \
              are too many of them",
             metric.name()

@@ -5,7 +5,7 @@ mod functions;
 use async_trait::async_trait;
 use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery};
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{Load, RangeSeries, SeriesSource, Wanted, check_samples};
+use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, SeriesSource, check_samples};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use crate::Querier;
@@ -23,7 +23,7 @@ pub(crate) struct ProfileSource<'a> {
 
 #[async_trait]
 impl SeriesSource for ProfileSource<'_> {
-    async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
+    async fn load(&self, load: &LoadRequest) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let (mut all, mut samples) = (Answer::<Vec<RangeSeries>>::default(), 0_usize);
         for selected in select(&load.matchers)? {
             let Answer { value, set_aside } = self.load_metric(&selected, load).await?;
@@ -41,7 +41,7 @@ impl ProfileSource<'_> {
     pub(super) async fn load_metric(
         &self,
         selected: &SelectedMetric,
-        load: &Load,
+        load: &LoadRequest,
     ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
         let names = self.group_by(selected.metric, load, &selection).await?;
@@ -68,7 +68,7 @@ impl ProfileSource<'_> {
     /// to be discarded.
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
-    fn selection(&self, selected: &SelectedMetric, load: &Load) -> Option<Selection> {
+    fn selection(&self, selected: &SelectedMetric, load: &LoadRequest) -> Option<Selection> {
         let lookback = self.querier.limits(self.caller).lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
@@ -87,21 +87,21 @@ impl ProfileSource<'_> {
     async fn group_by(
         &self,
         metric: Metric,
-        load: &Load,
+        load: &LoadRequest,
         selection: &Selection,
     ) -> Result<Answer<Vec<(String, String)>>, StatusError> {
         let mut names = Answer::<Vec<(String, String)>>::default();
         match &load.labels {
-            Wanted::Only(shown) => {
+            LabelProjection::Only(shown) => {
                 let stored = shown.iter().filter(|name| !(metric.has_function() && *name == FUNCTION));
                 let stored = stored.map(|name| (metric.stored(name).to_owned(), name.clone()));
                 names.value = stored.filter(|(stored, _)| metric.shown(stored).is_some()).collect();
             }
-            Wanted::All | Wanted::AllBut(_) => {
+            LabelProjection::All | LabelProjection::AllBut(_) => {
                 let found = self.querier.strings(self.caller, PartialQuery::LabelNames(selection.clone())).await?;
                 names.set_aside = found.set_aside;
                 let unwanted = match &load.labels {
-                    Wanted::AllBut(names) => names.as_slice(),
+                    LabelProjection::AllBut(names) => names.as_slice(),
                     _ => &[],
                 };
                 let shown = found.value.into_iter().filter_map(|stored| Some((metric.shown(&stored)?, stored)));

@@ -1,4 +1,4 @@
-//! The numbered records in `server/`, by which single servers succeed each other on a bucket (docs/formats/journal.md#records-of-single-servers).
+//! The numbered records in `server/`, by which single servers succeed each other on a bucket (docs/design/log.md#records-of-single-servers).
 
 use anyhow::{Context as _, ensure};
 use flamelake_object_storage::{Bucket, PutOutcome, StorageError};

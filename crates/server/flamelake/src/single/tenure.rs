@@ -106,7 +106,7 @@ impl Tenure {
 /// The successor seals this server's log. This blocks the ingester from accepting pushes into a new log, which no server would ever read.
 #[async_trait]
 impl Registrar for Tenure {
-    async fn register_anew(&self) {
+    async fn register_again(&self) {
         while self.confirm().await.is_err() {
             self.clock.sleep(Duration::from_secs(1)).await;
         }

@@ -7,7 +7,7 @@ use super::memory::MemorySource;
 use super::script::{run, same};
 use crate::parse::parse;
 use crate::plan::LOOKBACK_MS;
-use crate::query::Question;
+use crate::query::QueryRequest;
 use crate::values::{Point, Steps};
 
 /// Samples at arbitrary milliseconds within half an hour.
@@ -63,7 +63,7 @@ proptest! {
         instant in any::<bool>(),
     ) {
         let steps = if instant { Steps::once(start) } else { Steps::new(start, start + length, step) };
-        let question = |push_down| Question {
+        let question = |push_down| QueryRequest {
             query: parse(&query).unwrap(), steps, instant, lookback_ms: LOOKBACK_MS, samples_max: 1_000_000, range_ms_max: 0, push_down,
         };
         let (plain, pushed) = (run(&memory, question(false)).unwrap(), run(&memory, question(true)).unwrap());

@@ -6,19 +6,19 @@ use async_trait::async_trait;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Answer, Labels, StatusError, label_name};
 
-use crate::plan::Wanted;
-use crate::source::{Load, SeriesSource};
+use crate::plan::LabelProjection;
+use crate::source::{LoadRequest, SeriesSource};
 use crate::values::{Point, RangeSeries};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemorySource(pub(super) BTreeMap<(String, Labels), Vec<Point>>);
 
-fn wanted(labels: &Labels, wanted: &Wanted) -> Labels {
+fn wanted(labels: &Labels, wanted: &LabelProjection) -> Labels {
     match wanted {
-        Wanted::All => labels.clone(),
-        Wanted::Only(names) => labels.only(names),
-        Wanted::AllBut(names) => labels.without(names),
+        LabelProjection::All => labels.clone(),
+        LabelProjection::Only(names) => labels.only(names),
+        LabelProjection::AllBut(names) => labels.without(names),
     }
 }
 
@@ -34,7 +34,7 @@ pub(super) fn matches(matchers: &[Matcher], name: &str, labels: &Labels) -> bool
 
 #[async_trait]
 impl SeriesSource for MemorySource {
-    async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
+    async fn load(&self, load: &LoadRequest) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let mut groups: BTreeMap<(&str, Labels), BTreeMap<i64, f64>> = BTreeMap::new();
         for ((name, labels), points) in
             self.0.iter().filter(|((name, labels), _)| matches(&load.matchers, name, labels))

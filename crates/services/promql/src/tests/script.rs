@@ -17,7 +17,7 @@ use super::memory::MemorySource;
 use crate::document::QueryResult;
 use crate::parse::{parse, parse_duration};
 use crate::plan::LOOKBACK_MS;
-use crate::query::{Question, execute};
+use crate::query::{QueryRequest, execute};
 use crate::values::{Series, Steps};
 
 /// One `eval` or `fail` command with its expected result.
@@ -158,8 +158,8 @@ pub(super) fn rows(answer: QueryResult) -> Rows {
     }
 }
 
-fn question(case: &Case, push_down: bool) -> Result<Question, StatusError> {
-    Ok(Question {
+fn question(case: &Case, push_down: bool) -> Result<QueryRequest, StatusError> {
+    Ok(QueryRequest {
         query: parse(&case.query)?,
         steps: case.steps,
         instant: case.instant,
@@ -170,7 +170,7 @@ fn question(case: &Case, push_down: bool) -> Result<Question, StatusError> {
     })
 }
 
-pub(super) fn run(memory: &MemorySource, question: Question) -> Result<Rows, StatusError> {
+pub(super) fn run(memory: &MemorySource, question: QueryRequest) -> Result<Rows, StatusError> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(execute(memory, question, rows)).map(|answer| answer.value)
 }

@@ -15,7 +15,7 @@ use super::memory::{MemorySource, matches};
 use crate::document::QueryResult;
 use crate::parse::parse;
 use crate::plan::LOOKBACK_MS;
-use crate::query::{Question, execute};
+use crate::query::{QueryRequest, execute};
 use crate::source::{Load, SeriesSource};
 use crate::values::RangeSeries;
 
@@ -100,7 +100,7 @@ fn play(store: &Store, case: &Case) -> Result<Rows, StatusError> {
     let query = parse(&case.query)?;
     let (lookback_ms, samples_max) = (LOOKBACK_MS, 1_000_000);
     // Push-down is exact for whole numbers only, and these files add up 1 and 1e100. `laws` covers it.
-    let question = Question { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
+    let question = QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let shown = case.clone();
     runtime.block_on(execute(store, question, move |answer| rows(&shown, answer))).map(|answer| answer.value)

@@ -67,7 +67,7 @@ impl Store {
             let why = format!("a tenant may have {FILES_MAX} ad hoc profiles; delete objects below {}", folder(tenant));
             return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
         }
-        self.bucket.check_room().map_err(status)?;
+        self.bucket.check_free_space().map_err(status)?;
         let now_ms = u64::try_from(self.clock.unix_nanos() / 1_000_000).unwrap_or_default();
         let ulid = ulid::Ulid::from_parts(now_ms, self.clock.random());
         let id = StoredFile::id(ulid, name);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use flamelake_config::Limits;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, Source, decode};
+use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, decode};
 use flamelake_model::ErrorCode;
 use flamelake_rpc::Tenancy;
 use flamelake_testkit::{FakeClock, ProfileBuilder};
@@ -18,8 +18,15 @@ use super::*;
 fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let limits = DecodeLimits::of_bytes(1 << 30);
     let app = AppName::parse("adhoc").unwrap();
-    let source =
-        Source { app, from_ns: 1, until_ns: 2, is_now: true, has_time: true, sample_rate: 0, spy: String::new() };
+    let source = RequestParams {
+        app,
+        from_ns: 1,
+        until_ns: 2,
+        is_now: true,
+        has_time: true,
+        sample_rate: 0,
+        spy: String::new(),
+    };
     let decoded =
         decode(file, "", Some(Format::Flamebearer), &source, limits).map_err(|refused| refused.to_string())?;
     let pprof = |mut series: PushSeries| series.profiles.remove(0).content.into_pprof();

@@ -46,7 +46,7 @@ impl SamplePlan {
     }
 
     /// Returns the longest prefix of `parts` (ascending) whose samples can be fetched within `bytes_max`, but at least one partition.
-    pub async fn fitting<'p>(
+    pub async fn prefix_that_fits<'p>(
         &self,
         reader: &BlockReader,
         parts: &'p [u16],

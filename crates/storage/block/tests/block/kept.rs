@@ -54,7 +54,7 @@ async fn a_type_is_kept_without_the_others() {
         found.extend(sums(&reader, &memory, rolled).await);
         assert!(reader.memory_bytes() > with_cpu, "heap profiles were not read before");
 
-        let none_kept = open(&bucket).await.unwrap().keeping(0);
+        let none_kept = open(&bucket).await.unwrap().with_sample_cache(0);
         let both: Vec<u32> = (0..all.len() as u32).collect();
         assert_eq!(sums(&none_kept, &both, rolled).await, found);
         assert!(none_kept.memory_bytes() < with_cpu);

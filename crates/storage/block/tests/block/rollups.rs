@@ -100,7 +100,7 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let bucket = store(&block.files).await;
-            let (cached, single) = (open(&bucket).await.unwrap().keeping(1 << cache_bits), open(&bucket).await.unwrap());
+            let (cached, single) = (open(&bucket).await.unwrap().with_sample_cache(1 << cache_bits), open(&bucket).await.unwrap());
             for (from, length) in ranges {
                 let (from, to) = (from * MINUTE, (from + length) * MINUTE);
                 // Entries are evicted only during planning.

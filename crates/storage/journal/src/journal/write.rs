@@ -11,7 +11,7 @@ use ulid::Ulid;
 
 use super::apply::DurableEvent;
 use super::collect::Group;
-use super::{Late, OpenEpoch, PendingPush, Shared};
+use super::{LateSegment, OpenEpoch, PendingPush, Shared};
 use crate::JournalError;
 use crate::log::{LogId, LogStore, PutError};
 use crate::segment::PackedBody;
@@ -95,7 +95,7 @@ impl Writer {
             Err(PutError::TooLate(error)) => {
                 let (id, last) = (open.id.clone(), *last);
                 let entries = waiting.iter().map(|waiting| waiting.entry.clone()).collect();
-                *self.shared.late.lock() = Some(Late { seq, entries });
+                *self.shared.late.lock() = Some(LateSegment { seq, entries });
                 self.end(id, last, &error);
                 Err(error)
             }
@@ -106,7 +106,7 @@ impl Writer {
         tracing::error!(log = %id.name(), last, error = error as &dyn std::error::Error, "an epoch of the log ended");
         self.shared.ended.lock().push((id, last));
         self.state = State::Ended { error: error.clone(), tried_at: None };
-        if !self.shared.store.renews() {
+        if !self.shared.store.can_restart_epoch() {
             self.shared.failed.send_replace(Some(error.clone()));
         }
     }
@@ -115,7 +115,7 @@ impl Writer {
     async fn restart_epoch(&mut self, error: JournalError, tried_at: Option<Duration>) -> Result<(), JournalError> {
         let Shared { store, ingester, .. } = &*self.shared;
         let now = store.clock().monotonic();
-        if !store.renews() || tried_at.is_some_and(|tried_at| now < tried_at + BEGIN_PAUSE) {
+        if !store.can_restart_epoch() || tried_at.is_some_and(|tried_at| now < tried_at + BEGIN_PAUSE) {
             return Err(error);
         }
         match begin_epoch(store, ingester).await {
@@ -152,7 +152,7 @@ pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Re
         Ok(()) => Ok(OpenEpoch { id, log: Arc::from(log) }),
         Err(error) => {
             drop(log);
-            if store.renews() {
+            if store.can_restart_epoch() {
                 // Do not leave an empty folder behind for each attempt. If this fails too, the next start removes the folder.
                 let _ = store.old(&id).await?.delete().await;
             }

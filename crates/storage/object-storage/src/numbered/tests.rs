@@ -4,8 +4,8 @@ use flamelake_runtime::clock::SystemClock;
 
 use super::*;
 
-fn words() -> (Numbered<Content>, TenantId) {
-    let words = Numbered::new(Bucket::in_memory(), SystemClock::shared(), "words", "words");
+fn words() -> (NumberedDocument<Content>, TenantId) {
+    let words = NumberedDocument::new(Bucket::in_memory(), SystemClock::shared(), "words", "words");
     (words, TenantId::parse("a").unwrap())
 }
 
@@ -14,7 +14,7 @@ struct Content {
     words: Vec<String>,
 }
 
-async fn add(words: &Numbered<Content>, tenant: &TenantId, word: &str) {
+async fn add(words: &NumberedDocument<Content>, tenant: &TenantId, word: &str) {
     let change = |content: &mut Content| {
         content.words.push(word.to_owned());
         Ok(())
@@ -22,7 +22,7 @@ async fn add(words: &Numbered<Content>, tenant: &TenantId, word: &str) {
     words.change(tenant, change).await.unwrap();
 }
 
-async fn read(words: &Numbered<Content>, tenant: &TenantId) -> (u64, String) {
+async fn read(words: &NumberedDocument<Content>, tenant: &TenantId) -> (u64, String) {
     words.newest(tenant).await.unwrap().map(|(place, content)| (place.number, content.words.concat())).unwrap()
 }
 

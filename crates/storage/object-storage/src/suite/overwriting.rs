@@ -12,16 +12,16 @@ use object_store::{
 
 /// An in-memory store in which put-if-absent overwrites existing objects.
 #[derive(Debug, Default)]
-pub struct Overwriting(InMemory);
+pub struct OverwritingStore(InMemory);
 
-impl fmt::Display for Overwriting {
+impl fmt::Display for OverwritingStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Overwriting")
     }
 }
 
 #[async_trait::async_trait]
-impl ObjectStore for Overwriting {
+impl ObjectStore for OverwritingStore {
     async fn put_opts(&self, at: &Path, payload: PutPayload, _: PutOptions) -> Result<PutResult> {
         self.0.put_opts(at, payload, PutOptions::default()).await
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionPlace};
+use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
 use flamelake_model::function_series::FunctionRegex;
 
 use super::*;
@@ -18,13 +18,13 @@ fn found(selection: Selection, text: &str, limit: usize) -> FunctionIndex {
 
 /// Renders one line per function, listing its services with their profile types, files and times in milliseconds.
 fn lines(index: &FunctionIndex) -> Vec<String> {
-    let place = |(service, place): (&String, &FunctionPlace)| {
+    let place = |(service, place): (&String, &FunctionOccurrence)| {
         let types: Vec<&str> = place.profile_types.iter().map(|id| id.split(':').next().unwrap()).collect();
         let files: Vec<&str> = place.files.iter().map(String::as_str).collect();
         let (first, last) = (place.first.to_ms(), place.last.to_ms());
         format!(" {service} {} {} {first}..{last}", types.join("+"), files.join("+"))
     };
-    let function = |(name, places): (&String, &BTreeMap<String, FunctionPlace>)| {
+    let function = |(name, places): (&String, &BTreeMap<String, FunctionOccurrence>)| {
         format!("{name}:{}", places.iter().map(place).collect::<String>())
     };
     index.functions().iter().map(function).collect()

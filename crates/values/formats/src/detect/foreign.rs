@@ -1,9 +1,9 @@
 //! Recognises files that are mistaken for profiles or arrive in their place, so that the error can name the file type and suggest a fix.
 
-use super::Unrecognised;
+use super::DetectError;
 
-fn foreign(what: &'static str, advice: &'static str) -> Unrecognised {
-    Unrecognised::Foreign { what, advice }
+fn foreign(what: &'static str, advice: &'static str) -> DetectError {
+    DetectError::Foreign { what, advice }
 }
 
 const UNPACK: &str = "unpack it first";
@@ -12,7 +12,7 @@ const PY_SPY: &str = "send a profile of py-spy, for example";
 const PERF_SCRIPT: &str = "send the output of `perf script`";
 
 /// Recognises binary files by their magic bytes.
-pub(super) fn binary(body: &[u8]) -> Option<Unrecognised> {
+pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
     const KNOWN: [(&[u8], &str, &str); 14] = [
         (b"PERFILE2", "a file of perf record", PERF_SCRIPT),
         (b"JAVA PROFILE ", "a heap dump of a JVM", "send a recording of the Java Flight Recorder"),
@@ -69,7 +69,7 @@ const HTTP_ERRORS: [&str; 9] = [
 ];
 
 /// Recognises text files by their beginning.
-pub(super) fn text(text: &str) -> Option<Unrecognised> {
+pub(super) fn text(text: &str) -> Option<DetectError> {
     let start = text.trim_start();
     let begins = |words: &[&str]| {
         words.iter().any(|word| start.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word)))
@@ -132,7 +132,7 @@ fn is_log(text: &str) -> bool {
 
 /// Recognises reports of other profilers by phrases in their first lines. Call it only for text that is not stacks, because a function name
 /// could contain any phrase.
-pub(super) fn report(text: &str) -> Option<Unrecognised> {
+pub(super) fn report(text: &str) -> Option<DetectError> {
     const HEAD_LINES: usize = 20;
     const KNOWN: [(&str, &str, &str); 11] = [
         ("Showing nodes accounting for ", "a report of `go tool pprof`", ITS_PROFILE),

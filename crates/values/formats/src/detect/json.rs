@@ -4,14 +4,14 @@ use std::fmt;
 
 use serde::de::{Deserializer as _, Error as _, IgnoredAny, MapAccess, Visitor};
 
-use super::Unrecognised;
+use super::DetectError;
 use crate::Format;
 
-const TRACE: Unrecognised =
-    Unrecognised::Foreign { what: "a trace of events, not a profile", advice: "record a CPU profile (.cpuprofile)" };
+const TRACE: DetectError =
+    DetectError::Foreign { what: "a trace of events, not a profile", advice: "record a CPU profile (.cpuprofile)" };
 
 /// Returns `None` if the text is not JSON.
-pub(super) fn format(text: &str) -> Option<Result<Format, Unrecognised>> {
+pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
     let start = skip_comments(text);
     // A bracket alone is not enough: `{main}` is a PHP frame, and `[unknown]` a native one.
     let is_object = start.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with(['"', '}']));
@@ -83,8 +83,8 @@ impl Keys {
         }
     }
 
-    fn format(&self) -> Result<Format, Unrecognised> {
-        let foreign = |what, advice| Err(Unrecognised::Foreign { what, advice });
+    fn format(&self) -> Result<Format, DetectError> {
+        let foreign = |what, advice| Err(DetectError::Foreign { what, advice });
         match self.certain_format() {
             Some(format) => Ok(format),
             None if self.has("$schema") || self.has("shared") || self.has("profiles") => Ok(Format::Speedscope),

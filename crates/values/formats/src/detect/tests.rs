@@ -154,9 +154,9 @@ fn what_is_no_profile_is_called_by_its_name() {
 #[test]
 fn words_and_formats_are_the_same() {
     for format in Format::ALL {
-        assert_eq!(Format::of_word(format.word()), Some(format));
+        assert_eq!(Format::from_name(format.word()), Some(format));
     }
-    assert_eq!((Format::of_word("groups"), Format::of_word("nope")), (Some(Format::Folded), None));
+    assert_eq!((Format::from_name("groups"), Format::from_name("nope")), (Some(Format::Folded), None));
 }
 
 #[test]
@@ -191,5 +191,5 @@ fn what_only_looks_like_stacks_is_refused_by_name() {
         assert!(error.contains(what), "{error}");
     }
     assert_eq!(Format::of(b"2026-12-23 10:00;main;work 3\n"), Ok(Format::Folded));
-    assert_eq!(Format::of(b"requests==2.31\nnumpy==2.0\n"), Err(Unrecognised::Unknown));
+    assert_eq!(Format::of(b"requests==2.31\nnumpy==2.0\n"), Err(DetectError::Unknown));
 }

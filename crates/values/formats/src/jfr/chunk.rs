@@ -1,6 +1,6 @@
 //! Reads a JFR chunk: header, events, constants and metadata. Each chunk is self-contained.
 
-use crate::Refused;
+use crate::FormatError;
 use crate::jfr::metadata::Classes;
 use crate::jfr::pools::Pools;
 use crate::jfr::reader::{Reader, broken};
@@ -19,21 +19,21 @@ pub(crate) struct RawChunk<'a> {
 
 impl<'a> RawChunk<'a> {
     /// Splits the next chunk off a recording. `None` if the profiler never finished the chunk, or the file is truncated inside it.
-    pub(crate) fn split(rest: &mut &'a [u8]) -> Result<Option<Self>, Refused> {
+    pub(crate) fn split(rest: &mut &'a [u8]) -> Result<Option<Self>, FormatError> {
         if !Self::starts(rest) {
-            return Err(Refused::malformed("this is not a JFR recording: it does not start with FLR"));
+            return Err(FormatError::malformed("this is not a JFR recording: it does not start with FLR"));
         }
         let Some(header) = rest.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         match (u16::from_be_bytes([header[4], header[5]]), u16::from_be_bytes([header[6], header[7]])) {
             (1 | 2, _) => {}
             (0, minor) => {
-                return Err(Refused::malformed(format!(
+                return Err(FormatError::malformed(format!(
                     "this is a JFR recording of version 0.{minor}, as Oracle's JDK 7 and 8 write it, and cannot be read: record with \
                      OpenJDK 8u262 or later, JDK 11 or later, or async-profiler"
                 )));
             }
             (major, minor) => {
-                return Err(Refused::malformed(format!(
+                return Err(FormatError::malformed(format!(
                     "JFR version {major}.{minor} is unknown: versions 1 and 2 can be read"
                 )));
             }
@@ -78,7 +78,7 @@ pub(crate) struct Chunk<'a> {
 }
 
 impl<'a> Chunk<'a> {
-    pub(crate) fn read(raw: RawChunk<'a>) -> Result<Self, Refused> {
+    pub(crate) fn read(raw: RawChunk<'a>) -> Result<Self, FormatError> {
         let RawChunk { bytes: chunk, header } = raw;
         let offset = |at| usize::try_from(number(header, at)).unwrap_or(usize::MAX);
         let (pools, metadata) = (offset(16), offset(24));

@@ -1,6 +1,6 @@
 //! Reads the events of a chunk and turns them into samples.
 
-use crate::Refused;
+use crate::FormatError;
 use crate::jfr::chunk::Chunk;
 use crate::jfr::labels_snapshot::Context;
 use crate::jfr::measures::Measure;
@@ -42,7 +42,7 @@ impl<'a> Event<'a> {
 }
 
 /// Adds the samples of a chunk.
-pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), Refused> {
+pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), FormatError> {
     let classes = chunk.classes.0.iter();
     let mut known: Map<Event<'_>> =
         classes.filter_map(|(id, class)| Event::of(class, chunk).map(|event| (*id, event))).collect();
@@ -63,7 +63,7 @@ pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(),
     Ok(())
 }
 
-fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Profiles<'_>) -> Result<(), Refused> {
+fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Profiles<'_>) -> Result<(), FormatError> {
     let mut reader = Reader::new(event);
     let context = |[id, span, span_name]: [i64; 3]| Context { id, span, span_name };
     match kind {

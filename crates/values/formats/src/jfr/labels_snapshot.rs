@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use flamelake_pprof::reader::{BYTES, Fault, Reader, VARINT};
 
-use crate::Refused;
+use crate::FormatError;
 
 /// Longer strings are truncated. No label limit is expected to be higher.
 const TEXT_BYTES_MAX: usize = 4096;
@@ -26,9 +26,9 @@ pub(crate) struct LabelsSnapshot {
 }
 
 impl LabelsSnapshot {
-    pub(crate) fn parse(message: &[u8]) -> Result<Self, Refused> {
+    pub(crate) fn parse(message: &[u8]) -> Result<Self, FormatError> {
         Self::read(message)
-            .map_err(|what| Refused::malformed(format!("the part labels is not a labels snapshot: {what}")))
+            .map_err(|what| FormatError::malformed(format!("the part labels is not a labels snapshot: {what}")))
     }
 
     /// The labels of a sample with this context.

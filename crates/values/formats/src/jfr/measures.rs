@@ -1,6 +1,6 @@
 //! Derives sample values from events: which fields to read, and in which units.
 
-use crate::Refused;
+use crate::FormatError;
 use crate::jfr::kind::Kind;
 use crate::jfr::metadata::{self, Class, Classes, TimeUnit};
 use crate::jfr::plan::ReadPlan;
@@ -153,7 +153,7 @@ impl<'a> Measure<'a> {
         Some(Self { tally, has_context, plan, numbers, is_each: matches!(columns[1], Column::Each(_)), rest: 0.0 })
     }
 
-    pub(crate) fn read(&mut self, reader: &mut Reader<'_>, ticks_per_s: i64) -> Result<Measured, Refused> {
+    pub(crate) fn read(&mut self, reader: &mut Reader<'_>, ticks_per_s: i64) -> Result<Measured, FormatError> {
         let [trace, first, second, context @ ..] = self.plan.numbers::<6>(reader)?;
         let context = if self.has_context == HasContext::Yes { context } else { [0; 3] };
         let [count, amount] = self.numbers;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::Refused;
+use crate::FormatError;
 use crate::jfr::reader::{Reader, Text, broken};
 
 /// Maximum nesting depth of elements. Real files nest root, metadata, class, field and annotation.
@@ -95,7 +95,7 @@ struct Builder {
 
 impl Classes {
     /// Reads a metadata event whose size and type have already been read.
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Refused> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         // Skip start, duration and id.
         for _ in 0..3 {
             reader.varint()?;
@@ -121,7 +121,7 @@ impl Builder {
         texts: &[Cow<'_, str>],
         parent: Parent,
         depth: usize,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), FormatError> {
         if depth > DEPTH_MAX {
             return broken("its metadata nests too deep");
         }
@@ -213,7 +213,7 @@ fn kind(id: i64, name: &str) -> Kind {
     }
 }
 
-fn text<'a>(reader: &mut Reader<'_>, texts: &'a [Cow<'_, str>]) -> Result<&'a str, Refused> {
+fn text<'a>(reader: &mut Reader<'_>, texts: &'a [Cow<'_, str>]) -> Result<&'a str, FormatError> {
     let at = usize::try_from(reader.varint()?).unwrap_or(usize::MAX);
     match texts.get(at) {
         Some(text) => Ok(text),

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::Refused;
+use crate::FormatError;
 use crate::jfr::metadata::{Class, Classes, Field, Kind};
 use crate::jfr::reader::{Reader, Text, broken};
 
@@ -48,7 +48,7 @@ impl<'a> ReadPlan<'a> {
     }
 
     /// Reads an instance and returns its numbers by slot. A missing field is 0, and a float is returned as its bits.
-    pub(crate) fn numbers<const N: usize>(&self, reader: &mut Reader<'_>) -> Result<[i64; N], Refused> {
+    pub(crate) fn numbers<const N: usize>(&self, reader: &mut Reader<'_>) -> Result<[i64; N], FormatError> {
         let mut numbers = [0; N];
         if let Some(plain) = &self.numbers {
             reader.steps(plain.len())?;
@@ -86,7 +86,7 @@ impl<'a> ReadPlan<'a> {
     }
 
     /// Reads an instance and returns its strings by slot. A missing field is empty.
-    pub(crate) fn texts<'r, const N: usize>(&self, reader: &mut Reader<'r>) -> Result<[Text<'r>; N], Refused> {
+    pub(crate) fn texts<'r, const N: usize>(&self, reader: &mut Reader<'r>) -> Result<[Text<'r>; N], FormatError> {
         let mut texts = [const { Text::Inline(Cow::Borrowed("")) }; N];
         self.each(reader, |slot, field, reader| {
             if field.kind != Kind::Text || field.is_array {
@@ -104,8 +104,8 @@ impl<'a> ReadPlan<'a> {
     pub(crate) fn each<'r>(
         &self,
         reader: &mut Reader<'r>,
-        mut take: impl FnMut(usize, &Field, &mut Reader<'r>) -> Result<(), Refused>,
-    ) -> Result<(), Refused> {
+        mut take: impl FnMut(usize, &Field, &mut Reader<'r>) -> Result<(), FormatError>,
+    ) -> Result<(), FormatError> {
         for (field, slot) in &self.steps {
             match slot {
                 Some(slot) => take(*slot, field, reader)?,
@@ -117,7 +117,7 @@ impl<'a> ReadPlan<'a> {
 
     /// Skips a field.
     #[inline]
-    pub(crate) fn skip(&self, reader: &mut Reader<'_>, field: &Field) -> Result<(), Refused> {
+    pub(crate) fn skip(&self, reader: &mut Reader<'_>, field: &Field) -> Result<(), FormatError> {
         skip_field(reader, field, self.classes, 0)
     }
 }
@@ -132,7 +132,7 @@ fn number(field: &Field, slot: Option<usize>) -> Option<Number> {
     slot.filter(|_| is_number).map(|slot| Number { is_byte: field.kind == Kind::Byte, slot })
 }
 
-fn skip_field(reader: &mut Reader<'_>, field: &Field, classes: &Classes, depth: usize) -> Result<(), Refused> {
+fn skip_field(reader: &mut Reader<'_>, field: &Field, classes: &Classes, depth: usize) -> Result<(), FormatError> {
     let count = if field.is_array { reader.count()? } else { 1 };
     for _ in 0..count {
         reader.step()?;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use crate::Refused;
+use crate::FormatError;
 use crate::jfr::metadata::{Class, Classes, Kind, Map};
 use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::{Reader, Text, broken};
@@ -61,7 +61,7 @@ pub(crate) struct Pools<'a> {
 
 impl<'a> Pools<'a> {
     /// Follows the linked list of checkpoint events from the last, at `offset`, to the first.
-    pub(crate) fn read(chunk: &'a [u8], offset: usize, classes: &Classes) -> Result<Self, Refused> {
+    pub(crate) fn read(chunk: &'a [u8], offset: usize, classes: &Classes) -> Result<Self, FormatError> {
         let mut pools = Self::default();
         let (mut at, mut end) = (offset, chunk.len());
         for _ in 0..CHECKPOINTS_MAX {
@@ -119,7 +119,7 @@ impl<'a> Pools<'a> {
         }
     }
 
-    fn checkpoint(&mut self, reader: &mut Reader<'a>, classes: &Classes) -> Result<(), Refused> {
+    fn checkpoint(&mut self, reader: &mut Reader<'a>, classes: &Classes) -> Result<(), FormatError> {
         for _ in 0..reader.count()? {
             let id = reader.varint()?;
             let Some(class) = classes.0.get(&id) else { return broken("a constant has an unknown class") };
@@ -144,7 +144,7 @@ impl<'a> Pools<'a> {
         }
     }
 
-    fn constant(&mut self, number: i64, constants: &Constants<'_>, reader: &mut Reader<'a>) -> Result<(), Refused> {
+    fn constant(&mut self, number: i64, constants: &Constants<'_>, reader: &mut Reader<'a>) -> Result<(), FormatError> {
         match constants {
             Constants::Strings => {
                 if let Text::Inline(text) = reader.text()? {

@@ -14,7 +14,7 @@ use crate::jfr::metadata::Map;
 use crate::jfr::pools::{Frame, Pools};
 use crate::jfr::settings::Settings;
 use crate::jfr::tally::{Tally, TallyPresence, Weights};
-use crate::{DecodeLimits, PushSeries, Refused, Source};
+use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// Maximum number of frame names to reserve at once for one kind.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
@@ -22,7 +22,7 @@ const NAMES_RESERVED_MAX: usize = 1 << 14;
 /// The profiles under construction, and the pending samples of the current chunk.
 #[derive(Debug)]
 pub(crate) struct Profiles<'a> {
-    source: &'a Source,
+    source: &'a RequestParams,
     labels: &'a LabelsSnapshot,
     limits: DecodeLimits,
     pub(crate) settings: Settings,
@@ -42,7 +42,7 @@ struct Writer {
 }
 
 impl<'a> Profiles<'a> {
-    pub(crate) fn new(source: &'a Source, labels: &'a LabelsSnapshot, limits: DecodeLimits) -> Self {
+    pub(crate) fn new(source: &'a RequestParams, labels: &'a LabelsSnapshot, limits: DecodeLimits) -> Self {
         let (chunk, writers) = (HashMap::default(), BTreeMap::new());
         Self {
             source,
@@ -56,7 +56,13 @@ impl<'a> Profiles<'a> {
     }
 
     #[inline]
-    pub(crate) fn add(&mut self, tally: Tally, trace: i64, context: Context, values: [i64; 2]) -> Result<(), Refused> {
+    pub(crate) fn add(
+        &mut self,
+        tally: Tally,
+        trace: i64,
+        context: Context,
+        values: [i64; 2],
+    ) -> Result<(), FormatError> {
         let count = self.chunk.len();
         let sums = self.chunk.entry((tally, trace, context)).or_default();
         for (sum, value) in sums.iter_mut().zip(values) {
@@ -78,7 +84,7 @@ impl<'a> Profiles<'a> {
     }
 
     /// Moves the chunk's samples into the profiles. This cannot wait, because constant ids are valid only within their chunk.
-    pub(crate) fn end_chunk(&mut self, pools: &Pools<'_>) -> Result<(), Refused> {
+    pub(crate) fn end_chunk(&mut self, pools: &Pools<'_>) -> Result<(), FormatError> {
         let present = std::mem::take(&mut self.present);
         let weights = Weights::new(&self.settings, present, pools.has_unknown_state(), self.source.period_ns());
         let mut samples = Vec::with_capacity(self.chunk.len());
@@ -165,7 +171,7 @@ impl<'a> Profiles<'a> {
     }
 
     /// Finishes the profiles. `time_ns` is the start and end of the recording.
-    pub(crate) fn into_series(self, time_ns: (i64, i64)) -> Result<Vec<PushSeries>, Refused> {
+    pub(crate) fn into_series(self, time_ns: (i64, i64)) -> Result<Vec<PushSeries>, FormatError> {
         let Self { source, settings, writers, limits, .. } = self;
         let (time_nanos, duration_nanos) = source.time_of(time_ns, limits);
         let event = settings.event();
@@ -188,6 +194,6 @@ impl<'a> Profiles<'a> {
     }
 }
 
-fn too_many(samples: usize, limits: DecodeLimits) -> Refused {
+fn too_many(samples: usize, limits: DecodeLimits) -> FormatError {
     DecodeError::TooManySamples { samples, limit: limits.samples_max }.into()
 }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::Refused;
+use crate::FormatError;
 
 /// A cursor over a chunk, event or pool, with a budget for the work spent on it.
 #[derive(Debug)]
@@ -17,8 +17,8 @@ pub(crate) struct Reader<'a> {
 /// Maximum number of values in one constant or event. No real stack trace reaches it.
 const VALUES_MAX: usize = 1 << 18;
 
-pub(crate) fn broken<T>(what: &str) -> Result<T, Refused> {
-    Err(Refused::malformed(format!("the recording is broken: {what}")))
+pub(crate) fn broken<T>(what: &str) -> Result<T, FormatError> {
+    Err(FormatError::malformed(format!("the recording is broken: {what}")))
 }
 
 impl<'a> Reader<'a> {
@@ -36,13 +36,13 @@ impl<'a> Reader<'a> {
     }
 
     /// Charges one value against the limits.
-    pub(crate) fn step(&mut self) -> Result<(), Refused> {
+    pub(crate) fn step(&mut self) -> Result<(), FormatError> {
         self.steps(1)
     }
 
     /// Charges several values against the limits.
     #[inline]
-    pub(crate) fn steps(&mut self, values: usize) -> Result<(), Refused> {
+    pub(crate) fn steps(&mut self, values: usize) -> Result<(), FormatError> {
         self.values += values;
         if self.values > VALUES_MAX {
             return broken("a constant or an event holds too many values");
@@ -56,19 +56,19 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(crate) fn take(&mut self, bytes: usize) -> Result<&'a [u8], Refused> {
+    pub(crate) fn take(&mut self, bytes: usize) -> Result<&'a [u8], FormatError> {
         let Some((taken, rest)) = self.rest.split_at_checked(bytes) else { return broken("it is cut short") };
         self.rest = rest;
         Ok(taken)
     }
 
-    pub(crate) fn byte(&mut self) -> Result<u8, Refused> {
+    pub(crate) fn byte(&mut self) -> Result<u8, FormatError> {
         self.take(1).map(|bytes| bytes[0])
     }
 
     /// Reads a JFR varint: seven bits per byte, lowest first. A ninth byte contributes all eight bits.
     #[inline]
-    pub(crate) fn varint(&mut self) -> Result<i64, Refused> {
+    pub(crate) fn varint(&mut self) -> Result<i64, FormatError> {
         match *self.rest {
             [first, ref rest @ ..] if first < 0x80 => {
                 self.rest = rest;
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn long_varint(&mut self) -> Result<i64, Refused> {
+    fn long_varint(&mut self) -> Result<i64, FormatError> {
         let mut value = 0_u64;
         for (at, byte) in self.rest.iter().take(9).enumerate() {
             let bits = if at == 8 { *byte } else { byte & 0x7f };
@@ -97,13 +97,13 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an element count, which must not exceed the number of remaining bytes.
-    pub(crate) fn count(&mut self) -> Result<usize, Refused> {
+    pub(crate) fn count(&mut self) -> Result<usize, FormatError> {
         let count = usize::try_from(self.varint()?).unwrap_or(usize::MAX);
         if count > self.left() { broken("a count runs past the end") } else { Ok(count) }
     }
 
     /// Reads a string, or a reference into the string pool ([`Text::Pooled`]).
-    pub(crate) fn text(&mut self) -> Result<Text<'a>, Refused> {
+    pub(crate) fn text(&mut self) -> Result<Text<'a>, FormatError> {
         Ok(match self.byte()? {
             0 | 1 => Text::Inline(Cow::Borrowed("")),
             2 => Text::Pooled(self.varint()?),
@@ -113,7 +113,8 @@ impl<'a> Reader<'a> {
             }
             4 => {
                 let units = self.count()?;
-                let units: Vec<u16> = (0..units).map(|_| Ok(self.varint()? as u16)).collect::<Result<_, Refused>>()?;
+                let units: Vec<u16> =
+                    (0..units).map(|_| Ok(self.varint()? as u16)).collect::<Result<_, FormatError>>()?;
                 Text::Inline(String::from_utf16_lossy(&units).into())
             }
             5 => {
@@ -128,7 +129,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips a string.
-    pub(crate) fn skip_text(&mut self) -> Result<(), Refused> {
+    pub(crate) fn skip_text(&mut self) -> Result<(), FormatError> {
         match self.byte()? {
             0 | 1 => {}
             2 => drop(self.varint()?),

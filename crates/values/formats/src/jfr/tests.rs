@@ -10,9 +10,9 @@ const MS: i64 = 1_000_000;
 fn series(
     recording: &[u8],
     labels: Option<&[u8]>,
-    source: &Source,
+    source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, Refused> {
+) -> Result<Vec<PushSeries>, FormatError> {
     super::series(recording, labels, source, limits).map(|decoded| decoded.series)
 }
 
@@ -28,7 +28,7 @@ fn check(recording: &[u8], expected: &[(&str, i64)]) {
     assert_eq!(totals, expected);
 }
 
-fn only(recording: &[u8], source: &Source) -> Summary {
+fn only(recording: &[u8], source: &RequestParams) -> Summary {
     let series = series(recording, None, source, limits()).unwrap();
     assert_eq!(series.len(), 1);
     summary(&series[0])
@@ -74,7 +74,7 @@ fn the_recording_states_its_interval() {
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "1000000")).bytes(), &[(CPU, 100 * MS)]);
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "0")).bytes(), &[(CPU, 1000 * MS)]);
     // The request's sample rate applies only if the recording has no setting.
-    let at_50_hz = Source { sample_rate: 50, ..source("a") };
+    let at_50_hz = RequestParams { sample_rate: 50, ..source("a") };
     let plain = only(&samples(Chunk::default()).bytes(), &at_50_hz);
     assert_eq!((plain.totals[CPU], plain.period), (2000 * MS, 20 * MS));
     let stated = only(&samples(Chunk::default().setting(EXECUTION, "interval", "1000000")).bytes(), &at_50_hz);
@@ -259,8 +259,8 @@ fn equal_stacks_of_many_chunks_are_one() {
 #[test]
 fn a_recording_is_filed_when_it_was_made() {
     const HOUR: i64 = 3600 * 1000 * MS;
-    let now = |now_ns| Source { from_ns: now_ns, until_ns: now_ns, has_time: false, ..source("a") };
-    let time = |source: &Source| {
+    let now = |now_ns| RequestParams { from_ns: now_ns, until_ns: now_ns, has_time: false, ..source("a") };
+    let time = |source: &RequestParams| {
         let Summary { time_ns, duration_ns, .. } = only(&Chunk::default().samples(1, "STATE_RUNNABLE").bytes(), source);
         (time_ns, duration_ns)
     };
@@ -270,7 +270,7 @@ fn a_recording_is_filed_when_it_was_made() {
     assert_eq!(time(&now(START_NS - 2 * HOUR)), (START_NS - 2 * HOUR, DURATION_NS));
     // If only the end is recent enough, the end is used.
     assert_eq!(time(&now(START_NS + HOUR / 60 * 59 + DURATION_NS / 2)), (START_NS + DURATION_NS, DURATION_NS));
-    let said = Source { from_ns: 7, until_ns: 9, ..source("a") };
+    let said = RequestParams { from_ns: 7, until_ns: 9, ..source("a") };
     assert_eq!(time(&said), (7, 2));
 }
 
@@ -323,7 +323,7 @@ fn what_is_refused_says_why() {
 fn an_empty_recording_is_an_answer_to_agents_alone() {
     let idle = Chunk::default().setting(EXECUTION, "interval", "0").bytes();
     assert!(series(&idle, None, &source("a"), limits()).unwrap().is_empty());
-    let person = Source { has_time: false, ..source("a") };
+    let person = RequestParams { has_time: false, ..source("a") };
     let error = series(&idle, None, &person, limits()).unwrap_err().to_string();
     assert!(error.starts_with("the recording has no samples"), "{error}");
 }

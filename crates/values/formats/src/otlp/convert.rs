@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::label_name;
-use flamelake_pprof::{DecodeError, FunctionRow, Known, MappingRow, ProfileHead, Tables, TablesBuilder};
+use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
 
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
@@ -253,7 +253,7 @@ impl<'a> ProfileConverter<'a> {
         let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(0) };
         let functions = !lines.is_empty() && lines.len() == location.lines.len();
         let has_file = |index| at(&tables.function_table, index).is_some_and(|function| function.filename_strindex > 0);
-        let known = Known {
+        let known = SymbolFlags {
             functions,
             filenames: functions && lines.iter().all(|line| has_file(line.function_index)),
             line_numbers: functions && lines.iter().all(|line| line.line > 0),
@@ -261,7 +261,7 @@ impl<'a> ProfileConverter<'a> {
         };
         let at = location.mapping_index as usize;
         if self.mappings[at] > 0 {
-            self.out.narrow(self.mappings[at], known);
+            self.out.update_mapping_flags(self.mappings[at], known);
             return Ok(self.mappings[at]);
         }
         let of_mapping = |id: &str| self.attributes.of(&source.attribute_indices).find(|label| label.0 == id);

@@ -3,7 +3,7 @@
 //! Profilers that synthesise events from samples close frames in any order, sometimes slightly before or after their callees. A closing
 //! frame is therefore removed from wherever it is in the stack, and its callees stay open.
 
-use super::{Frames, Profile, ROOT, Refused, Stacks};
+use super::{FormatError, Frames, Profile, ROOT, Stacks};
 
 /// Limits the work spent on frames that close out of order. Normal files need only a few steps for some of their events.
 const STEPS_MAX: usize = 1 << 26;
@@ -20,7 +20,7 @@ struct OpenFrames {
 }
 
 impl OpenFrames {
-    fn open(&mut self, frame: u32) -> Result<(), Refused> {
+    fn open(&mut self, frame: u32) -> Result<(), FormatError> {
         self.step(self.early.len())?;
         match self.early.iter().position(|early| *early == frame) {
             Some(at) => {
@@ -31,7 +31,7 @@ impl OpenFrames {
         Ok(())
     }
 
-    fn close(&mut self, frame: u32) -> Result<(), Refused> {
+    fn close(&mut self, frame: u32) -> Result<(), FormatError> {
         match self.frames.last() {
             Some((last, _)) if *last == frame => {
                 self.frames.pop();
@@ -52,16 +52,16 @@ impl OpenFrames {
         Ok(())
     }
 
-    fn step(&mut self, steps: usize) -> Result<(), Refused> {
+    fn step(&mut self, steps: usize) -> Result<(), FormatError> {
         self.steps += steps;
         let text = "too many frames are closed in another order than they were opened";
-        if self.steps > STEPS_MAX { Err(Refused::malformed(text)) } else { Ok(()) }
+        if self.steps > STEPS_MAX { Err(FormatError::malformed(text)) } else { Ok(()) }
     }
 
     /// The node of the current stack. Call it only when time advances, because the stack may be inconsistent between simultaneous events.
-    fn node(&mut self, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<u32, Refused> {
+    fn node(&mut self, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<u32, FormatError> {
         if let Some(frame) = self.early.first() {
-            return Err(Refused::malformed(format!("frame {frame} is closed and was not open")));
+            return Err(FormatError::malformed(format!("frame {frame} is closed and was not open")));
         }
         let mut node = self.known.checked_sub(1).map_or(ROOT, |last| self.frames[last].1);
         for (frame, own) in &mut self.frames[self.known..] {
@@ -79,7 +79,7 @@ pub(super) fn read(
     factor: f64,
     frames: &mut Frames<'_>,
     stacks: &mut Stacks,
-) -> Result<(), Refused> {
+) -> Result<(), FormatError> {
     let mut open = OpenFrames::default();
     // Round the times rather than the durations, so that rounding errors do not add up.
     let moment = |at: f64| ((at - profile.start()) * factor).round() as i64;
@@ -87,7 +87,7 @@ pub(super) fn read(
     for event in &profile.events {
         let now = moment(event.at.0);
         if now < last {
-            return Err(Refused::malformed("the events of a profile go back in time"));
+            return Err(FormatError::malformed("the events of a profile go back in time"));
         }
         if now > last {
             let node = open.node(frames, stacks)?;
@@ -97,7 +97,7 @@ pub(super) fn read(
         match &*event.kind {
             "O" => open.open(event.frame.0)?,
             "C" => open.close(event.frame.0)?,
-            _ => return Err(Refused::malformed("an event is neither O nor C")),
+            _ => return Err(FormatError::malformed("an event is neither O nor C")),
         }
     }
     // Frames that never close stay open until the profile ends.

@@ -152,7 +152,7 @@ fn old_and_odd_files_are_read() {
 fn the_file_says_when_and_how_often() {
     let now = 1_795_359_600.0;
     let profile = sampled_in("seconds", "[[0],[0]]", "[0.002,0.004]");
-    let head = |start: f64, source: &Source| {
+    let head = |start: f64, source: &RequestParams| {
         let profile = profile
             .replace(r#""startValue":0,"endValue":1"#, &format!(r#""startValue":{start},"endValue":{}"#, start + 5.0));
         let series = series(file(&profile).as_bytes(), source, limits()).unwrap();
@@ -160,7 +160,7 @@ fn the_file_says_when_and_how_often() {
         (frame.time_ns, frame.duration_ns, frame.period)
     };
     let asked = source("s").from_ns;
-    let silent = Source { has_time: false, ..source("s") };
+    let silent = RequestParams { has_time: false, ..source("s") };
     let at = |time_ns| (time_ns, 5_000_000_000, 2_000_000);
     assert_eq!(head(0.0, &silent), at(asked));
     assert_eq!(head(now - 7.0, &silent), at(asked - 7_000_000_000));

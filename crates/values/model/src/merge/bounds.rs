@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::StatusError;
-use crate::function_index::FUNCTION_PLACES_MAX;
+use crate::function_index::FUNCTION_OCCURRENCES_MAX;
 use crate::function_series::FUNCTION_POINTS_MAX;
 use crate::heatmap::{DOTS_MAX, count_dots};
 use crate::query::PartialResult;
@@ -41,7 +41,7 @@ pub struct Bounds {
     /// Points of functions over time.
     pub function_points: usize,
     /// Pairs of function and service.
-    pub function_places: usize,
+    pub function_occurrences: usize,
 }
 
 impl Bounds {
@@ -59,7 +59,7 @@ impl Bounds {
             exemplars: DOTS_MAX.min(fitting),
             dots: DOTS_MAX.min(fitting),
             function_points: FUNCTION_POINTS_MAX,
-            function_places: FUNCTION_PLACES_MAX,
+            function_occurrences: FUNCTION_OCCURRENCES_MAX,
         }
     }
 
@@ -85,7 +85,7 @@ impl Bounds {
     /// Checks a final result.
     pub fn check_whole(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
-            PartialResult::Functions(all) => self.check_function_places(all.count_places()),
+            PartialResult::Functions(all) => self.check_function_places(all.count_occurrences()),
             other => self.check_part(other),
         }
     }
@@ -132,9 +132,9 @@ impl Bounds {
         })
     }
 
-    /// Checks a count against [`function_places`](Self::function_places). Valid only for a final result.
+    /// Checks a count against [`function_occurrences`](Self::function_occurrences). Valid only for a final result.
     fn check_function_places(&self, count: usize) -> Result<(), StatusError> {
-        let max = self.function_places;
+        let max = self.function_occurrences;
         check(count, max, || {
             format!("{max} functions of services: give more of the name, a smaller limit or a selector of services")
         })

@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::function_index::{FunctionIndexQuery, FunctionPlace};
+use crate::function_index::{FunctionIndexQuery, FunctionOccurrence};
 use crate::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery, TotalPoint};
 use crate::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
 use crate::query::{
@@ -120,8 +120,12 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         }
         PartialQuery::Functions(asked) => {
             let first = TimestampNs(value);
-            let place =
-                FunctionPlace { profile_types: [format!("t{id}")].into(), files: BTreeSet::new(), first, last: first };
+            let place = FunctionOccurrence {
+                profile_types: [format!("t{id}")].into(),
+                files: BTreeSet::new(),
+                first,
+                last: first,
+            };
             let mut index = FunctionIndex::new(asked.limit);
             index.add(&format!("f{name}"), &format!("s{at}"), place);
             PartialResult::Functions(index)
@@ -198,7 +202,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
                 exemplars: bound(),
                 dots: bound(),
                 function_points: bound(),
-                function_places: bound() / 2,
+                function_occurrences: bound() / 2,
             };
             let mut rows: Vec<PartialAnswer> = (0..rng.random_range(0..30)).map(|_| row(&query, &mut rng)).collect();
             let expected = outcome(bounds, merged(&query, bounds, rows.iter().cloned()));
@@ -248,7 +252,7 @@ fn one_source_holds_as_much_as_two() {
 fn with_little_memory_answers_hold_less() {
     let large = Bounds::of_memory(u64::MAX);
     assert_eq!((large.labels, large.points, large.exemplars, large.dots), (1_000_000, 5_000_000, 1_000_000, 1_000_000));
-    assert_eq!((large.function_points, large.function_places), (2_000_000, 100_000));
+    assert_eq!((large.function_points, large.function_occurrences), (2_000_000, 100_000));
     assert_eq!(Bounds::of_memory(4 << 30), large);
     let small = Bounds { labels: 524_288, points: 524_288, exemplars: 524_288, dots: 524_288, ..large };
     assert_eq!(Bounds::of_memory(256 << 20), small);

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use flamelake_client::{CallError, Client};
-use flamelake_formats::{Format, is_kind, quoted_value};
+use flamelake_formats::{Format, is_type_suffix, quoted_value};
 use prost::Message as _;
 use serde::Deserialize;
 use serde_json::Value;
@@ -74,7 +74,7 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let service = push.label("service_name").unwrap_or("unknown_service");
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
-    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_kind(end));
+    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_type_suffix(end));
     // For speedscope, the server would read a suffix such as `.cpu` as the kind.
     let is_misleading = format == Format::Speedscope && kind.is_none() && ends_in_kind();
     // An application name allows fewer characters than a label value. If necessary, use a placeholder; the label still names the service.
@@ -113,7 +113,7 @@ fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
         Format::Speedscope => given,
         _ => None,
     };
-    if let Some(unknown) = kind.filter(|kind| !is_kind(kind)) {
+    if let Some(unknown) = kind.filter(|kind| !is_type_suffix(kind)) {
         bail!(
             "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
              another kind of docs/ingest.md",

@@ -10,7 +10,7 @@ use flamelake_model::function_series::{
 use flamelake_model::query::{SampleFilter, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{Load, RangeSeries, Wanted};
+use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -21,7 +21,7 @@ impl ProfileSource<'_> {
     pub(super) async fn functions(
         &self,
         selected: &SelectedMetric,
-        load: &Load,
+        load: &LoadRequest,
         selection: Selection,
         names: &[(String, String)],
     ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
@@ -53,15 +53,15 @@ fn function_match(matchers: &[Matcher]) -> Result<FunctionMatch, StatusError> {
 /// Builds the series from the points after `first`, and sums those with equal labels.
 fn series(
     selected: &SelectedMetric,
-    labels: &Wanted,
+    labels: &LabelProjection,
     names: &[(String, String)],
     answer: FunctionSeries,
     first: TimestampMs,
 ) -> Vec<RangeSeries> {
     let wants_function = match labels {
-        Wanted::All => true,
-        Wanted::Only(names) => names.iter().any(|name| name == FUNCTION),
-        Wanted::AllBut(names) => names.iter().all(|name| name != FUNCTION),
+        LabelProjection::All => true,
+        LabelProjection::Only(names) => names.iter().any(|name| name == FUNCTION),
+        LabelProjection::AllBut(names) => names.iter().all(|name| name != FUNCTION),
     };
     let metric = selected.metric;
     let value = |point: &FunctionPoint| if metric == Metric::Function { point.total } else { point.self_value };
@@ -120,7 +120,7 @@ mod tests {
         FunctionSeries { functions, totals: Vec::new() }
     }
 
-    fn check(text: &str, labels: Wanted, expected: &[(&str, &[(i64, f64)])]) {
+    fn check(text: &str, labels: LabelProjection, expected: &[(&str, &[(i64, f64)])]) {
         let names = [("pod".to_owned(), "pod".to_owned()), ("x".to_owned(), "x".to_owned())];
         let found = series(&selected(text), &labels, &names, answer(), TimestampMs(0));
         let found: Vec<(String, Vec<(i64, f64)>)> =
@@ -135,16 +135,20 @@ mod tests {
         let text = r#"flamelake_function_value{function=~"main.+",function!="main.c"}"#;
         check(
             text,
-            Wanted::All,
+            LabelProjection::All,
             &[
                 (r#"{function="main.a", pod="p"}"#, &[(10, 2.0), (20, 3.0)]),
                 (r#"{function="main.b", pod="p"}"#, &[(20, 5.0)]),
             ],
         );
         // Without the label `function`, the functions are summed.
-        check(text, Wanted::Only(vec!["pod".to_owned()]), &[(r#"{pod="p"}"#, &[(10, 2.0), (20, 8.0)])]);
+        check(text, LabelProjection::Only(vec!["pod".to_owned()]), &[(r#"{pod="p"}"#, &[(10, 2.0), (20, 8.0)])]);
         let own = r#"flamelake_function_self_value{function="main.a"}"#;
-        check(own, Wanted::AllBut(Vec::new()), &[(r#"{function="main.a", pod="p"}"#, &[(10, 1.0), (20, 0.0)])]);
+        check(
+            own,
+            LabelProjection::AllBut(Vec::new()),
+            &[(r#"{function="main.a", pod="p"}"#, &[(10, 1.0), (20, 0.0)])],
+        );
     }
 
     #[test]

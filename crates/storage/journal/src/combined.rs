@@ -14,13 +14,13 @@ use crate::{JournalError, JournalMetrics};
 
 /// A log store that creates new epochs in the current store, and finds old epochs in any of the stores.
 #[derive(Debug)]
-pub struct LogPlaces {
+pub struct CombinedLogStore {
     current: Arc<dyn LogStore>,
     /// All stores, including the current one.
     all: Vec<Arc<dyn LogStore>>,
 }
 
-impl LogPlaces {
+impl CombinedLogStore {
     /// The stores must all be at different locations.
     pub fn new(current: Arc<dyn LogStore>, others: Vec<Arc<dyn LogStore>>) -> Self {
         let all = [Arc::clone(&current)].into_iter().chain(others).collect();
@@ -29,7 +29,7 @@ impl LogPlaces {
 }
 
 #[async_trait]
-impl LogStore for LogPlaces {
+impl LogStore for CombinedLogStore {
     fn clock(&self) -> &SharedClock {
         self.current.clock()
     }
@@ -46,8 +46,8 @@ impl LogStore for LogPlaces {
         self.current.flush_bytes()
     }
 
-    fn renews(&self) -> bool {
-        self.current.renews()
+    fn can_restart_epoch(&self) -> bool {
+        self.current.can_restart_epoch()
     }
 
     async fn ingesters(&self) -> Result<Vec<String>, JournalError> {
