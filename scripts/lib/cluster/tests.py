@@ -1,9 +1,11 @@
 """`PYTHONPATH=scripts python3 -m unittest cluster.tests`, as `make test` does. Needs the server, etcd and versitygw; says that it skips without these."""
 import os
+import shutil
 import tempfile
 import unittest
 
 import exercised
+import skips
 from cluster import TOOLS, Cluster, Processes
 
 HAS_TOOLS = all(os.access(TOOLS / tool, os.X_OK) for tool in ("etcd", "versitygw"))
@@ -21,8 +23,15 @@ class Ports(unittest.TestCase):
             self.assertEqual(processes.port("other"), processes.port("other"))
 
 
-@unittest.skipUnless(HAS_TOOLS, "etcd and versitygw are missing: run scripts/lib/install-tools.sh test")
 class RealCluster(unittest.TestCase):
+    def setUp(self) -> None:
+        if not HAS_TOOLS:
+            reason = f"etcd or versitygw is not in {TOOLS}"
+            # scripts/lib/install-tools.sh unpacks etcd only if none is on PATH, and builds versitygw with Go.
+            is_installable = shutil.which("apt-get") and shutil.which("go") and not shutil.which("etcd")
+            skips.report("tool" if is_installable else "machine", self.id(), reason)
+            self.skipTest(reason)
+
     def test_members_share_profiles_and_end_with_the_cluster(self) -> None:
         with tempfile.TemporaryDirectory() as folder:
             with Cluster(folder, {"a": "all", "b": "all"}, flags_of=lambda _, name: [f"--ring.instance-zone=of-{name}"]) as cluster:

@@ -354,6 +354,11 @@ mod tests {
         assert!(taken.to_string().starts_with("listen on 127.0.0.1:"), "{taken}");
 
         if TcpListener::bind((HERE[0], 0)).await.is_err() {
+            flamelake_testkit::skip(
+                "both_families_are_served",
+                flamelake_testkit::SkipKind::Machine,
+                "no IPv6 on the loopback interface",
+            );
             return;
         }
         let server = bound(HERE, 0).await.unwrap();

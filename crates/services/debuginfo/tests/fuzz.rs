@@ -25,10 +25,13 @@ fn compiled() -> Option<Vec<Vec<u8>>> {
 }
 
 #[test]
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
 fn fuzz_binaries() {
     let Some(corpus) = compiled() else {
-        eprintln!("SKIPPED fuzz_binaries: no gcc");
+        flamelake_testkit::skip(
+            "fuzz_binaries",
+            flamelake_testkit::SkipKind::Machine,
+            "gcc is missing or cannot link a static program",
+        );
         return;
     };
     let id = build_id_of(&corpus[0]).unwrap().unwrap();

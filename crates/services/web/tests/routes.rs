@@ -33,13 +33,16 @@ async fn addresses_of_the_page_answer_and_others_do_not() {
 }
 
 #[tokio::test]
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
 async fn what_the_page_loads_is_there() {
     let answer = get("/").await;
     if !is_built() {
         let text = answer.into_body().collect().await.unwrap().to_bytes();
         assert!(text.starts_with(b"Flamelake is running") && text.windows(8).any(|words| words == b"make web"));
-        eprintln!("skipped: the page is not built");
+        flamelake_testkit::tools::skip_not_installed(
+            "what_the_page_loads_is_there",
+            "npm",
+            "the web UI is not built (make web)",
+        );
         return;
     }
     assert_eq!(answer.headers()[header::CONTENT_ENCODING], "gzip");

@@ -229,7 +229,7 @@ impl Bucket {
 
     /// Fails if only the reserve is left, which is for flushes, deletes and commits. Call this before accepting new data.
     pub fn check_free_space(&self) -> Result<(), StorageError> {
-        if self.room() == FreeSpace::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
+        if self.free_space() == FreeSpace::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
 
     pub(crate) fn arbiter(&self) -> Option<Arc<dyn Arbiter>> {

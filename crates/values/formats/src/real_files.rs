@@ -7,7 +7,7 @@ use crate::{Format, decode};
 
 #[test]
 fn real_json_files_have_their_totals() {
-    let Some(shared) = flamelake_testkit::shared_dir("real_json_files_have_their_totals") else { return };
+    let who = "real_json_files_have_their_totals";
     for (file, format, total) in [
         ("speedscope/py-spy-cs336.speedscope.json", Format::Speedscope, 101_810_000_000),
         ("cpuprofile/bun.cpuprofile", Format::CpuProfile, 2_446_916_000),
@@ -16,8 +16,7 @@ fn real_json_files_have_their_totals() {
         ("stackprof/ruby-stackprof.json", Format::Stackprof, 517_000_000),
         ("stackprof/simple-cpu-stackprof.json", Format::Stackprof, 489_000_000),
     ] {
-        let path = shared.join("field/files").join(file);
-        let Ok(body) = std::fs::read(&path) else { continue };
+        let Some(body) = flamelake_testkit::shared_file(who, &format!("field/files/{file}")) else { continue };
         assert_eq!(Format::of(&body), Ok(format), "{file}");
         let decoded = decode(&Bytes::from(body), "", None, &source("s"), limits()).unwrap();
         let seen: i64 = decoded.series.iter().flat_map(frames).flat_map(|frame| frame.sample_values).sum();

@@ -16,7 +16,7 @@ use crate::document::QueryResult;
 use crate::parse::parse;
 use crate::plan::LOOKBACK_MS;
 use crate::query::{QueryRequest, execute};
-use crate::source::{Load, SeriesSource};
+use crate::source::{LoadRequest, SeriesSource};
 use crate::values::RangeSeries;
 
 /// Why a result differs from Prometheus on purpose.
@@ -65,7 +65,7 @@ impl Store {
 
 #[async_trait]
 impl SeriesSource for Store {
-    async fn load(&self, load: &Load) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
+    async fn load(&self, load: &LoadRequest) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let touched = self.special.iter().filter(|((name, labels), _)| matches(&load.matchers, name, labels));
         self.seen.lock().extend(touched.map(|(_, reason)| *reason));
         self.numbers.load(load).await
@@ -197,7 +197,7 @@ fn prometheus_own_tests_pass_but_for_what_differs_on_purpose() {
         files.filter(|path| path.extension().is_some_and(|extension| extension == "test")).collect();
     files.sort();
     if files.is_empty() {
-        skipped(WHO, &folder);
+        flamelake_testkit::skip(WHO, flamelake_testkit::SkipKind::SharedData, "the shared folder has no promql/*.test");
         return;
     }
     let (mut counts, mut wrong) = (Counts::new(), Vec::new());
@@ -212,9 +212,4 @@ fn prometheus_own_tests_pass_but_for_what_differs_on_purpose() {
     );
     let expected = counts.get(&None).copied().unwrap_or_default();
     assert!(expected > counts.values().sum::<usize>() / 2, "most results must match: {counts:?}");
-}
-
-#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-fn skipped(who: &str, folder: &Path) {
-    eprintln!("SKIPPED {who}: no tests of Prometheus in {}", folder.display());
 }

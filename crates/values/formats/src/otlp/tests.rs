@@ -443,9 +443,11 @@ fn fuzz_otlp() {
 /// Decodes a request that was recorded from a real collector. The file is not in the repository.
 #[test]
 fn a_recorded_request_is_taken() {
-    let Some(shared) = flamelake_testkit::shared_dir("a_recorded_request_is_taken") else { return };
-    let file = shared.join("corpus/otlp/otel-ebpf-profile.pb.bin");
-    let Ok(bytes) = std::fs::read(file) else { return };
+    let Some(bytes) =
+        flamelake_testkit::shared_file("a_recorded_request_is_taken", "corpus/otlp/otel-ebpf-profile.pb.bin")
+    else {
+        return;
+    };
     let batch = batch(&RawExport::decode(bytes.as_slice()).unwrap(), false, NOW).unwrap();
     let lines = text(&batch);
     assert!(lines.iter().any(|line| line.contains("__name__=off_cpu,")), "{}", lines[0]);

@@ -1,7 +1,7 @@
 //! Parses the arguments of `flamelake sql`: a statement, the command's own flags, and flags of the server.
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_config::{KeySpec, flag_name, normal};
+use flamelake_config::{KeySpec, flag_name, normalise_key};
 use flamelake_model::TenantId;
 use flamelake_runtime::clock::SystemClock;
 
@@ -65,7 +65,8 @@ impl Arguments {
                 "until" => all.until_ms = Some(time(&value()?)?),
                 _ => {
                     all.flags.push(argument.clone());
-                    let spec = specs.iter().find(|spec| normal(spec.key) == name || spec.aliases.contains(&name));
+                    let spec =
+                        specs.iter().find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
                     let stands_alone = spec.is_some_and(|spec| spec.kind == "bool");
                     if !argument.contains('=') && !stands_alone {
                         all.flags.extend(rest.next().cloned());
