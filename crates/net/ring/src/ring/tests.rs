@@ -296,9 +296,11 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     on_disk.pause().await.unwrap();
     shared.pause().await.unwrap();
     let error = ring.forget(&disk, false).await.unwrap_err();
-    for part in
-        ["its own disk (file:///x/log)", "`flamelake ring --forget disk --accept-loss`", "runbooks/lost-volume.md"]
-    {
+    for part in [
+        "its own disk (file:///x/log)",
+        "`flamelake ring --forget disk --accept-loss`",
+        "runbooks/members.md#a-volume-is-lost",
+    ] {
         assert!(error.to_string().contains(part), "{error}");
     }
     assert_eq!(error.code(), ErrorCode::FailedPrecondition);
