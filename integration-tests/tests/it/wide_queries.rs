@@ -76,6 +76,29 @@ async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<(
     .await
 }
 
+/// Every frame is a function of its own, with a long name, so the table of all functions is larger than the memory.
+#[tokio::test]
+async fn a_ranking_of_very_many_functions_stays_within_the_limit() -> anyhow::Result<()> {
+    let mut server = Server::start(ServerOptions::new().fast_pushes().flag("compactor.window-grace=30d")).await?;
+    let package = "example.org/a/package/with/a/long/path".repeat(3);
+    for service in 0..SERVICES {
+        let frames =
+            |stack: usize| (0..40).map(|depth| format!("{package}.s{service}s{stack}f{depth}")).collect::<Vec<_>>();
+        let folded: String = (0..400).map(|stack| format!("{} 1\n", frames(stack).join(";"))).collect();
+        push_cpu(&server.client(), &format!("s{service}"), &folded, now_ns()).await?;
+    }
+    server.flush().await?;
+    server.set_flags(&[format!("memory.limit={LIMIT_MIB}MiB")]);
+    server.restart().await?;
+    let idle = server.memory_bytes()?;
+    let path = format!("/api/v1/functions/series?query={CPU}%7B%7D&from=now-1h&limit=3");
+    let body = server.client().get_text(&path).await?;
+    ensure!(body.contains("select fewer services"), "{body}");
+    let grown = server.peak_memory_bytes()? - idle;
+    ensure!(grown < LIMIT_MIB << 20, "the process grew by {} MiB", grown >> 20);
+    Ok(())
+}
+
 /// The file mostly repeats the same stacks, so decoding it needs little memory beyond the file itself.
 #[tokio::test]
 async fn the_upload_of_the_web_ui_accepts_a_large_file_that_ingest_accepts() -> anyhow::Result<()> {

@@ -57,7 +57,7 @@ pub(crate) struct Grid {
 
 impl Grid {
     /// A single step that covers the whole range.
-    pub(crate) fn whole([start, end]: [i64; 2]) -> Self {
+    pub(crate) fn single_step([start, end]: [i64; 2]) -> Self {
         Self { first: end, last: end, step_ms: end - start }
     }
 
@@ -194,7 +194,7 @@ impl Queries {
     /// Ranks the values of a label by their cost in the whole range, highest first. Without a label, all series form one group. Profiles
     /// are counted only for states.
     pub(crate) async fn groups(&self, profiles: &Profiles, label: Option<&str>) -> Result<Vec<Group>, ApiError> {
-        let grid = Grid::whole(profiles.range);
+        let grid = Grid::single_step(profiles.range);
         let name = |series: &Series| series.labels.first().map(|label| label.value.clone()).unwrap_or_default();
         let sums = self.series(profiles, label, grid, false).await?;
         let mut groups: Vec<Group> =
@@ -327,12 +327,12 @@ mod tests {
     #[test]
     fn grids_end_with_the_range() {
         let hour = [0, 3_600_000];
-        let whole = Grid::whole(hour);
+        let whole = Grid::single_step(hour);
         assert_eq!((whole.first, whole.last, whole.step_ms), (3_600_000, 3_600_000, 3_600_000));
         let minutes = Grid::of(hour, 12, 15_000);
         assert_eq!((minutes.first, minutes.step_ms), (300_000, 300_000));
         let short = Grid::of([0, 60_000], 24, 15_000);
         assert_eq!((short.first, short.last, short.step_ms), (15_000, 60_000, 15_000));
-        assert_eq!((Grid::whole([0, 3_600_001]).seconds() * 1000.0) as i64, 3_600_001);
+        assert_eq!((Grid::single_step([0, 3_600_001]).seconds() * 1000.0) as i64, 3_600_001);
     }
 }

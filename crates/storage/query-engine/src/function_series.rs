@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use flamelake_model::function_series::{FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::SampleBatch;
+use flamelake_runtime::query_memory::Charge;
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
@@ -42,7 +43,7 @@ pub(crate) async fn function_series(
     let grid = Grid::new(series_query.selection.range, series_query.step_ms);
     let rows = RowFilter::new(&series_query.filter);
     let by_rollups = reads_rollups(series_query);
-    let mut cells = Cells::new(grid);
+    let (mut cells, mut charge) = (Cells::new(grid), Charge::empty());
     for partition in select(source, &filter).await? {
         let symbols = source.symbols(partition.part, SymbolDetail::Functions).await?;
         let site = CallSite::resolve(&*symbols, &series_query.filter.call_site);
@@ -69,6 +70,7 @@ pub(crate) async fn function_series(
             for (cell, sums) in slice.cells.iter().zip(sums) {
                 since_pause += fold.run(&sums);
                 cells.add(*cell, &fold, &*symbols)?;
+                charge.set(cells.memory_bytes()).await;
                 if since_pause >= STEPS_BETWEEN_PAUSES {
                     pause().await;
                     since_pause = 0;

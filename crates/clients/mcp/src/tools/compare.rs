@@ -132,7 +132,7 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
 }
 
 async fn load_side(profiles: Profiles, names: &[&str], by: FunctionValue, context: &Context) -> Result<Side, ApiError> {
-    let (queries, grid) = (&context.queries, Grid::whole(profiles.range));
+    let (queries, grid) = (&context.queries, Grid::single_step(profiles.range));
     let steps = Grid::of(profiles.range, STEPS, STEP_MIN_MS);
     let which = Functions::Named(names.to_vec());
     let functions = async {

@@ -50,7 +50,8 @@ impl ToolCall for FindFunction {
         }
         let profiles = self.which.resolve_profiles(context).await?;
         let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), substring_pattern(&candidate_names(text)));
-        let (queries, grid, which) = (&context.queries, Grid::whole(profiles.range), Functions::Matching(&pattern));
+        let (queries, grid, which) =
+            (&context.queries, Grid::single_step(profiles.range), Functions::Matching(&pattern));
         let by_service = Some(label_name::SERVICE_NAME);
         let (index, costs, groups) = futures::try_join!(
             queries.index(&profiles, &pattern, limit),

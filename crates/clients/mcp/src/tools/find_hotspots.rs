@@ -41,7 +41,7 @@ impl ToolCall for FindHotspots {
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let (queries, limit) = (&context.queries, limit(self.limit, FUNCTIONS, FUNCTIONS_MAX));
-        let grid = Grid::whole(profiles.range);
+        let grid = Grid::single_step(profiles.range);
         let functions = queries.functions(&profiles, &Functions::All, self.sort_by.into(), limit, grid, None);
         let (costs, count, pprof) = futures::join!(functions, queries.count(&profiles), queries.pprof(&profiles));
         // The answer is still useful without source locations, so ignore a failure to fetch them.

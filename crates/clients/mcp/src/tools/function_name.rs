@@ -62,6 +62,6 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
 }
 
 async fn fetch_costs(which: Functions<'_>, profiles: &Profiles, context: &Context) -> Result<FunctionCosts, ApiError> {
-    let grid = Grid::whole(profiles.range);
+    let grid = Grid::single_step(profiles.range);
     context.queries.functions(profiles, &which, FunctionValue::Total, CANDIDATES, grid, None).await
 }

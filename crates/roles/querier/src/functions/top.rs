@@ -60,6 +60,8 @@ fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit
     let value = |point: &FunctionPoint| i128::from(by.of(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
     functions.truncate(limit);
+    // The list is kept during the second query, where no charge covers the room for all functions.
+    functions.shrink_to_fit();
     functions
 }
 

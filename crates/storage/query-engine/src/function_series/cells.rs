@@ -16,6 +16,11 @@ use crate::grid::Grid;
 /// Marks a name that has not been seen in the current partition.
 const UNKNOWN: u32 = u32::MAX;
 
+/// Estimated memory per series, without its name: its entries in the maps, its first allocation of points, and its part of the answer.
+const SERIES_BYTES: usize = 320;
+/// Estimated memory per point. Vectors grow by doubling, so this is twice the size of a point.
+const POINT_BYTES: usize = 48;
+
 /// The points of all partitions so far, by group and function.
 pub(super) struct Cells {
     grid: Grid,
@@ -29,6 +34,8 @@ pub(super) struct Cells {
     totals: Vec<Points<i64>>,
     /// Number of points. Points of the same bucket count separately until they are merged.
     count: usize,
+    /// Total length of the names in `functions`.
+    name_bytes: usize,
 }
 
 /// Values by bucket, in the order in which partitions are read. A bucket may occur several times.
@@ -44,7 +51,14 @@ impl Cells {
             points: HashMap::default(),
             totals: Vec::new(),
             count: 0,
+            name_bytes: 0,
         }
+    }
+
+    /// Estimates the peak memory, which is reached when [`finish`](Self::finish) copies the name of each series into the answer.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let name_mean = self.name_bytes / self.functions.len().max(1);
+        self.name_bytes + self.points.len() * (SERIES_BYTES + name_mean) + self.count * POINT_BYTES
     }
 
     /// Returns the number of a group, and adds the group if it is new.
@@ -88,7 +102,10 @@ impl Cells {
             let (text, next) = (symbols.name(name), self.functions.len() as u32);
             *known = match self.functions.get(text) {
                 Some(function) => *function,
-                None => *self.functions.entry(text.to_owned()).or_insert(next),
+                None => {
+                    self.name_bytes += text.len();
+                    *self.functions.entry(text.to_owned()).or_insert(next)
+                }
             };
         }
         *known
