@@ -1,4 +1,4 @@
-//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current [`Weather`]. A request that was sent can
+//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current `Weather`. A request that was sent can
 //! take effect even if its sender dies.
 
 use std::collections::{BTreeMap, BTreeSet};
