@@ -10,7 +10,7 @@
 //! Shutdown, in which each step begins when the previous one has finished or timed out:
 //! 1. The process refuses new pushes, so distributors send them elsewhere. If it leaves permanently, it commits all rows and leaves the
 //!    ring.
-//! 2. Health watchers are notified that the process is stopping ([`Lifecycle::tell`]).
+//! 2. Health watchers are notified that the process is stopping ([`Lifecycle::on_stop_notify`]).
 //! 3. The ports stop accepting connections and finish the requests in flight.
 //! 4. The log is closed with a tombstone. A single server first commits all rows and deletes its log.
 //! 5. The background tasks stop.
