@@ -72,7 +72,7 @@ pub struct Admission {
 
 /// The tenants and the identity with which a request proceeds.
 #[derive(Debug)]
-struct Admitted {
+struct CallerIdentity {
     /// The tenant header that handlers will see.
     tenants: Option<HeaderValue>,
     /// The identity behind the token or session, if the request has a valid one.
@@ -145,7 +145,7 @@ impl Guard {
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
             None => self.admit_without_token(required, request.headers(), port),
         };
-        let Admitted { tenants, token } =
+        let CallerIdentity { tenants, token } =
             admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
         let visible_tenants = self.visible_tenants(port, token.as_ref());
         Ok(Admission { access: required, tenants, caller_name: token.map(|token| token.name), visible_tenants })
@@ -161,11 +161,16 @@ impl Guard {
     }
 
     /// Checks the rights and the tenants of the request's token or session.
-    fn admit_by_token(&self, tenancy: Tenancy, required: Access, headers: &HeaderMap) -> Result<Admitted, StatusError> {
+    fn admit_by_token(
+        &self,
+        tenancy: Tenancy,
+        required: Access,
+        headers: &HeaderMap,
+    ) -> Result<CallerIdentity, StatusError> {
         let identity = self.identify(headers, required);
         if required == Access::Open {
             // Credentials are optional here, but a valid token can reveal more, such as the metrics of its tenants.
-            return Ok(Admitted { tenants: headers.get(TENANT_HEADER).cloned(), token: identity.ok() });
+            return Ok(CallerIdentity { tenants: headers.get(TENANT_HEADER).cloned(), token: identity.ok() });
         }
         let identity = identity?;
         if let Access::Needs(right) = required
@@ -177,7 +182,7 @@ impl Guard {
             Tenancy::Single => check_single_tenant(&identity, required),
             Tenancy::Multi => tenant_header(&identity.grant, headers),
         };
-        Ok(Admitted { tenants: tenants?, token: Some(identity) })
+        Ok(CallerIdentity { tenants: tenants?, token: Some(identity) })
     }
 
     /// Identifies the caller by the `Authorization` header, which holds a token or a session, or else by the session cookie.
@@ -211,7 +216,7 @@ impl Guard {
         required: Access,
         headers: &HeaderMap,
         port: &impl PortChecks,
-    ) -> Result<Admitted, StatusError> {
+    ) -> Result<CallerIdentity, StatusError> {
         let is_for_operators = match required {
             Access::Needs(right) => right.is_operator_only(),
             Access::Open | Access::AnyToken => false,
@@ -225,7 +230,7 @@ impl Guard {
                 ))
             })?;
         }
-        Ok(Admitted { tenants: headers.get(TENANT_HEADER).cloned(), token: None })
+        Ok(CallerIdentity { tenants: headers.get(TENANT_HEADER).cloned(), token: None })
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.

@@ -37,6 +37,8 @@ pub use memory::MemoryStore;
 pub use page::routes;
 pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, Snapshot};
-pub use store::{Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Stored, Transaction, Write};
+pub use store::{
+    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, RevisedValue, Revision, Transaction, Write,
+};
 pub use token_ring::TokenRing;
 pub use tokens::choose_tokens;

@@ -13,7 +13,7 @@ use ulid::Ulid;
 use crate::error::StoreError;
 use crate::member::{Alive, Member, MemberId};
 use crate::store::{
-    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Stored, Transaction, Write,
+    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, RevisedValue, Revision, Transaction, Write,
 };
 
 /// The number of transactions kept for watches. Older ones are dropped, as in a compaction of etcd.
@@ -31,11 +31,11 @@ pub struct MemoryStore {
 #[derive(Debug, Default)]
 struct Keys {
     revision: Revision,
-    members: BTreeMap<MemberId, Stored<Arc<Member>>>,
-    alive: BTreeMap<MemberId, (Stored<Alive>, LeaseId)>,
+    members: BTreeMap<MemberId, RevisedValue<Arc<Member>>>,
+    alive: BTreeMap<MemberId, (RevisedValue<Alive>, LeaseId)>,
     forget: BTreeSet<MemberId>,
-    epoch: Option<Stored<u64>>,
-    origin: Option<Stored<Ulid>>,
+    epoch: Option<RevisedValue<u64>>,
+    origin: Option<RevisedValue<Ulid>>,
     leases: BTreeSet<LeaseId>,
     leases_granted: LeaseId,
     history: VecDeque<Batch>,
@@ -141,7 +141,7 @@ impl Keys {
         let revision = self.revision;
         match write {
             Write::Member(member) => {
-                let (id, stored) = (member.id.clone(), Stored { value: Arc::new(member), revision });
+                let (id, stored) = (member.id.clone(), RevisedValue { value: Arc::new(member), revision });
                 self.members.insert(id.clone(), stored.clone());
                 Change::Member(id, Some(stored))
             }
@@ -150,7 +150,7 @@ impl Keys {
                 Change::Member(id, None)
             }
             Write::Alive(id, alive, lease) => {
-                let stored = Stored { value: alive, revision };
+                let stored = RevisedValue { value: alive, revision };
                 self.alive.insert(id.clone(), (stored.clone(), lease));
                 Change::Alive(id, Some(stored))
             }
@@ -167,12 +167,12 @@ impl Keys {
                 Change::Forget(id, false)
             }
             Write::Epoch(epoch) => {
-                let stored = Stored { value: epoch, revision };
+                let stored = RevisedValue { value: epoch, revision };
                 self.epoch = Some(stored.clone());
                 Change::Epoch(Some(stored))
             }
             Write::Origin(origin) => {
-                let stored = Stored { value: origin, revision };
+                let stored = RevisedValue { value: origin, revision };
                 self.origin = Some(stored.clone());
                 Change::Origin(Some(stored))
             }

@@ -22,7 +22,7 @@ pub type LeaseId = i64;
 
 /// A value and the revision of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored<T> {
+pub struct RevisedValue<T> {
     /// The decoded value.
     pub value: T,
     /// The revision at which it was written.
@@ -33,15 +33,15 @@ pub struct Stored<T> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A member's registration changed.
-    Member(MemberId, Option<Stored<Arc<Member>>>),
+    Member(MemberId, Option<RevisedValue<Arc<Member>>>),
     /// A member's liveness record changed.
-    Alive(MemberId, Option<Stored<Alive>>),
+    Alive(MemberId, Option<RevisedValue<Alive>>),
     /// A member's recovery mark was set or removed.
     Forget(MemberId, bool),
     /// The epoch changed.
-    Epoch(Option<Stored<u64>>),
+    Epoch(Option<RevisedValue<u64>>),
     /// The origin changed. The first registration in an empty store generates this id, so it differs after all keys were lost.
-    Origin(Option<Stored<Ulid>>),
+    Origin(Option<RevisedValue<Ulid>>),
 }
 
 /// All keys at one revision.

@@ -7,16 +7,16 @@ use ulid::Ulid;
 
 use crate::member::{Alive, Member, MemberId};
 use crate::snapshot::{MemberStatus, Snapshot};
-use crate::store::{Change, Listing, Revision, Stored};
+use crate::store::{Change, Listing, RevisedValue, Revision};
 
 /// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
-    pub(crate) members: BTreeMap<MemberId, Stored<Arc<Member>>>,
-    pub(crate) alive: BTreeMap<MemberId, Stored<Alive>>,
+    pub(crate) members: BTreeMap<MemberId, RevisedValue<Arc<Member>>>,
+    pub(crate) alive: BTreeMap<MemberId, RevisedValue<Alive>>,
     pub(crate) forget: BTreeSet<MemberId>,
-    pub(crate) epoch: Option<Stored<u64>>,
-    pub(crate) origin: Option<Stored<Ulid>>,
+    pub(crate) epoch: Option<RevisedValue<u64>>,
+    pub(crate) origin: Option<RevisedValue<Ulid>>,
 }
 
 impl From<Listing> for View {
@@ -65,7 +65,7 @@ impl View {
     /// Builds a snapshot. Its epoch is at least `epoch_floor`, so that users of snapshots never see the epoch decrease. `remembered` are
     /// members that the store has lost; they are included as down.
     pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
-        let seen = |stored: &Stored<Arc<Member>>| MemberStatus {
+        let seen = |stored: &RevisedValue<Arc<Member>>| MemberStatus {
             healthy: self.is_healthy(&stored.value),
             forget: self.forget.contains(&stored.value.id),
             member: Arc::clone(&stored.value),
@@ -102,15 +102,15 @@ mod tests {
     use crate::fixtures::cluster;
 
     fn view(members: &[Member], dead: usize, epoch: u64) -> View {
-        let mut view = View { epoch: Some(Stored { value: epoch, revision: 1 }), ..View::default() };
+        let mut view = View { epoch: Some(RevisedValue { value: epoch, revision: 1 }), ..View::default() };
         for (index, member) in members.iter().enumerate() {
             let alive = Alive { incarnation: member.incarnation, started_at_ms: 0 };
             view.apply(Change::Member(
                 member.id.clone(),
-                Some(Stored { value: Arc::new(member.clone()), revision: 2 }),
+                Some(RevisedValue { value: Arc::new(member.clone()), revision: 2 }),
             ));
             if index >= dead {
-                view.apply(Change::Alive(member.id.clone(), Some(Stored { value: alive, revision: 3 })));
+                view.apply(Change::Alive(member.id.clone(), Some(RevisedValue { value: alive, revision: 3 })));
             }
         }
         view
@@ -136,7 +136,7 @@ mod tests {
         let mut view = view(&members, 0, 1);
         assert!(view.snapshot(0, [].iter()).members()[0].healthy);
         let other = Alive { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
-        view.apply(Change::Alive(members[0].id.clone(), Some(Stored { value: other, revision: 4 })));
+        view.apply(Change::Alive(members[0].id.clone(), Some(RevisedValue { value: other, revision: 4 })));
         assert!(!view.snapshot(0, [].iter()).members()[0].healthy);
         assert_eq!(view.snapshot(12, [].iter()).epoch(), 12);
     }

@@ -14,7 +14,7 @@ use tracing::{error, info, warn};
 
 use crate::Compactor;
 use crate::error::MergeError;
-use crate::merge::{MergeJob, Merged, merge};
+use crate::merge::{MergeJob, MergeOutput, merge};
 use crate::plan::{Job, PlanLimits, plan};
 
 /// After this many commit conflicts in a row, the tenant waits for the next round.
@@ -68,7 +68,7 @@ impl Compactor {
             rows_bytes_max: self.config.rows_bytes_max(),
             predicate: None,
         };
-        let Merged { block, uploads, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
+        let MergeOutput { block, uploads, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
         uploads.finish(&block).await?;
         let meta = Arc::new(block.meta);
         let commit = Commit {

@@ -48,7 +48,7 @@ const PROFILE_BYTES: u64 = 80;
 
 /// The result of a merge. Only the full parts of its large files have been uploaded so far.
 #[derive(Debug)]
-pub(crate) struct Merged {
+pub(crate) struct MergeOutput {
     pub(crate) block: FinishedBlock,
     pub(crate) uploads: Uploads,
     pub(crate) counts: Counts,
@@ -122,10 +122,10 @@ pub(crate) struct MergeJob<'a> {
 }
 
 /// Reads the sources and encodes the result. The result has no partitions if no rows are left.
-pub(crate) async fn merge(bucket: &Bucket, tenant: &TenantId, job: MergeJob<'_>) -> Result<Merged, MergeError> {
+pub(crate) async fn merge(bucket: &Bucket, tenant: &TenantId, job: MergeJob<'_>) -> Result<MergeOutput, MergeError> {
     let mut uploads = Uploads::new(bucket.clone(), block_folder(tenant, job.ulid));
     match Box::pin(encode(bucket, tenant, job, &mut uploads)).await {
-        Ok((block, counts)) => Ok(Merged { block, uploads, counts }),
+        Ok((block, counts)) => Ok(MergeOutput { block, uploads, counts }),
         Err(error) => {
             uploads.abort().await;
             Err(error)

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_formats::otlp::RawExport;
-use flamelake_formats::{Content, DecodeLimits, Decoded, Format, FormatError, PushSeries, RequestParams, decode};
+use flamelake_formats::{Content, DecodeLimits, DecodedBody, Format, FormatError, PushSeries, RequestParams, decode};
 use flamelake_model::label_name;
 use flamelake_pprof::{FieldValue, append_field};
 use prost::Message as _;
@@ -22,7 +22,7 @@ pub fn read_file(
     stated: Option<Format>,
     source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, FormatError> {
+) -> Result<DecodedBody, FormatError> {
     let (plain, is_json) = match decode(body, content_type, stated, source, limits) {
         Err(FormatError::Otlp { plain, is_json }) => (plain, is_json),
         other => return other,

@@ -14,7 +14,7 @@ use axum::routing::any;
 use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_config::Limits;
-use flamelake_formats::{Decoded, Format, FormatError, PushSeries, RequestParams};
+use flamelake_formats::{DecodedBody, Format, FormatError, PushSeries, RequestParams};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::content_encoding::{self, EncodingError};
 use flamelake_rpc::{HttpError, Tenancy};
@@ -25,7 +25,7 @@ use serde::Serialize;
 use crate::error::Reason;
 use crate::file::read_file;
 use crate::limits::decode_limits;
-use crate::refusals::Discarded;
+use crate::refusals::DiscardReport;
 use crate::{Distributor, PushBatch};
 
 /// The routes of `/ingest`, `/api/v1/discarded` and `/api/v1/costs` for the public port.
@@ -100,7 +100,8 @@ impl Distributor {
                 )
             })?;
         let (service, bytes) = (source.app.app.clone(), body.len() as u64);
-        let Decoded { series, skipped } = self.decode_body(tenant, source, format, content_type, body, &limits).await?;
+        let DecodedBody { series, skipped } =
+            self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
         if !series.is_empty() {
             self.push(tenant, PushBatch { series }).await.map_err(|error| match error.code {
@@ -112,7 +113,8 @@ impl Distributor {
         }
         for message in &skipped {
             let (reason, bytes) = (Reason::PartlyLeftOut, if stored == 0 { bytes } else { 0 });
-            self.metrics.record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service: &service, message });
+            self.metrics
+                .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: &service, message });
         }
         Ok(IngestResponse { stored, skipped })
     }
@@ -125,12 +127,12 @@ impl Distributor {
         content_type: &str,
         body: Bytes,
         limits: &Limits,
-    ) -> Result<Decoded, HttpError> {
+    ) -> Result<DecodedBody, HttpError> {
         let bytes = body.len() as u64;
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
             let text = "too many bytes of profiles are in work (distributor.inflight-bytes-max); try again";
             let (reason, service) = (Reason::InflightBytes, &source.app.app[..]);
-            self.metrics.record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service, message: text });
+            self.metrics.record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service, message: text });
             HttpError::from(StatusError::new(ErrorCode::ResourceExhausted, text))
         })?;
         let service = source.app.app.clone();
@@ -209,8 +211,10 @@ impl Distributor {
 
     fn reject(&self, tenant: &TenantId, reject: Rejection) -> HttpError {
         let Rejection { status, reason, message, bytes, service } = reject;
-        self.metrics
-            .record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service: &service, message: &message });
+        self.metrics.record_discarded(
+            tenant,
+            DiscardReport { reason, profiles: 1, bytes, service: &service, message: &message },
+        );
         HttpError::new(status, message)
     }
 }

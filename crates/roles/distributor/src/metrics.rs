@@ -11,7 +11,7 @@ use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
 
 use crate::costs::Costs;
 use crate::error::Reason;
-use crate::refusals::{Discarded, Refusals};
+use crate::refusals::{DiscardReport, Refusals};
 
 /// Maximum number of usage groups with their own counters, over all tenants.
 const USAGE_GROUPS_MAX: usize = 1000;
@@ -173,7 +173,7 @@ impl Metrics {
     }
 
     /// Counts discarded profiles and records them for `/api/v1/discarded`.
-    pub(crate) fn record_discarded(&self, tenant: &TenantId, refused: Discarded<'_>) {
+    pub(crate) fn record_discarded(&self, tenant: &TenantId, refused: DiscardReport<'_>) {
         let labels = [self.label(tenant), refused.reason.name()];
         self.discarded_profiles.with_label_values(&labels).inc_by(refused.profiles);
         self.discarded_bytes.with_label_values(&labels).inc_by(refused.bytes);

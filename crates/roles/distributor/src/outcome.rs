@@ -7,7 +7,7 @@ use flamelake_model::usage_group::UsageGroup;
 
 use crate::error::{PushError, Reason};
 use crate::metrics::Metrics;
-use crate::refusals::{self, Discarded};
+use crate::refusals::{self, DiscardReport};
 use crate::request::Request;
 
 /// Why a profile is not stored.
@@ -76,7 +76,7 @@ impl Tally {
         }
         metrics.record_sanitized(tenant, self.sanitized);
         for DroppedData { reason, profiles, message } in &self.dropped_parts {
-            let part = Discarded { reason: *reason, profiles: *profiles, bytes: 0, service, message };
+            let part = DiscardReport { reason: *reason, profiles: *profiles, bytes: 0, service, message };
             metrics.record_discarded(tenant, part);
         }
         let (reason, profiles, message) = match outcome {
@@ -90,7 +90,7 @@ impl Tally {
             Err(NotStored::Refused(PushError::Rejected { reason, message })) => (*reason, 1, &**message),
             Err(NotStored::Empty | NotStored::Refused(_)) => return,
         };
-        metrics.record_discarded(tenant, Discarded { reason, profiles, bytes, service, message });
+        metrics.record_discarded(tenant, DiscardReport { reason, profiles, bytes, service, message });
         if counts_for_usage_groups(reason)
             && let Some(groups) = self.groups.or_else(|| request.usage.groups(labels))
         {

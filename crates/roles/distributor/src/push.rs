@@ -18,7 +18,7 @@ use crate::error::{PushError, Reason};
 use crate::inflight::Reservation;
 use crate::labels;
 use crate::prepare::PreparedProfile;
-use crate::refusals::{self, Discarded};
+use crate::refusals::{self, DiscardReport};
 use crate::relabel::PushRules;
 use crate::request::{Job, Request};
 use crate::route::to_client_error;
@@ -72,7 +72,7 @@ impl Distributor {
             let (profiles, bytes) = request.totals();
             let (reason, message) = (Reason::BodySizeLimitExceeded, error.to_string());
             self.metrics
-                .record_discarded(tenant, Discarded { reason, profiles, bytes, service: "", message: &message });
+                .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_coded(&error));
         }
         let outcomes = self.store(tenant, prepared).await;
@@ -89,7 +89,7 @@ impl Distributor {
                 max.0
             );
             let (reason, profiles) = (Reason::InflightBytes, jobs.len() as u64);
-            let refused = Discarded { reason, profiles, bytes, service: service_of(jobs), message: &message };
+            let refused = DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message };
             self.metrics.record_discarded(&request.tenant, refused);
             StatusError::from_coded(&PushError::Rejected { reason, message })
         })

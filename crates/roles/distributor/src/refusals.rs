@@ -19,7 +19,7 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 
 /// A refusal, as reported by the code that discards the data.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Discarded<'a> {
+pub(crate) struct DiscardReport<'a> {
     pub(crate) reason: Reason,
     pub(crate) profiles: u64,
     /// Uncompressed bytes including labels, as far as they are known.
@@ -51,7 +51,7 @@ impl Refusals {
         Self { clock, tenants: Mutex::default() }
     }
 
-    pub(crate) fn add(&self, tenant: &TenantId, refused: Discarded<'_>) {
+    pub(crate) fn add(&self, tenant: &TenantId, refused: DiscardReport<'_>) {
         let refusal = Refusal {
             time_ms: self.clock.unix_nanos() / 1_000_000,
             reason: refused.reason.name(),
@@ -109,8 +109,8 @@ mod tests {
 
     use super::*;
 
-    fn refused<'a>(service: &'a str, message: &'a str) -> Discarded<'a> {
-        Discarded { reason: Reason::RateLimited, profiles: 1, bytes: 7, service, message }
+    fn refused<'a>(service: &'a str, message: &'a str) -> DiscardReport<'a> {
+        DiscardReport { reason: Reason::RateLimited, profiles: 1, bytes: 7, service, message }
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
     fn notes_on_parts_of_profiles_replace_each_other() {
         let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared());
         let tenant = TenantId::parse("a").unwrap();
-        let note = |service| Discarded { profiles: 0, ..refused(service, "part") };
+        let note = |service| DiscardReport { profiles: 0, ..refused(service, "part") };
         for refused in [refused("shop", "whole"), note("shop"), note("cart"), note("shop"), refused("shop", "whole")] {
             refusals.add(&tenant, refused);
         }

@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use crate::error::Reason;
 use crate::otlp;
-use crate::refusals::Discarded;
+use crate::refusals::DiscardReport;
 use crate::{Content, Distributor, PushBatch, PushSeries, RawProfile};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -62,7 +62,9 @@ async fn export(
     let batch = batch.map_err(|_| StatusError::internal("the conversion of OTLP profiles ended early"))?;
     let batch = batch.inspect_err(|error| {
         let (reason, message) = (Reason::MalformedProfile, &error.message[..]);
-        distributor.metrics.record_discarded(tenant, Discarded { reason, profiles: 1, bytes, service: "", message });
+        distributor
+            .metrics
+            .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });
     })?;
     if batch.series.is_empty() {
         return Ok(ExportResponse::default());

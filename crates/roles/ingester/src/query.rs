@@ -1,7 +1,7 @@
 //! Answers a query from exactly the rows above its watermarks (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_debuginfo::Symbolised;
+use flamelake_debuginfo::SymbolisedSource;
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_engine::{SourceError, execute};
@@ -19,7 +19,7 @@ pub(crate) async fn query(shared: &Shared, request: IngesterQuery) -> Result<Par
 /// Runs the query on `head`, which may hold another ingester's rows, with this ingester's cores and symboliser.
 pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
-    let source = Symbolised::new(&source, &request.tenant, shared.symboliser.as_ref(), false);
+    let source = SymbolisedSource::new(&source, &request.tenant, shared.symboliser.as_ref(), false);
     let attempt = || shared.cores.share(request.tenant.clone(), execute(&source, &request.query));
     let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
     let mut answer = answer.map_err(|error| match error {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
-use flamelake_debuginfo::Symbolised;
+use flamelake_debuginfo::SymbolisedSource;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_query_engine::{BlockPlan, PartitionSubset, SourceError, execute};
@@ -273,7 +273,7 @@ async fn execute_partitions(
             let step = samples.prefix_that_fits(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch(&reader, step).boxed().await?;
             let some = PartitionSubset::new(&*reader, step);
-            let source = Symbolised::new(&some, &tenant, shared.symboliser.as_ref(), true);
+            let source = SymbolisedSource::new(&some, &tenant, shared.symboliser.as_ref(), true);
             answers.push(execute(&source, &query).await?).await;
             rest = &rest[step.len()..];
         }

@@ -21,7 +21,7 @@ mod upload;
 pub use config::SymbolizerConfig;
 pub use convert::build_id_of;
 pub use debuginfod::Debuginfod;
-pub use source::Symbolised;
+pub use source::SymbolisedSource;
 pub use symboliser::{Symboliser, SymboliserDeps};
 pub use upload::Uploads;
 

@@ -17,7 +17,7 @@ use crate::symboliser::Symboliser;
 use crate::table::FrameView;
 
 /// A [`ProfileSource`] whose symbols include names for native addresses, where debug information is available.
-pub struct Symbolised<'a> {
+pub struct SymbolisedSource<'a> {
     source: &'a dyn ProfileSource,
     tenant: &'a TenantId,
     /// With `None`, the symbols are passed through unchanged.
@@ -27,13 +27,13 @@ pub struct Symbolised<'a> {
     native: OnceLock<HashMap<u32, Vec<BuildId>>>,
 }
 
-impl std::fmt::Debug for Symbolised<'_> {
+impl std::fmt::Debug for SymbolisedSource<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Symbolised").field("source", &self.source.name()).finish_non_exhaustive()
     }
 }
 
-impl<'a> Symbolised<'a> {
+impl<'a> SymbolisedSource<'a> {
     /// Set `is_immutable` if the source's name always refers to the same rows, as for a block. Its resolved symbols can then be cached.
     pub fn new(
         source: &'a dyn ProfileSource,
@@ -113,7 +113,7 @@ async fn resolve_all(
 }
 
 #[async_trait]
-impl ProfileSource for Symbolised<'_> {
+impl ProfileSource for SymbolisedSource<'_> {
     fn name(&self) -> String {
         self.source.name()
     }

@@ -19,16 +19,16 @@ pub fn remove_leftovers(folder: &Path, before: SystemTime) -> io::Result<u64> {
 }
 
 #[derive(Default)]
-struct Cleaned {
+struct FolderCleanup {
     removed: u64,
     /// Whether anything is left in the folder.
     is_used: bool,
 }
 
-fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<Cleaned> {
-    let mut cleaned = Cleaned::default();
+fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<FolderCleanup> {
+    let mut cleaned = FolderCleanup::default();
     if depth == DEPTH_MAX || folder.join(LOCK).is_file() {
-        return Ok(Cleaned { is_used: true, ..cleaned });
+        return Ok(FolderCleanup { is_used: true, ..cleaned });
     }
     let entries = match read_dir(folder) {
         Ok(entries) => entries,

@@ -15,7 +15,7 @@ pub struct Authority {
 
 /// The PEM files of a certificate for `localhost` and `127.0.0.1`, valid for both server and client authentication.
 #[derive(Clone, Debug)]
-pub struct Issued {
+pub struct CertificateFiles {
     /// Path of the certificate.
     pub certificate: PathBuf,
     /// Path of the private key.
@@ -44,12 +44,12 @@ impl Authority {
     ///
     /// # Panics
     /// If `openssl` fails.
-    pub fn issue(&self, name: &str) -> Issued {
+    pub fn issue(&self, name: &str) -> CertificateFiles {
         let extensions = "basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\n\
             extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=DNS:localhost,IP:127.0.0.1";
         let (certificate, key) = (self.certificate(), self.file("ca", "key"));
         self.make(name, extensions, &[Path::new("-CA"), &certificate, Path::new("-CAkey"), &key]);
-        Issued { certificate: self.file(name, "pem"), key: self.file(name, "key") }
+        CertificateFiles { certificate: self.file(name, "pem"), key: self.file(name, "key") }
     }
 
     fn make(&self, name: &str, extensions: &str, signer: &[&Path]) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_runtime::clock::SystemClock;
 
-use crate::certificates::{Authority, Issued};
+use crate::certificates::{Authority, CertificateFiles};
 use crate::{free_port, tools};
 
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
@@ -34,7 +34,7 @@ pub struct Etcd {
 #[derive(Debug)]
 struct Tls {
     authority: PathBuf,
-    own: Issued,
+    own: CertificateFiles,
 }
 
 impl Etcd {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use crate::certificates::{Authority, Issued};
+use crate::certificates::{Authority, CertificateFiles};
 use crate::{free_port, tools};
 
 /// The access key of every test server.
@@ -26,7 +26,7 @@ pub struct S3Server {
     program: PathBuf,
     folder: PathBuf,
     port: u16,
-    tls: Option<Issued>,
+    tls: Option<CertificateFiles>,
     child: Option<Child>,
 }
 
@@ -47,7 +47,7 @@ impl S3Server {
         Self::start_as(who, folder, Some(authority.issue("s3")))
     }
 
-    fn start_as(who: &str, folder: &Path, tls: Option<Issued>) -> io::Result<Option<Self>> {
+    fn start_as(who: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
         let Some(program) = tools::program(who, "versitygw", &["--version"]) else { return Ok(None) };
         std::fs::create_dir_all(folder.join("objects").join(BUCKET))?;
         for _ in 0..STARTS_MAX {

@@ -74,7 +74,7 @@ pub struct Change {
 
 /// A function that could not be tested because there are too few profiles.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Unjudged {
+pub struct UntestedFunction {
     /// Name of the function.
     pub function: String,
     /// Mean share before.
@@ -103,7 +103,7 @@ pub struct Comparison {
     /// Number of functions that changed, before truncation.
     pub changed_count: usize,
     /// The functions that could not be tested, largest difference first, truncated to the limit.
-    pub unjudged: Vec<Unjudged>,
+    pub unjudged: Vec<UntestedFunction>,
     /// Number of functions that could not be tested, before truncation.
     pub unjudged_count: usize,
     /// Number of functions that were skipped because they cost too little.
@@ -136,7 +136,7 @@ pub fn compare(baseline: &FunctionSeries, candidate: &FunctionSeries, options: &
         .collect();
     // The sort is stable, so ties stay sorted by name.
     changed.sort_by(|left, right| right.change.abs().total_cmp(&left.change.abs()));
-    let difference = |unjudged: &Unjudged| (unjudged.candidate - unjudged.baseline).abs();
+    let difference = |unjudged: &UntestedFunction| (unjudged.candidate - unjudged.baseline).abs();
     unjudged.sort_by(|left, right| difference(right).total_cmp(&difference(left)));
     let (changed_count, unjudged_count) = (changed.len(), unjudged.len());
     changed.truncate(options.limit);
@@ -230,10 +230,10 @@ fn change(judged: &TestedFunction<'_>, p_adjusted: f64) -> Change {
     }
 }
 
-fn to_unjudged(function: &str, values: [&[f64]; 2], sides: &[Shares<'_>; 2], reason: String) -> Unjudged {
+fn to_unjudged(function: &str, values: [&[f64]; 2], sides: &[Shares<'_>; 2], reason: String) -> UntestedFunction {
     let [baseline, candidate] =
         [0, 1].map(|side| values[side].iter().sum::<f64>() / sides[side].side.profiles.max(1) as f64);
-    Unjudged { function: function.to_owned(), baseline, candidate, reason }
+    UntestedFunction { function: function.to_owned(), baseline, candidate, reason }
 }
 
 /// For one side, the share of each function in every profile that contains it.

@@ -4,11 +4,11 @@
 use flamelake_pprof::DecodeError;
 
 use crate::folded::split;
-use crate::skipped::Skipped;
+use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, SourcePosition, Stacks};
 use crate::text::{lines, short};
 use crate::text_type::TextType;
-use crate::{DecodeLimits, Decoded, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 const NS_PER_US: i64 = 1000;
 
@@ -36,7 +36,7 @@ fn meta<'a>(line: &'a str, key: &str) -> Option<&'a str> {
 }
 
 /// Decodes one series per measured quantity.
-pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<Decoded, FormatError> {
+pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let header_value = |key| lines(text).find_map(|(_, line)| meta(line, key));
     let mode = match header_value("mode").unwrap_or("wall") {
         "wall" => Mode::Wall,
@@ -49,7 +49,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
     };
     let interval_us = header_value("interval").and_then(|interval| interval.parse().ok()).unwrap_or(0_i64);
-    let mut skipped = Skipped::default();
+    let mut skipped = SkippedParts::default();
     let mut freed = 0_usize;
     let new = || Stacks::new(limits, text.len());
     let (mut wall, mut cpu, mut memory) = (new(), new(), new());
@@ -84,7 +84,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         let tables = stacks.into_tables(&head, per_value)?;
         series.extend(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)));
     }
-    Ok(Decoded { series, skipped: skipped.messages() })
+    Ok(DecodedBody { series, skipped: skipped.messages() })
 }
 
 /// Adds a stack. Its first two entries are the process and the thread, and the others have the form `file:function:line`.

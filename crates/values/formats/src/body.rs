@@ -13,7 +13,7 @@ use crate::text::{is_text, text};
 use crate::text_type::TextType;
 use crate::unpack::{is_zstd_or_lz4, unpacked};
 use crate::{
-    DecodeLimits, Decoded, Format, FormatError, PushSeries, RequestParams, austin, cpuprofile, flamebearer, folded,
+    DecodeLimits, DecodedBody, Format, FormatError, PushSeries, RequestParams, austin, cpuprofile, flamebearer, folded,
     jfr, multipart, perf_script, pprof, speedscope, stackprof, tree,
 };
 
@@ -48,7 +48,7 @@ pub fn decode(
     stated: Option<Format>,
     source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, FormatError> {
+) -> Result<DecodedBody, FormatError> {
     let mut decoded = if content_type.contains(FORM) {
         decode_form(body, content_type, stated, source, limits)?
     } else {
@@ -72,7 +72,7 @@ fn decode_form(
     stated: Option<Format>,
     source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, FormatError> {
+) -> Result<DecodedBody, FormatError> {
     let parts = multipart::parts(content_type, body).map_err(FormatError::Malformed)?;
     let file = |name: &str| parts.iter().find(|part| part.is_file && part.name == name).map(|part| &part.content);
     if file("prev_profile").is_some_and(|previous| !previous.is_empty()) {
@@ -103,9 +103,10 @@ fn decode_form(
     match only_profile(&parts) {
         Some(profile) => decode_file(profile, stated, attachments, source, limits),
         None if stated == Some(Format::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
-        None => {
-            Ok(Decoded { series: Vec::new(), skipped: vec!["the form has no file named profile or jfr".to_owned()] })
-        }
+        None => Ok(DecodedBody {
+            series: Vec::new(),
+            skipped: vec!["the form has no file named profile or jfr".to_owned()],
+        }),
     }
 }
 
@@ -130,7 +131,7 @@ fn decode_file(
     attachments: Attachments<'_>,
     source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, FormatError> {
+) -> Result<DecodedBody, FormatError> {
     let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
     if stated == Some(Format::Pprof) && !is_zstd_or_lz4(body) {
         // The pprof decoder handles gzip itself, under the size limit of a profile.
@@ -145,7 +146,7 @@ fn decode_file(
         Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
         None => match Format::of(&plain) {
             Ok(format) => read(format, &plain),
-            Err(DetectError::Empty) => Ok(Decoded::default()),
+            Err(DetectError::Empty) => Ok(DecodedBody::default()),
             // Text without a stated format defaults to folded stacks, whose decoder reports the offending line.
             Err(DetectError::Unknown) if is_text(&plain) => read(Format::Folded, &plain),
             Err(unrecognised) => Err(FormatError::malformed(unrecognised.to_string())),
@@ -158,8 +159,8 @@ fn fall_back(
     stated: Format,
     plain: &Bytes,
     refused: FormatError,
-    read: impl Fn(Format, &Bytes) -> Result<Decoded, FormatError>,
-) -> Result<Decoded, FormatError> {
+    read: impl Fn(Format, &Bytes) -> Result<DecodedBody, FormatError>,
+) -> Result<DecodedBody, FormatError> {
     if !matches!(refused, FormatError::Malformed(_)) {
         return Err(refused);
     }
@@ -190,7 +191,7 @@ fn read(
     attachments: Attachments<'_>,
     source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, FormatError> {
+) -> Result<DecodedBody, FormatError> {
     let text = || -> Cow<'_, str> { text(body) };
     match format {
         Format::Pprof => {
@@ -199,21 +200,21 @@ fn read(
         Format::Jfr => {
             jfr::series(body, attachments.labels, source, limits).map(|decoded| with_recording_id(decoded, body))
         }
-        Format::Speedscope => speedscope::series(body, source, limits).map(Decoded::from),
-        Format::CpuProfile => cpuprofile::series(body, source, limits).map(Decoded::from),
-        Format::Stackprof => stackprof::series(body, source, limits).map(Decoded::from),
-        Format::Flamebearer => flamebearer::series(&text(), source, limits).map(Decoded::from),
+        Format::Speedscope => speedscope::series(body, source, limits).map(DecodedBody::from),
+        Format::CpuProfile => cpuprofile::series(body, source, limits).map(DecodedBody::from),
+        Format::Stackprof => stackprof::series(body, source, limits).map(DecodedBody::from),
+        Format::Flamebearer => flamebearer::series(&text(), source, limits).map(DecodedBody::from),
         Format::PerfScript => perf_script::series(&text(), source, limits),
-        Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source).map(Decoded::from),
-        Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source).map(Decoded::from),
-        Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source).map(Decoded::from),
+        Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source).map(DecodedBody::from),
+        Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source).map(DecodedBody::from),
+        Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source).map(DecodedBody::from),
         Format::Folded => {
             let text = text();
             if austin::is_recognised(&text) {
                 return austin::series(&text, source, limits);
             }
-            let folded::Folded { stacks, per_count, skipped } = folded::groups(&text, limits)?;
-            Ok(Decoded { series: stacks_to_series(stacks, per_count, source)?, skipped: skipped.messages() })
+            let folded::FoldedStacks { stacks, per_count, skipped } = folded::groups(&text, limits)?;
+            Ok(DecodedBody { series: stacks_to_series(stacks, per_count, source)?, skipped: skipped.messages() })
         }
         Format::Otlp | Format::OtlpJson => {
             Err(FormatError::Otlp { plain: body.clone(), is_json: format == Format::OtlpJson })
@@ -223,7 +224,7 @@ fn read(
 
 /// Uses a hash of the whole recording as the profile id. Two idle processes can have equal samples but never equal recordings, so this
 /// distinguishes a retry from another process.
-fn with_recording_id(mut decoded: Decoded, recording: &[u8]) -> Decoded {
+fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody {
     let id = ProfileId(xxh3_128(recording).to_be_bytes()).to_string();
     decoded.series.iter_mut().flat_map(|series| &mut series.profiles).for_each(|profile| profile.id.clone_from(&id));
     decoded

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use crate::skipped::Skipped;
+use crate::skipped::SkippedParts;
 use crate::stacks::{NO_STACK, Stacks};
 use crate::text::{lines, short};
 use crate::{DecodeLimits, FormatError};
@@ -15,15 +15,15 @@ const MILLION: i64 = 1_000_000;
 
 /// The result of parsing folded stacks.
 #[derive(Debug)]
-pub(crate) struct Folded {
+pub(crate) struct FoldedStacks {
     pub(crate) stacks: Stacks,
     /// The stored value of a count of 1. It is [`MILLION`] if the file has fractional counts, and otherwise 1.
     pub(crate) per_count: i64,
-    pub(crate) skipped: Skipped,
+    pub(crate) skipped: SkippedParts,
 }
 
 /// Parses lines of `<stack> <count>`. The count is the text after the last space or tab.
-pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<Folded, FormatError> {
+pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<FoldedStacks, FormatError> {
     match read(text, limits, 1)? {
         Some(folded) => Ok(folded),
         // Fractional counts are rare, so only files that have them pay for a second pass.
@@ -32,8 +32,9 @@ pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<Folded, FormatE
 }
 
 /// Returns `None` at the first fractional count if `per_count` is 1.
-fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folded>, FormatError> {
-    let mut folded = Folded { stacks: Stacks::new(limits, text.len()), per_count, skipped: Skipped::default() };
+fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<FoldedStacks>, FormatError> {
+    let mut folded =
+        FoldedStacks { stacks: Stacks::new(limits, text.len()), per_count, skipped: SkippedParts::default() };
     let (mut counted, mut twice, mut negative) = (0_usize, 0_usize, 0_usize);
     for (at, line) in lines(text) {
         let line = line.trim_start_matches([' ', '\t']);

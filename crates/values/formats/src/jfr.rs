@@ -24,7 +24,7 @@ mod tests;
 use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::broken;
-use crate::{DecodeLimits, Decoded, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
@@ -35,7 +35,7 @@ pub(crate) fn series(
     labels: Option<&[u8]>,
     source: &RequestParams,
     limits: DecodeLimits,
-) -> Result<Decoded, FormatError> {
+) -> Result<DecodedBody, FormatError> {
     if body.is_empty() {
         return Err(FormatError::malformed("the recording is empty"));
     }
@@ -83,7 +83,7 @@ pub(crate) fn series(
         ));
     }
     let message = format!("the recording is unfinished: what its last {unfinished} bytes hold was left out");
-    Ok(Decoded { series, skipped: if unfinished > 0 { vec![message] } else { Vec::new() } })
+    Ok(DecodedBody { series, skipped: if unfinished > 0 { vec![message] } else { Vec::new() } })
 }
 
 fn read_chunk(raw: RawChunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), FormatError> {

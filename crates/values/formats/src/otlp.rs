@@ -25,7 +25,7 @@ use self::check::check;
 use self::layout::{Evidence, Layout};
 use self::wire::{Export, Profile};
 pub use self::wire::{ExportResponse, PartialSuccess, RawExport};
-use crate::Decoded;
+use crate::DecodedBody;
 
 /// Decodes all profiles of a request. `is_newest` is true if the request's header states the newest layout.
 ///
@@ -36,9 +36,11 @@ pub fn decode(
     is_newest: bool,
     now_ns: i64,
     budget: &impl MemoryBudget,
-) -> Result<Decoded, StatusError> {
+) -> Result<DecodedBody, StatusError> {
     let series = read(raw, is_newest, budget).and_then(|export| convert::series(&export, now_ns));
-    series.map(Decoded::from).map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
+    series
+        .map(DecodedBody::from)
+        .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
 }
 
 /// Decodes the request in the detected layout, or in the newest one that fits. If none fits, returns the error of the most likely one.

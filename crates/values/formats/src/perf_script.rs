@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use flamelake_pprof::{DecodeError, ProfileHead};
 
 use crate::perf_script::header::{Event, sampling_period_ns};
-use crate::skipped::Skipped;
+use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::lines;
 use crate::text_type::TextType;
-use crate::{DecodeLimits, Decoded, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 /// Maximum number of event kinds in one file.
 const KINDS_MAX: usize = 100;
@@ -62,9 +62,9 @@ struct EventStacks {
 }
 
 /// Decodes the series of every kind of event.
-pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<Decoded, FormatError> {
+pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
-    let (mut skipped, mut odd, mut frames) = (Skipped::default(), 0_usize, Vec::new());
+    let (mut skipped, mut odd, mut frames) = (SkippedParts::default(), 0_usize, Vec::new());
     let mut lines = lines(text).filter(|(_, line)| !line.starts_with('#')).peekable();
     while let Some((at, line)) = lines.next() {
         if line.is_empty() || is_record(line) {
@@ -111,7 +111,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
             series.extend(tables.map(|tables| source.series_of_app(service, name, &[], tables)));
         }
     }
-    Ok(Decoded { series, skipped: skipped.messages() })
+    Ok(DecodedBody { series, skipped: skipped.messages() })
 }
 
 /// Whether a line belongs to the current event, as a frame or source position, rather than starting the next one.

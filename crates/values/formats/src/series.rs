@@ -6,14 +6,14 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// The result of decoding a request body.
 #[derive(Debug, Default)]
-pub struct Decoded {
+pub struct DecodedBody {
     /// The series to store.
     pub series: Vec<PushSeries>,
     /// Messages for the client about data that was skipped.
     pub skipped: Vec<String>,
 }
 
-impl From<Vec<PushSeries>> for Decoded {
+impl From<Vec<PushSeries>> for DecodedBody {
     fn from(series: Vec<PushSeries>) -> Self {
         Self { series, skipped: Vec::new() }
     }

@@ -2,14 +2,14 @@
 
 /// The skipped parts of one body. Usually empty.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Skipped {
+pub(crate) struct SkippedParts {
     /// Number of lines that were skipped because they have no count.
     pub(crate) lines: usize,
     first: usize,
     others: Vec<String>,
 }
 
-impl Skipped {
+impl SkippedParts {
     /// Records a skipped line by its number, counted from 1.
     pub(crate) fn add_line(&mut self, at: usize) {
         if self.lines == 0 {

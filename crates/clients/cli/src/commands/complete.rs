@@ -27,7 +27,7 @@ pub(crate) struct Complete {
 
 /// The kind of word that is expected at the cursor.
 #[derive(Debug, PartialEq, Eq)]
-enum Expected {
+enum WordKind {
     /// One of these fixed words.
     Words(Vec<String>),
     /// A profile type.
@@ -48,8 +48,8 @@ impl Complete {
         };
         let (wanted, flags) = expected_at(before, current);
         let found = match wanted {
-            Expected::Words(words) => words,
-            Expected::Other => Vec::new(),
+            WordKind::Words(words) => words,
+            WordKind::Other => Vec::new(),
             dynamic => tokio::time::timeout(SERVER_TIMEOUT, fetch_candidates(&dynamic, current, flags))
                 .await
                 .unwrap_or(Ok(Vec::new()))?,
@@ -65,15 +65,15 @@ fn is_plain(word: &str) -> bool {
     word.chars().all(is_safe)
 }
 
-async fn fetch_candidates(wanted: &Expected, current: &str, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
+async fn fetch_candidates(wanted: &WordKind, current: &str, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
     let client = ServerFlags::client(flags)?;
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
     let queries = open_queries(client, "{}".to_owned(), None, [now - DAY_MS, now]).await;
     // A service whose name starts with a dash would be parsed as a flag.
     let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
     Ok(match wanted {
-        Expected::Type => queries.all_profile_types().await?.iter().map(|one| short_name(one)).collect(),
-        Expected::Label => queries.label_names().await?,
+        WordKind::Type => queries.all_profile_types().await?.iter().map(|one| short_name(one)).collect(),
+        WordKind::Label => queries.label_names().await?,
         _ => match current.split_once('=') {
             Some((label, _)) => {
                 queries.label_values(label).await?.into_iter().map(|value| format!("{label}={value}")).collect()
@@ -88,7 +88,7 @@ async fn fetch_candidates(wanted: &Expected, current: &str, flags: Vec<String>) 
 }
 
 /// Determines what can follow the words in `before`, and collects the flags among them that select the server.
-fn expected_at(before: &[String], current: &str) -> (Expected, Vec<String>) {
+fn expected_at(before: &[String], current: &str) -> (WordKind, Vec<String>) {
     let mut root = Commands::command();
     root.build();
     let server: Vec<String> = ServerFlags::command().get_arguments().map(|arg| arg.get_id().to_string()).collect();
@@ -111,13 +111,13 @@ fn expected_at(before: &[String], current: &str) -> (Expected, Vec<String>) {
     let shown = |command: &&Command| !command.is_hide_set();
     let found = if current.starts_with('-') {
         let long = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long);
-        Expected::Words(long.map(|name| format!("--{name}")).collect())
+        WordKind::Words(long.map(|name| format!("--{name}")).collect())
     } else if command.has_subcommands() {
-        Expected::Words(command.get_subcommands().filter(shown).map(|command| command.get_name().to_owned()).collect())
+        WordKind::Words(command.get_subcommands().filter(shown).map(|command| command.get_name().to_owned()).collect())
     } else {
         // The last positional argument may be repeated.
         let all: Vec<&Arg> = command.get_positionals().collect();
-        all.get(positionals).or(all.last()).map_or(Expected::Other, |arg| expected_for(arg))
+        all.get(positionals).or(all.last()).map_or(WordKind::Other, |arg| expected_for(arg))
     };
     (found, flags)
 }
@@ -132,16 +132,16 @@ fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
 }
 
 /// Determines the kind of value that an argument accepts.
-fn expected_for(arg: &Arg) -> Expected {
+fn expected_for(arg: &Arg) -> WordKind {
     let values = arg.get_possible_values();
     if !values.is_empty() {
-        return Expected::Words(values.iter().map(|value| value.get_name().to_owned()).collect());
+        return WordKind::Words(values.iter().map(|value| value.get_name().to_owned()).collect());
     }
     match arg.get_id().as_str() {
-        "profile_type" => Expected::Type,
-        "query" | "base_query" | "against" | "words" | "selector" => Expected::Series,
-        "group_by" | "by" | "name" => Expected::Label,
-        _ => Expected::Other,
+        "profile_type" => WordKind::Type,
+        "query" | "base_query" | "against" | "words" | "selector" => WordKind::Series,
+        "group_by" | "by" | "name" => WordKind::Label,
+        _ => WordKind::Other,
     }
 }
 
@@ -149,13 +149,13 @@ fn expected_for(arg: &Arg) -> Expected {
 mod tests {
     use super::*;
 
-    impl Expected {
+    impl WordKind {
         fn words(&self) -> Vec<&str> {
             if let Self::Words(words) = self { words.iter().map(String::as_str).collect() } else { Vec::new() }
         }
     }
 
-    fn at(line: &str) -> (Expected, Vec<String>) {
+    fn at(line: &str) -> (WordKind, Vec<String>) {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let (current, before) = words.split_last().unwrap();
         expected_at(before, current)
@@ -164,17 +164,17 @@ mod tests {
     #[test]
     fn the_place_says_what_can_stand_there() {
         for (line, expected) in [
-            ("flamegraph ", Expected::Series),
-            ("flamegraph shop po", Expected::Series),
-            ("query top ", Expected::Series),
-            ("top -t ", Expected::Type),
-            ("top shop --type ", Expected::Type),
-            ("query -t cpu top ", Expected::Series),
-            ("query labels ", Expected::Label),
-            ("query series -g ", Expected::Label),
-            ("diff shop --against ", Expected::Series),
-            ("push ", Expected::Other),
-            ("push --label ", Expected::Other),
+            ("flamegraph ", WordKind::Series),
+            ("flamegraph shop po", WordKind::Series),
+            ("query top ", WordKind::Series),
+            ("top -t ", WordKind::Type),
+            ("top shop --type ", WordKind::Type),
+            ("query -t cpu top ", WordKind::Series),
+            ("query labels ", WordKind::Label),
+            ("query series -g ", WordKind::Label),
+            ("diff shop --against ", WordKind::Series),
+            ("push ", WordKind::Other),
+            ("push --label ", WordKind::Other),
         ] {
             assert_eq!(at(line).0, expected, "{line}");
         }

@@ -203,7 +203,7 @@ fn side(queries: &QueryClient) -> anyhow::Result<Value> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_analysis::compare::{Change, Side, Unjudged};
+    use flamelake_analysis::compare::{Change, Side, UntestedFunction};
 
     use super::*;
 
@@ -251,7 +251,8 @@ mod tests {
         for fine in [&["--fail-over", "2.1"][..], &[]] {
             assert!(compare(fine).check_result(&found()).is_ok());
         }
-        let unjudged = Unjudged { reason: "few".to_owned(), function: "a".to_owned(), baseline: 0.0, candidate: 0.0 };
+        let unjudged =
+            UntestedFunction { reason: "few".to_owned(), function: "a".to_owned(), baseline: 0.0, candidate: 0.0 };
         let nothing = Comparison { unjudged: vec![unjudged], ..Comparison::default() };
         assert!(compare(&[]).check_result(&nothing).is_ok());
         assert!(code(&["--fail-over", "1%"], &nothing).ends_with("was not checked: few"));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::compare::{Change, Comparison, Unjudged};
+use flamelake_analysis::compare::{Change, Comparison, UntestedFunction};
 use flamelake_analysis::moment::moment_ms;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::FunctionValue;
@@ -228,7 +228,7 @@ fn change_row(change: &Change, before: &Side, after: &Side, locations: &SourceLo
     Row { weight: change.change.abs(), text, json }
 }
 
-fn untested_row(one: &Unjudged, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
+fn untested_row(one: &UntestedFunction, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
     let name = &one.function;
     let costs = [before, after].map(|side| side.rate(side.of(name)));
     let (from, to) = (percent(one.baseline, 1.0), percent(one.candidate, 1.0));

@@ -7,7 +7,7 @@ use tracing::warn;
 use ulid::Ulid;
 
 use crate::member::{Member, MemberId};
-use crate::store::{Change, Revision, Stored};
+use crate::store::{Change, RevisedValue, Revision};
 
 /// Builds and parses the keys below a prefix.
 #[derive(Clone, Debug)]
@@ -79,8 +79,8 @@ impl Keys {
 fn stored<T>(
     value: Option<(&[u8], Revision)>,
     read: impl FnOnce(&[u8]) -> Result<T, String>,
-) -> Result<Option<Stored<T>>, String> {
-    value.map(|(bytes, revision)| Ok(Stored { value: read(bytes)?, revision })).transpose()
+) -> Result<Option<RevisedValue<T>>, String> {
+    value.map(|(bytes, revision)| Ok(RevisedValue { value: read(bytes)?, revision })).transpose()
 }
 
 fn number(bytes: &[u8]) -> Result<u64, String> {
@@ -110,13 +110,13 @@ mod tests {
         let alive = Alive { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
         let read = |key: String, value: &[u8]| keys.read(key.as_bytes(), Some((value, 9)));
         assert_eq!(keys.member(&one.id), "flame/v1/members/a.b-0");
-        let stored = Some(Stored { value: Arc::new(one.clone()), revision: 9 });
+        let stored = Some(RevisedValue { value: Arc::new(one.clone()), revision: 9 });
         assert_eq!(read(keys.member(&one.id), &one.to_json()), Some(Change::Member(one.id.clone(), stored)));
-        let stored = Some(Stored { value: alive, revision: 9 });
+        let stored = Some(RevisedValue { value: alive, revision: 9 });
         assert_eq!(read(keys.alive(&one.id), &json(&alive)), Some(Change::Alive(one.id.clone(), stored)));
-        assert_eq!(read(keys.epoch(), b"17"), Some(Change::Epoch(Some(Stored { value: 17, revision: 9 }))));
+        assert_eq!(read(keys.epoch(), b"17"), Some(Change::Epoch(Some(RevisedValue { value: 17, revision: 9 }))));
         let origin = Ulid::from_parts(3, 4);
-        let stored = Some(Stored { value: origin, revision: 9 });
+        let stored = Some(RevisedValue { value: origin, revision: 9 });
         assert_eq!(read(keys.origin(), origin.to_string().as_bytes()), Some(Change::Origin(stored)));
         assert_eq!(read(keys.forget(&one.id), b"{}"), Some(Change::Forget(one.id.clone(), true)));
         assert_eq!(keys.read(keys.member(&one.id).as_bytes(), None), Some(Change::Member(one.id, None)));

@@ -11,7 +11,7 @@ use super::*;
 use crate::error::StoreError;
 use crate::member::Role;
 use crate::memory::MemoryStore;
-use crate::store::{Guard, Stored};
+use crate::store::{Guard, RevisedValue};
 
 /// One process's ring, with a store that further rings can share.
 pub(crate) struct Cluster {
@@ -335,5 +335,5 @@ async fn guards_are_all_or_nothing() {
     assert!(store.commit(epoch(0, 5)).await.unwrap());
     assert!(!store.commit(epoch(0, 6)).await.unwrap());
     let view = View::from(store.list().await.unwrap());
-    assert_eq!((view.epoch, view.forget.len()), (Some(Stored { value: 5, revision: 1 }), 1));
+    assert_eq!((view.epoch, view.forget.len()), (Some(RevisedValue { value: 5, revision: 1 }), 1));
 }

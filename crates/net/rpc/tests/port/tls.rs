@@ -10,7 +10,7 @@ use flamelake_config::{Section as _, Values};
 use flamelake_rpc::Tenancy;
 use flamelake_rpc::peer::{PeerConfig, Peers};
 use flamelake_rpc::tls::{HttpTlsConfig, ListenFiles, ListenTls, PeerTls, PeerTlsConfig};
-use flamelake_testkit::certificates::{Authority, Issued};
+use flamelake_testkit::certificates::{Authority, CertificateFiles};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -26,7 +26,7 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-fn listen(own: &Issued, client_ca: Option<&Authority>, client_auth: &str) -> Arc<ListenTls> {
+fn listen(own: &CertificateFiles, client_ca: Option<&Authority>, client_auth: &str) -> Arc<ListenTls> {
     let config = HttpTlsConfig {
         cert_path: text(&own.certificate),
         key_path: text(&own.key),
@@ -40,7 +40,7 @@ fn listen(own: &Issued, client_ca: Option<&Authority>, client_auth: &str) -> Arc
 async fn connect(
     to: SocketAddr,
     trusted: &Authority,
-    own: Option<&Issued>,
+    own: Option<&CertificateFiles>,
     protocol: &str,
 ) -> io::Result<TlsStream<TcpStream>> {
     let mut roots = rustls::RootCertStore::empty();
@@ -68,7 +68,7 @@ async fn ask(mut stream: TlsStream<TcpStream>) -> io::Result<String> {
     Ok(answer)
 }
 
-async fn get(to: SocketAddr, trusted: &Authority, own: Option<&Issued>) -> io::Result<String> {
+async fn get(to: SocketAddr, trusted: &Authority, own: Option<&CertificateFiles>) -> io::Result<String> {
     ask(connect(to, trusted, own, "http/1.1").await?).await
 }
 
@@ -160,7 +160,7 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
     let (Some(authority), Some(other)) = (Authority::new("tls port"), Authority::new("tls port")) else { return };
     let tls = listen(&authority.issue("port"), Some(&authority), "require");
     let server = TestServer::start_with_tls(Tenancy::Single, tls).await;
-    let files = |trusted: &Authority, own: &Issued| PeerTlsConfig {
+    let files = |trusted: &Authority, own: &CertificateFiles| PeerTlsConfig {
         ca_path: text(&trusted.certificate()),
         cert_path: text(&own.certificate),
         key_path: text(&own.key),

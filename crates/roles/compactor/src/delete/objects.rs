@@ -56,7 +56,7 @@ pub(super) struct Rewritten {
 
 /// What the rewrite of one block removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Removed {
+pub(super) struct RemovedRows {
     pub(super) format: u32,
     pub(super) block: Ulid,
     pub(super) profiles: u64,
@@ -202,15 +202,15 @@ impl Rewritten {
     }
 }
 
-impl Removed {
+impl RemovedRows {
     pub(super) fn new(block: Ulid, profiles: u64, samples: u64, bytes: u64) -> Self {
         Self { format: FORMAT, block, profiles, samples, bytes }
     }
 }
 
 impl Receipt {
-    pub(super) fn new(request: &Request, rewritten: &Rewritten, done_at_ms: i64, removed: &[Removed]) -> Self {
-        let sum = |of: fn(&Removed) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
+    pub(super) fn new(request: &Request, rewritten: &Rewritten, done_at_ms: i64, removed: &[RemovedRows]) -> Self {
+        let sum = |of: fn(&RemovedRows) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
         Self {
             format: FORMAT,
             id: request.id,
@@ -299,7 +299,7 @@ impl Folder {
         }
     }
 
-    pub(super) async fn put_removed(&self, removed: &Removed) -> Result<(), DeleteError> {
+    pub(super) async fn put_removed(&self, removed: &RemovedRows) -> Result<(), DeleteError> {
         let key = format!("{}{REMOVED}{}.json", self.prefix, removed.block);
         let put = self.bucket.put(&key, encode(removed)).await;
         put.map_err(|source| DeleteError::Storage { key, source })
@@ -320,14 +320,14 @@ impl Folder {
         Ok(())
     }
 
-    pub(super) async fn removed(&self) -> Result<Vec<Removed>, DeleteError> {
+    pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, DeleteError> {
         let prefix = format!("{}{REMOVED}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.
         let entries = self.bucket.list(&self.prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
         let mut all = Vec::new();
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
-            all.extend(self.read::<Removed>(&entry.key[self.prefix.len()..]).await?);
+            all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
         Ok(all)
     }

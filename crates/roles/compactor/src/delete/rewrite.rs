@@ -9,10 +9,10 @@ use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, Remov
 use flamelake_model::{TenantId, TimestampNs, label_name};
 use tracing::info;
 
-use super::objects::{Fence, Folder, Removed, Rewritten};
+use super::objects::{Fence, Folder, RemovedRows, Rewritten};
 use crate::Compactor;
 use crate::error::{DeleteError, MergeError};
-use crate::merge::{MergeJob, Merged, merge};
+use crate::merge::{MergeJob, MergeOutput, merge};
 use crate::predicate::DeletePredicate;
 
 /// Maximum number of passes. If concurrent commits keep changing the blocks, the next round continues the work.
@@ -122,21 +122,23 @@ impl Compactor {
             rows_bytes_max: self.config.rows_bytes_max(),
             predicate: Some(predicate),
         };
-        let Merged { block, uploads, counts } = merge(&self.deps.bucket, tenant, job).await?;
+        let MergeOutput { block, uploads, counts } = merge(&self.deps.bucket, tenant, job).await?;
         let rest = Some(block).filter(|block| !block.meta.partitions.is_empty());
         let bytes = source.bytes.saturating_sub(rest.as_ref().map_or(0, |block| block.meta.bytes));
         match &rest {
             Some(block) => uploads.finish(block).await?,
             None => folder.put_emptied(&EmptiedBlock::new(source, ulid)).await?,
         }
-        folder.put_removed(&Removed::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes)).await?;
+        folder
+            .put_removed(&RemovedRows::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes))
+            .await?;
         let add: Vec<Arc<BlockMeta>> = rest.into_iter().map(|block| Arc::new(block.meta)).collect();
         let commit =
             Commit { add, remove: vec![source.ulid], reason: Some(RemovalReason::Deleted), ..Commit::default() };
         match self.deps.catalog.commit(tenant, commit).await? {
             CommitOutcome::Committed(_) => {
-                let Removed { profiles, samples, .. } =
-                    Removed::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes);
+                let RemovedRows { profiles, samples, .. } =
+                    RemovedRows::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes);
                 for (kind, count) in [("profile", profiles), ("sample", samples)] {
                     self.metrics.deleted_rows_total.with_label_values(&[kind]).inc_by(count);
                 }

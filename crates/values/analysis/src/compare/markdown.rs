@@ -101,7 +101,7 @@ fn format_code(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Side, Unjudged};
+    use super::super::{Side, UntestedFunction};
     use super::*;
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
@@ -128,7 +128,7 @@ mod tests {
                 change("new", 0.0, 0.01, None, 0.0123),
             ],
             changed_count: 3,
-            unjudged: vec![Unjudged { function: "rare".to_owned(), baseline: 0.0, candidate: 0.001, reason }],
+            unjudged: vec![UntestedFunction { function: "rare".to_owned(), baseline: 0.0, candidate: 0.001, reason }],
             unjudged_count: 1,
             ..Comparison::default()
         }

@@ -28,7 +28,7 @@ impl MemoryBudget for Unlimited {
     }
 }
 
-fn batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<Decoded, StatusError> {
+fn batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
     decode(raw, is_newest, now_ns, &Unlimited)
 }
 
@@ -108,7 +108,7 @@ fn newest_raw(samples: Vec<Sample>) -> RawExport {
 }
 
 /// Formats each series as `labels | type | stack value labels, …`.
-fn text(batch: &Decoded) -> Vec<String> {
+fn text(batch: &DecodedBody) -> Vec<String> {
     let series = |series: &crate::PushSeries| {
         let profile = pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
         Decoder::default().decode(&series.profiles[0].content.clone().into_pprof(), 0).unwrap();
