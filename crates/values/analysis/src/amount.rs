@@ -31,9 +31,73 @@ pub fn format_cores(cpu_ns: f64, range_ms: i64) -> String {
     format!("{cores:.digits$} cores")
 }
 
+/// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0MiB/s`, `9000`.
+///
+/// The web UI has the same function. Both are tested with the cases of `testdata/amounts.json`.
+pub fn format_reading(value: f64, value_unit: &str) -> String {
+    match (value_unit, value_unit.strip_suffix("/s")) {
+        ("cores", _) => format!("{} cores", format_significant(value)),
+        ("seconds/s", _) => format!("{} s/s", format_significant(value)),
+        ("bytes/s", _) if value.abs() < 1024.0 => format!("{}B/s", format_significant(value)),
+        ("bytes/s", _) => format!("{}/s", format_value(value, "bytes")),
+        (_, Some(unit)) if is_count(unit) => format!("{}/s", format_multiple(value)),
+        ("bytes" | "nanoseconds" | "microseconds" | "milliseconds", _) => format_value(value.round() + 0.0, value_unit),
+        (unit, _) if is_count(unit) => format_count(value),
+        (unit, _) => format!("{} {unit}", format_multiple(value)),
+    }
+}
+
+fn is_count(unit: &str) -> bool {
+    matches!(unit, "" | "count" | "objects" | "samples" | "goroutines")
+}
+
+/// Formats a number of things as a whole number. An average that would round to zero is `<1`, because the things did exist.
+fn format_count(value: f64) -> String {
+    match value.round() {
+        0.0 if value > 0.0 => "<1".to_owned(),
+        whole if whole.abs() < 1e6 => format!("{:.0}", whole + 0.0),
+        whole => format_multiple(whole),
+    }
+}
+
+/// Formats a number with three significant digits and a decimal prefix: `12.3k`.
+fn format_multiple(value: f64) -> String {
+    let prefixes = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
+    // A number that rounds up to 1000 takes the next prefix.
+    let (size, prefix) = prefixes.into_iter().find(|(size, _)| value.abs() >= size * 0.9995).unwrap_or((1.0, ""));
+    format!("{}{prefix}", format_significant(value / size))
+}
+
+/// Formats a number with three significant digits, or with all digits before the point if it has more.
+fn format_significant(value: f64) -> String {
+    const DECIMALS_MAX: i32 = 9;
+    // Halves are rounded away from zero, as in JavaScript.
+    let digits = |decimals: i32| (value * 10_f64.powi(decimals)).round();
+    let decimals = (1..=DECIMALS_MAX).rev().find(|decimals| digits(*decimals).abs() < 1000.0).unwrap_or(0);
+    match digits(decimals) {
+        0.0 => "0".to_owned(),
+        rounded => format!("{:.*}", decimals as usize, rounded / 10_f64.powi(decimals)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn readings_are_written_as_in_the_shared_cases() {
+        #[derive(serde::Deserialize)]
+        struct Case {
+            value: f64,
+            unit: String,
+            text: String,
+        }
+        let cases: Vec<Case> = serde_json::from_str(include_str!("../testdata/amounts.json")).unwrap();
+        assert!(cases.len() > 30);
+        for Case { value, unit, text } in cases {
+            assert_eq!(format_reading(value, &unit), text, "{value} {unit}");
+        }
+    }
 
     #[test]
     fn values_are_short() {
