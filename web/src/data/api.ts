@@ -92,6 +92,19 @@ export async function get<T>(path: string, parameters: Record<string, string>, c
   return json<T>(response, call);
 }
 
+/** Addresses longer than this are refused by some proxies. */
+const ADDRESS_MAX = 4000;
+
+/** A GET with parameters that may repeat. Parameters that are too long for an address are sent as a form. */
+export async function getOrPost<T>(path: string, parameters: URLSearchParams, call: Call): Promise<T> {
+  const address = `${path}?${parameters}`;
+  const response =
+    address.length <= ADDRESS_MAX
+      ? await fetch(address, { headers: headers(call.tenant), signal: call.signal })
+      : await fetch(path, { method: 'POST', headers: headers(call.tenant, 'application/x-www-form-urlencoded'), body: String(parameters), signal: call.signal });
+  return json<T>(response, call);
+}
+
 /** A POST of JSON. */
 function send(path: string, body: unknown, call: Call): Promise<Response> {
   return fetch(path, { method: 'POST', headers: headers(call.tenant, 'application/json'), body: JSON.stringify(body), signal: call.signal });
