@@ -33,6 +33,10 @@ pub mod label_name {
     pub const SAMPLED: &str = "__sampled__";
     /// The sampling rule that kept a profile. Clients see it as an annotation, not as a label.
     pub const SAMPLED_BY: &str = "__sampled_by__";
+    /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
+    pub const EMPTY: &str = "__empty__";
+    /// The sample types that a client declares to be states, separated by colons, or `*` for all. Hidden from clients.
+    pub const STATES: &str = "__states__";
     /// The SDK that sent the profile. Used for language detection.
     pub const PYROSCOPE_SPY: &str = "pyroscope_spy";
     /// Not a label name: the value of `service_name` for profiles that lack it.

@@ -2,7 +2,23 @@
 
 use std::fmt;
 
-use crate::{Coded, ErrorCode};
+use crate::{Coded, ErrorCode, Labels, empty_profile, label_name};
+
+/// Sample types that begin with one of these words are states.
+const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
+/// Further sample types that are states: heaps, tcmalloc's residency of a heap, and threads.
+const STATE_TYPES: [&str; 10] = [
+    "heap",
+    "inuse",
+    "retained",
+    "resident_space",
+    "swapped_space",
+    "stale_space",
+    "locked_space",
+    "threadcreate",
+    "thread",
+    "threads",
+];
 
 /// `name:sample_type:sample_unit:period_type:period_unit`. Period parts may be empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -47,8 +63,23 @@ impl fmt::Display for ProfileType {
 
 /// Whether profiles of this type are snapshots of a state, such as memory in use, instead of amounts that add up over time.
 pub fn is_state(profile_type: &str) -> bool {
-    let kind = profile_type.split(':').nth(1).unwrap_or_default();
-    ["inuse_", "goroutine", "live"].iter().any(|start| kind.starts_with(start))
+    let mut parts = profile_type.split(':');
+    let (name, kind) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    // Profilers join the same words with dashes, dots or underscores.
+    let kind = kind.replace(['-', '.'], "_");
+    match kind.strip_prefix("heap_").unwrap_or(&kind) {
+        // tcmalloc uses these two for its heap and for its allocations, so only the name of the profile tells them apart.
+        "space" | "objects" => !name.replace("malloc", "").contains("alloc"),
+        "size" | "samples" | "bytes" => kind.starts_with("heap_"),
+        kind => STATE_TYPES.contains(&kind) || STATE_PREFIXES.iter().any(|start| kind.starts_with(start)),
+    }
+}
+
+/// Whether a series holds states, either by its [type](is_state) or because its client declared them to be averages.
+pub fn is_state_series(labels: &Labels) -> bool {
+    let Some(id) = empty_profile::type_of(labels) else { return false };
+    let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);
+    is_state(id) || labels.get(label_name::STATES).is_some_and(|declared| declared.split(':').any(is_own))
 }
 
 /// An id with too few or too many parts.
@@ -72,6 +103,32 @@ impl Coded for ProfileTypeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn heaps_and_threads_are_states_but_allocations_are_not() {
+        let states = "memory:inuse_space memory:inuse-objects memory:space memory:objects tcmalloc:space jemalloc_heap:objects \
+            space:space wall:heap-space wall:heap-live-size wall:heap_live_samples memory:heap-size memory:live heap:heap \
+            memory:resident_space memory:retained_objects threadcreate:threadcreate goroutine:goroutine goroutines:goroutines";
+        let amounts = "memory:alloc_space memory:alloc-size memory:alloc-samples memory:allocated_objects allocs:space \
+            tcmalloc_allocations:objects memory:heap_alloc_bytes memory:samples io:bytes io:size process_cpu:cpu \
+            mutex:contentions heap:alloc_objects wall:thread_time";
+        for (ids, expected) in [(states, true), (amounts, false)] {
+            ids.split_whitespace().for_each(|id| assert_eq!(is_state(&format!("{id}:count::")), expected, "{id}"));
+        }
+    }
+
+    #[test]
+    fn a_declaration_makes_only_the_named_types_states() {
+        let series = |kind: &str, declared: &str| {
+            let id = format!("pool:{kind}:count::");
+            Labels::from_pairs([(label_name::PROFILE_TYPE, id.as_str()), (label_name::STATES, declared)])
+        };
+        assert!(is_state_series(&series("open", "idle:open")));
+        assert!(is_state_series(&empty_profile::mark(&series("open", "open"))));
+        assert!(is_state_series(&series("inuse_objects", "")));
+        assert!(!is_state_series(&series("opened", "idle:open")));
+        assert!(!is_state_series(&series("open", "")));
+    }
 
     #[test]
     fn an_id_that_was_copied_with_its_line_end_is_the_same() {
