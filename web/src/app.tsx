@@ -4,6 +4,7 @@ import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { cancelAll, useActivities } from './data/activity';
 import { longestRange, profileTypes, services, stats } from './data/api';
 import { useToken } from './data/auth';
+import { findObstacle } from './data/link';
 import { hourOf, newestOf } from './data/newest';
 import { selector } from './data/selector';
 import { setSetting, useSetting } from './data/settings';
@@ -17,6 +18,7 @@ import { Access, barred } from './ui/access';
 import { Icon } from './ui/icons';
 import { LabelFilter } from './ui/label-filter';
 import { LabelValues } from './ui/label-values';
+import { IgnoredNotice, ObstacleNotice } from './ui/link-notice';
 import { Notice } from './ui/notice';
 import { Picker } from './ui/picker';
 import { Popover } from './ui/popover';
@@ -90,10 +92,12 @@ export function App() {
   const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
   const span = `${state.tenant}|${range.start}|${range.end}`;
   const isFiles = state.view === 'files';
+  const obstacle = findObstacle(state, now);
+  const isUnread = obstacle !== null;
   // Without a service the other views have nothing to show: all are listed, and the chosen one opens in the view.
   const isList = state.view === 'services' || (!state.service && state.view !== 'functions' && !isFiles);
-  const known = useQuery('services', isFiles ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
-  const types = useQuery('profile types', isFiles || isList ? null : `types|${span}|${state.service}`, (signal) => profileTypes(selector(state.service, ''), range, { tenant: state.tenant, signal }));
+  const known = useQuery('services', isFiles || isUnread ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
+  const types = useQuery('profile types', isFiles || isUnread || isList ? null : `types|${span}|${state.service}`, (signal) => profileTypes(selector(state.service, ''), range, { tenant: state.tenant, signal }));
   const ever = useQuery('the state of the server', known.data?.length === 0 ? `stats|${span}` : null, (signal) => stats({ tenant: state.tenant, signal }));
 
   const longest = useQuery('', `limits|${state.tenant}`, (signal) => longestRange({ tenant: state.tenant, signal }));
@@ -111,8 +115,8 @@ export function App() {
 
   const share = useCallback(() => {
     const link = `${location.origin}${location.pathname}${fixedLink(state, now)}`;
-    void copy(link).then(() => notify(isFiles ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
-  }, [notify, state, now, range, isFiles]);
+    void copy(link).then(() => notify(isFiles || isUnread ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
+  }, [notify, state, now, range, isFiles, isUnread]);
   useShortcuts({ update, refresh, share, toggleTheme, help: () => setDialog('help'), upload: () => setDialog('upload'), cancel: cancelAll });
   const dropping = useDrop((files) => {
     setDropped(files);
@@ -160,6 +164,7 @@ export function App() {
         <button type="button" className="button quiet" aria-label={theme === 'dark' ? 'Light theme' : 'Dark theme'} aria-keyshortcuts="d" title="Dark or light (d)" onClick={toggleTheme}><Icon name={theme === 'dark' ? 'sun' : 'moon'} /></button>
         <button type="button" className="button quiet" aria-label="Keys" aria-keyshortcuts="?" title="Keys (?)" onClick={() => setDialog('help')}><Icon name="help" /></button>
       </header>
+      <IgnoredNotice />
       {isFiles ? (
         <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
       ) : (
@@ -173,7 +178,7 @@ export function App() {
               <>
                 <Picker id="service" label="Service" shortcut="p" placeholder="choose" value={state.service} options={known.data ?? NO_NAMES} loading={known.loading} choose={(service) => update({ ...OF_SERVICE, service })} />
                 <Picker id="type" label="Type" shortcut="t" placeholder="choose" value={state.type} options={types.data ?? NO_NAMES} text={typeLabel} loading={types.loading} choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })} />
-                <LabelValues query={{ ...range, type: state.type, selector: '' }} />
+                {!isUnread && <LabelValues query={{ ...range, type: state.type, selector: '' }} />}
                 <LabelFilter id="filter" value={state.filter} service={state.service} tenant={state.tenant} range={range} apply={(filter) => update({ filter, focus: '' })} />
               </>
             )}
@@ -181,7 +186,9 @@ export function App() {
             <Refresh now={now} refresh={refresh} isLive={state.until === 'now'} />
           </div>
           <main id="content" className={current} aria-busy={busy} tabIndex={-1}>
-            {refused ? (
+            {obstacle ? (
+              <ObstacleNotice obstacle={obstacle} />
+            ) : refused ? (
               refused
             ) : known.error && (known.data === undefined || known.code === 'invalid_argument') ? (
               <Notice tone="error" title={known.code ? 'The server refused the request' : 'The server did not answer'} action={known.code === 'invalid_argument' ? { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) } : { text: 'Try again', run: known.retry }}>{known.error}</Notice>

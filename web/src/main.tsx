@@ -3,6 +3,8 @@ import { App } from './app';
 import './styles/base.css';
 import './styles/parts.css';
 import './styles/views.css';
+import './styles/charts.css';
+import './styles/compare.css';
 import { applyStoredTheme } from './ui/theme';
 
 applyStoredTheme();

@@ -43,10 +43,11 @@ describe('time', () => {
     ['1800000000', NOW],
     ['1800000000000', NOW],
     ['2027-01-15 08:00', Date.parse('2027-01-15T08:00')],
-    ['yesterday', Number.NaN],
+    ['yesterday', new Date(NOW - 8.64e7).setHours(0, 0, 0, 0)],
+    ['yesteryear', Number.NaN],
     ['', Number.NaN],
   ])('%s', (text, wanted) => expect(parseTime(text, NOW)).toBe(wanted));
-  it('resolves what cannot be read to the last hour', () => expect(resolve({ from: 'x', until: 'y' }, NOW)).toEqual({ start: NOW - 3.6e6, end: NOW }));
+  it('resolves what cannot be read to a valid range, which the page does not show', () => expect(resolve({ from: 'x', until: 'y' }, NOW)).toEqual({ start: NOW - 3.6e6, end: NOW }));
   it('says what is wrong', () => {
     expect(rangeProblem('now', 'now-1h', NOW)).toMatch(/before/);
     expect(rangeProblem('x', 'now', NOW)).toMatch(/Start/);

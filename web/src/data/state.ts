@@ -1,8 +1,8 @@
 // The state of the page lives in the address. A change is an entry of the history, except where it only refines (typing).
 
 import { createContext, useCallback, useContext, useEffect, useState } from 'react';
-import { resolve, type Range } from './time';
-import { format, parse, type Side, type State } from './url';
+import { fixedRange, rangeProblem, resolve, type Range } from './time';
+import { format, parse, sideRangeOf, type Side, type State } from './url';
 
 export type Update = (patch: Partial<State>, how?: 'push' | 'replace') => void;
 
@@ -35,17 +35,24 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
 /** So many ranges are remembered. */
 const ZOOMS = 8;
 
+/** Commas separate the ranges in `zoomed`, so a comma within a time is escaped. */
+const formatZooms = (ranges: Range[]): string => ranges.map(({ from, until }) => `${from}~${until}`.replaceAll(',', '%2C')).join(',');
+
+function parseZooms(zoomed: string): Range[] {
+  const ends = zoomed.split(',').map((range) => range.replaceAll('%2C', ',').split('~'));
+  return ends.flatMap(([from, until]) => (from && until ? [{ from, until }] : []));
+}
+
 /** A part of the range, with the way back. */
 export function zoomedIn({ from, until, zoomed }: State, part: Range): Partial<State> {
-  const ranges = [...zoomed.split(',').filter(Boolean), `${from}~${until}`];
-  return { ...part, zoomed: ranges.slice(-ZOOMS).join(',') };
+  return { ...part, zoomed: formatZooms([...parseZooms(zoomed), { from, until }].slice(-ZOOMS)) };
 }
 
 /** The range before the last zoom; null if there is none. */
 export function zoomedOut({ zoomed }: State): Partial<State> | null {
-  const ranges = zoomed.split(',').filter(Boolean);
-  const [from, until] = ranges.pop()?.split('~') ?? [];
-  return from && until ? { from, until, zoomed: ranges.join(',') } : null;
+  const ranges = parseZooms(zoomed);
+  const last = ranges.pop();
+  return last ? { ...last, zoomed: formatZooms(ranges) } : null;
 }
 
 export function useUrlState(): [State, Update] {
@@ -70,16 +77,12 @@ export function useUrlState(): [State, Update] {
 
 /** What a link to others says: with times that stay, so that they see what is seen now. */
 export function fixedLink(state: State, now: number): string {
-  const moments = (range: { from: string; until: string }) => {
-    const { start, end } = resolve(range, now);
-    return { from: String(start), until: String(end) };
+  const moments = ({ from, until }: Range): Range => (rangeProblem(from, until, now) ? { from, until } : fixedRange(resolve({ from, until }, now)));
+  const side = (of: Side): Side => {
+    const range = sideRangeOf(of, state);
+    return range ? { ...of, ...moments(range) } : of;
   };
-  const side = (of: Side): Side => (of.from && of.until ? { ...of, ...moments(of) } : of);
-  const zoomed = state.zoomed.split(',').filter(Boolean).map((range) => {
-    const [from = '', until = ''] = range.split('~');
-    return Object.values(moments({ from, until })).join('~');
-  });
-  return format({ ...state, ...moments(state), zoomed: zoomed.join(','), left: side(state.left), right: side(state.right) });
+  return format({ ...state, ...moments(state), zoomed: formatZooms(parseZooms(state.zoomed).map(moments)), left: side(state.left), right: side(state.right) });
 }
 
 export const PageContext = createContext<Page | null>(null);

@@ -1,5 +1,6 @@
 // Ranges of time: `now-1h` stays relative in links, a brush makes it absolute (milliseconds).
 
+import { parseMoment } from './moment';
 import { setting } from './settings';
 
 export interface Range {
@@ -12,7 +13,9 @@ export interface Instants {
   end: number;
 }
 
-const UNITS: Record<string, number> = { s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7, w: 6.048e8 };
+const DAY_MS = 8.64e7;
+/** The start of the year 2286. A later time does not fit the 13 digits that mean milliseconds. */
+const LATEST = 9_972_028_800_000;
 
 const UNIT_NAMES: Record<string, string> = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week' };
 
@@ -27,6 +30,7 @@ export const PRESETS: { label: string; from: string }[] = [
   { label: 'Last 24 hours', from: 'now-24h' },
   { label: 'Last 2 days', from: 'now-2d' },
   { label: 'Last 7 days', from: 'now-7d' },
+  { label: 'Last 30 days', from: 'now-30d' },
 ];
 
 /** Whether times are written and read in UTC; else in the time of this computer. */
@@ -40,57 +44,74 @@ export function zoneName(time: number): string {
   return `UTC${minutes < 0 ? '−' : '+'}${hours}${rest ? `:${two(rest)}` : ''}`;
 }
 
-/** Milliseconds of a text: `now`, `now-1h30m`, a number of seconds or milliseconds, `2026-11-23 08:30`. NaN if it is none. */
+/** How far the times on the page are ahead of UTC, in milliseconds. */
+const aheadOfUtc = (time: number): number => (isUtc() ? 0 : -new Date(time).getTimezoneOffset() * 6e4 || 0);
+
+/** Parses a time as the command line does, into Unix milliseconds. Returns NaN if it is invalid or too far in the future. */
 export function parseTime(text: string, now: number): number {
-  const clean = text.trim();
-  if (clean === 'now') return now;
-  const relative = clean.match(/^now\s*-\s*((?:\d+\s*[smhdw]\s*)+)$/);
-  if (relative) {
-    let ago = 0;
-    for (const [, count, unit] of relative[1].matchAll(/(\d+)\s*([smhdw])/g)) ago += Number(count) * UNITS[unit];
-    return now - ago;
-  }
-  if (/^\d{12,14}$/.test(clean)) return Number(clean);
-  if (/^\d{9,11}$/.test(clean)) return Number(clean) * 1000;
-  const date = /^\d{4}-\d{2}-\d{2}$/.test(clean) ? `${clean}T00:00` : clean.replace(' ', 'T');
-  return /^\d{4}-/.test(date) ? Date.parse(isUtc() && !/(?:Z|[+-]\d{2}:?\d{2})$/.test(date) ? `${date}Z` : date) : Number.NaN;
+  const time = parseMoment(text, now, aheadOfUtc);
+  return time !== null && time < LATEST ? time : Number.NaN;
 }
+
+/** Writes a time for a link or a request. Only a number of 13 digits is read as milliseconds. */
+export const timeText = (time: number): string => String(Math.max(0, Math.round(time))).padStart(13, '0');
+
+export const fixedRange = ({ start, end }: Instants): Range => ({ from: timeText(start), until: timeText(end) });
+
+/** Whether a time moves with the clock, as `now-1h` and `2h ago` do. `yesterday` does not. */
+const isRelative = (text: string, now: number): boolean => parseTime(text, now + 1) - parseTime(text, now) === 1;
 
 /** What a person typed as a link should say it: what counts from now stays so, a date becomes its moment, which is the same in every time zone. */
 export function fixed(text: string, now: number): string {
   const time = parseTime(text, now);
-  return /^\s*now/.test(text) || Number.isNaN(time) ? text.trim() : String(time);
+  return isRelative(text, now) || Number.isNaN(time) ? text.trim() : timeText(time);
 }
 
+/** The times of a range. An invalid range gives an hour, which no view shows: the page reports its `rangeProblem` instead. */
 export function resolve(range: Range, now: number): Instants {
-  const end = parseTime(range.until, now);
-  const start = parseTime(range.from, now);
-  const goodEnd = Number.isFinite(end) ? end : now;
-  return { start: Number.isFinite(start) && start < goodEnd ? Math.floor(start) : Math.floor(goodEnd - 3.6e6), end: Math.floor(goodEnd) };
+  const until = parseTime(range.until, now);
+  const end = Number.isFinite(until) ? until : now;
+  const from = parseTime(range.from, now);
+  return { start: Math.max(0, from < end ? from : end - 3.6e6), end };
+}
+
+/** Goes back by whole days and keeps the time of day, even across a daylight saving change, as the command line does. */
+export function daysBefore(time: number, days: number): number {
+  const wall = time + aheadOfUtc(time) - days * DAY_MS;
+  return wall - aheadOfUtc(wall - aheadOfUtc(wall));
 }
 
 /** The same range so long before: `1d`, `1w`; '' for the time just before it. Relative ranges stay so. */
 export function earlier(range: Range, by: string, now: number): Range {
   const { start, end } = resolve(range, now);
-  const ago = by || `${Math.round((end - start) / 1000)}s`;
-  const [, count, unit] = ago.match(/^(\d+)([smhdw])$/)!;
-  const move = (text: string, at: number) => (text === 'now' ? `now-${ago}` : /^now\s*-/.test(text) ? `${text}${ago}` : String(at - Number(count) * UNITS[unit]));
+  const ago = by || `${(end - start) / 1000}s`;
+  const span = now - parseTime(ago, now);
+  // If only one end moved with the clock, the length of the earlier range would no longer be that of its shift.
+  const staysRelative = isRelative(range.from, now) && isRelative(range.until, now);
+  const move = (text: string, at: number): string => {
+    if (!staysRelative) return timeText(by && span % DAY_MS === 0 ? daysBefore(at, span / DAY_MS) : at - span);
+    const short = text === 'now' ? `now-${ago}` : `${text}${ago}`;
+    const seconds = (at - span - now) / 1000;
+    return parseTime(short, now) === at - span ? short : `now${seconds < 0 ? '' : '+'}${seconds}s`;
+  };
   return { from: move(range.from.trim(), start), until: move(range.until.trim(), end) };
 }
 
+/** Why a range is invalid, or null if it is valid. */
 export function rangeProblem(from: string, until: string, now: number): string | null {
   const start = parseTime(from, now);
   const end = parseTime(until, now);
-  if (Number.isNaN(start)) return 'Start is not a time. Try now-1h or 2026-11-23 08:30.';
-  if (Number.isNaN(end)) return 'End is not a time. Try now or 2026-11-23 09:00.';
-  return start < end ? null : 'Start must be before end.';
+  if (Number.isNaN(start)) return 'Start is not a time. Try now-1h, yesterday or 2026-11-23 08:30.';
+  if (Number.isNaN(end)) return 'End is not a time. Try now, 10:30 or 2026-11-23 09:00.';
+  return Math.max(0, start) < end ? null : 'Start must be before end.';
 }
 
 export function describeRange(range: Range, now: number): string {
+  if (rangeProblem(range.from, range.until, now)) return `${range.from} to ${range.until}`;
   if (range.until === 'now') {
     const preset = PRESETS.find((each) => each.from === range.from);
     if (preset) return preset.label;
-    const [, count, unit] = range.from.match(/^now-(\d+)([smhdw])$/) ?? [];
+    const [, count, unit] = range.from.match(/^now-(\d+(?:\.\d+)?)([smhdw])$/) ?? [];
     if (count) return `Last ${Number(count) === 1 ? UNIT_NAMES[unit] : `${count} ${UNIT_NAMES[unit]}s`}`;
     if (range.from.startsWith('now')) return `${range.from} to now`;
   }
@@ -106,7 +127,7 @@ export function describeRange(range: Range, now: number): string {
 const two = (value: number) => String(value).padStart(2, '0');
 
 /** A date whose UTC fields are those to be shown. */
-const shown = (time: number) => new Date(isUtc() ? time : time - new Date(time).getTimezoneOffset() * 6e4);
+const shown = (time: number) => new Date(time + aheadOfUtc(time));
 
 export function localDate(time: number): string {
   const date = shown(time);
@@ -142,5 +163,5 @@ export function zoomRange({ start, end }: Instants, factor: number, now: number)
   const middle = (start + end) / 2;
   const half = Math.max(5e3, ((end - start) / 2) * factor);
   const until = Math.min(now, middle + half);
-  return { from: String(Math.round(Math.min(middle - half, until - 1e4))), until: String(Math.round(until)) };
+  return fixedRange({ start: Math.min(middle - half, until - 1e4), end: until });
 }

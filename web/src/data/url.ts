@@ -3,6 +3,7 @@
 import type { FrameUnit } from '../flame/frames';
 import type { SortKey } from '../flame/functions';
 import type { Orientation } from '../flame/layout';
+import type { Range } from './time';
 
 export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files';
 export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'trend' | 'changes';
@@ -155,6 +156,23 @@ const NUMBERS: Partial<Record<keyof State, readonly number[]>> = { nodes: NODES,
 /** What is said about the data of one service: gone when another one is chosen. */
 export const OF_SERVICE: Partial<State> = { type: '', filter: '', group: '', focus: '', func: '', frames: '', profile: '', span: '', trace: '', about: '', cell: '' };
 
+/** The range of a side, or null if it has none of its own. A missing end is that of the common range. */
+export const sideRangeOf = (side: Range, whole: Range): Range | null => (side.from || side.until ? { from: side.from || whole.from, until: side.until || whole.until } : null);
+
+/** Old links have `heat`, and `parse` still reads it. */
+const PARAMETERS = new Set(['heat', ...Object.keys(DEFAULTS).flatMap((key) => (key === 'left' || key === 'right' ? FIELDS.map((field) => `${key}.${field}`) : [key]))]);
+
+export const isParameter = (name: string): boolean => PARAMETERS.has(name);
+
+/** The values that a parameter may have, or undefined if it may be any text. */
+export function acceptedValues(name: string): readonly (string | number)[] | undefined {
+  const key = name as keyof State;
+  return typeof DEFAULTS[key] === 'boolean' ? ['1', '0', 'true', 'false'] : (NUMBERS[key] ?? CHOICES[key]);
+}
+
+export const isAccepted = (name: string, text: string): boolean => acceptedValues(name)?.some((value) => value === (typeof value === 'number' ? Number(text) : text)) ?? true;
+
+/** An empty value means the default. So does one that is not accepted, which `link.ts` reports. */
 export function parse(query: string): State {
   const params = new URLSearchParams(query);
   const state: State = { ...DEFAULTS, left: { ...SIDE }, right: { ...SIDE } };
@@ -165,11 +183,8 @@ export function parse(query: string): State {
       continue;
     }
     const text = params.get(key);
-    if (text === null) continue;
-    const choices = CHOICES[key];
-    if (typeof fallback === 'boolean') target[key] = text === '1';
-    else if (typeof fallback === 'number') target[key] = NUMBERS[key]?.includes(Number(text)) ? Number(text) : fallback;
-    else if (!choices || choices.includes(text)) target[key] = text;
+    if (!text || !isAccepted(key, text)) continue;
+    target[key] = typeof fallback === 'boolean' ? text === '1' || text === 'true' : typeof fallback === 'number' ? Number(text) : text;
   }
   // Links of before the spans had a view of their own.
   if (state.view === 'heatmap' && params.get('heat') === 'spans') state.view = 'spans';

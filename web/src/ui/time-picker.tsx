@@ -96,7 +96,7 @@ function Custom({ value, now, apply }: { value: Range; now: number; apply: (rang
       <button type="submit" className="button primary" disabled={problem !== null}>
         Apply
       </button>
-      <p className="hint">2026-11-23 08:30, or now‑90m</p>
+      <p className="hint">2026-11-23 08:30, yesterday 14:00, now‑90m</p>
       <Segmented
         label="Time zone"
         value={zone === 'utc' ? 'utc' : 'local'}

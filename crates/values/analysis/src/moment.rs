@@ -1,6 +1,7 @@
 //! Parses points in time as people and programs write them: `now-1h`, `2h ago`, `yesterday`, `10:30`, `2026-11-22T15:00:00Z`, Unix seconds.
 //!
-//! HTTP requests, the command line and the MCP tools all use this grammar.
+//! HTTP requests, the command line and the MCP tools all use this grammar. The web UI has the same one in `web/src/data/moment.ts`, and the
+//! tests of both read the cases in `testdata/moments.json`.
 
 use chrono::{DateTime, Datelike as _, NaiveDate, NaiveTime, Timelike as _};
 use flamelake_model::decimal_times;
@@ -202,138 +203,48 @@ mod tests {
     use super::*;
 
     const HOUR: i64 = 3_600_000;
-    const DAY: i64 = 24 * HOUR;
     /// 2026-11-22 15:00 UTC.
     const NOW: i64 = 1_795_359_600_000;
 
-    fn utc(text: &str) -> Option<i64> {
-        moment_ms(text, NOW, |_| 0)
+    /// Checks one group of the cases that the web UI shares.
+    fn check_cases(group: &str, ahead: AheadOfUtc) {
+        let file: serde_json::Value = serde_json::from_str(include_str!("../testdata/moments.json")).unwrap();
+        assert_eq!(file["now_ms"].as_i64(), Some(NOW));
+        let cases = file[group].as_array().unwrap();
+        assert!(!cases.is_empty());
+        for case in cases {
+            let text = case["text"].as_str().unwrap();
+            assert_eq!(moment_ms(text, NOW, ahead), case["ms"].as_i64(), "{text:?}");
+        }
     }
 
     #[test]
     fn offsets_from_now() {
-        for (text, earlier) in [
-            ("now", 0),
-            (" NOW ", 0),
-            ("now-1h", HOUR),
-            ("now-1H", HOUR),
-            ("now - 1 h", HOUR),
-            ("-1h", HOUR),
-            ("2h", 2 * HOUR),
-            ("2h ago", 2 * HOUR),
-            ("2 hours ago", 2 * HOUR),
-            ("now-1d12h", 36 * HOUR),
-            ("1h 30m", HOUR * 3 / 2),
-            ("now-1.5h", HOUR * 3 / 2),
-            ("now-500ms", 500),
-            ("now+2min30s", -150_000),
-            ("now 5m", -300_000),
-            ("now-1mon", 30 * DAY),
-            ("now-1M", 30 * DAY),
-            ("-1w", 7 * DAY),
-            ("now-1y", 365 * DAY),
-            ("now-2wk", 14 * DAY),
-            ("now-1yr", 365 * DAY),
-        ] {
-            assert_eq!(utc(text), Some(NOW - earlier), "{text:?}");
-        }
+        check_cases("offsets", |_| 0);
     }
 
     #[test]
     fn numbers() {
-        for (text, expected) in [
-            ("1795359540", 1_795_359_540_000),
-            ("1795359540123", 1_795_359_540_123),
-            ("1795359540123456", 1_795_359_540_123),
-            ("1795359540123456789", 1_795_359_540_123),
-            ("1795359540.1234567", 1_795_359_540_123),
-            ("1795359540123.9", 1_795_359_540_123),
-            ("1_795_359,540", 1_795_359_540_000),
-            ("20261122", 1_795_305_600_000),
-            ("20240229", 1_709_164_800_000),
-            ("20230229", 20_230_229_000),
-            ("19700101", 0),
-            ("0", 0),
-            ("12", 12_000),
-            ("999999999999999999", i64::MAX),
-        ] {
-            assert_eq!(utc(text), Some(expected), "{text:?}");
-        }
+        check_cases("numbers", |_| 0);
+        assert_eq!(moment_ms("999999999999999999", NOW, |_| 0), Some(i64::MAX));
         assert_eq!(moment_ns("1795359540123456789", 0), Some(1_795_359_540_123_456_789));
         assert_eq!(moment_ns("1795359540.5", 0), Some(1_795_359_540_500_000_000));
     }
 
     #[test]
     fn dates_and_times_of_day() {
-        for (text, earlier) in [
-            ("2026-11-22T15:00:00Z", 0),
-            ("2026-11-22t15:00:00z", 0),
-            ("2026-11-22 15:00", 0),
-            ("2026-11-22 15:00 UTC", 0),
-            ("2026/11/22 15:00", 0),
-            ("20261122T150000Z", 0),
-            ("2026-11-22T16:00:00.000+01:00", 0),
-            ("2026-11-22T16:00:00 01:00", 0),
-            ("2026-11-22T07:00:00-0800", 0),
-            ("2026-11-22T16:00+1", 0),
-            ("Sun, 22 Nov 2026 15:00:00 GMT", 0),
-            ("2026-11-22T14:59:59.5", 500),
-            ("2026-11-22", 15 * HOUR),
-            ("today", 15 * HOUR),
-            ("yesterday", 39 * HOUR),
-            ("Yesterday 14:00", 25 * HOUR),
-            ("10:00", 5 * HOUR),
-            ("15:00:00", 0),
-            ("16:00", 23 * HOUR),
-        ] {
-            assert_eq!(utc(text), Some(NOW - earlier), "{text:?}");
-        }
+        check_cases("dates", |_| 0);
     }
 
     #[test]
     fn what_names_no_zone_is_local() {
-        // The offset changes from two hours to one hour, as at the end of European summer time.
-        let changing: AheadOfUtc = |ms| if ms < NOW - 10 * HOUR { 2 * HOUR } else { HOUR };
-        // `NOW` is 16:00 in that zone.
-        for (text, hours_ago) in [
-            ("15:00", 1),
-            ("today", 17),
-            ("yesterday", 41),
-            ("2026-11-22 15:00", 1),
-            ("20261122", 17),
-            ("2026-11-22T15:00Z", 0),
-            ("now", 0),
-        ] {
-            assert_eq!(moment_ms(text, NOW, changing), Some(NOW - hours_ago * HOUR), "{text}");
-        }
+        // The offset changes from two hours to one hour, as at the end of European summer time. `NOW` is 16:00 in that zone.
+        check_cases("local", |ms| if ms < NOW - 10 * HOUR { 2 * HOUR } else { HOUR });
     }
 
     #[test]
     fn other_texts_are_no_times() {
-        for text in [
-            "",
-            "nonsense",
-            "yesteryear",
-            "now-",
-            "now-5",
-            "now-5x",
-            "now*2",
-            "ago",
-            "-",
-            "5x",
-            "1.2.3",
-            "22.11.2026",
-            "22/11/2026",
-            "2026-13-01",
-            "2026-1",
-            "2026-11-22T25:00",
-            "25:00",
-            "yesterday 9",
-            "now-\u{e9}1h",
-            "99999999999999999999",
-        ] {
-            assert_eq!(utc(text), None, "{text:?}");
-        }
+        check_cases("invalid", |_| 0);
     }
 
     proptest::proptest! {
