@@ -1,7 +1,7 @@
 //! Validates delete requests and decides which rows they match. The merge code uses the predicate to drop those rows.
 
 use flamelake_model::selector::Selector;
-use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, empty_profile, label_name};
 
 /// Maximum length of a selector.
 const SELECTOR_BYTES_MAX: usize = 16 << 10;
@@ -52,6 +52,8 @@ impl DeleteRequest {
 impl DeletePredicate {
     /// Whether the series matches. Its rows are deleted if they are also within `range`.
     pub(crate) fn matches_series(&self, labels: &Labels) -> bool {
+        // Empty profiles have the labels of their process too, so a delete must find them.
+        let labels = &empty_profile::unmark(labels);
         let is_type = |wanted: &str| labels.get(label_name::PROFILE_TYPE) == Some(wanted);
         self.profile_type.as_deref().is_none_or(is_type) && self.selector.matches(labels)
     }

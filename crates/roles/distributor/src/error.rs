@@ -41,6 +41,8 @@ pub enum Reason {
     /// Negative values were treated as 0. The push succeeds. If the profile has positive values too, only a message is recorded, and the
     /// profile is not counted as discarded.
     NegativeValues,
+    /// The profile declares cumulative values. The push succeeds and is stored as sent, so only a message is recorded.
+    Cumulative,
     /// The tenant has too many active series.
     SeriesLimit,
     /// This process has reached `distributor.inflight-bytes-max`.
@@ -68,6 +70,7 @@ impl Reason {
             Self::DroppedBySamplingRules => "dropped_by_sampling_rules",
             Self::PartlyLeftOut => "partly_left_out",
             Self::NegativeValues => "negative_values",
+            Self::Cumulative => "cumulative",
             Self::SeriesLimit => "series_limit",
             Self::InflightBytes => "inflight_bytes",
         }

@@ -35,8 +35,8 @@ pub fn read_file(
     };
     let batch =
         otlp::decode_batch(&request, false, source.from_ns).map_err(|error| FormatError::Malformed(error.message))?;
-    let series = batch.series.into_iter().map(|series| apply_request_params(series, source)).collect::<Vec<_>>();
-    Ok(series.into())
+    let apply = |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, source)).collect();
+    Ok(DecodedBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })
 }
 
 /// Applies the sender's service name, labels and time to an OTLP series. Other labels from the file are kept.

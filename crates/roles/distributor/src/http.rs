@@ -15,13 +15,14 @@ use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_config::Limits;
 use flamelake_formats::{DecodedBody, Format, FormatError, PushSeries, RequestParams};
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::content_encoding::{self, EncodingError};
 use flamelake_rpc::{HttpError, Tenancy};
 use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 use serde::Serialize;
 
+use crate::declarations::ALL_TYPES;
 use crate::error::Reason;
 use crate::file::read_file;
 use crate::limits::decode_limits;
@@ -47,18 +48,25 @@ pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
 /// How much of an oversized body is read and discarded, so that the client receives the error response.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
 
-/// The result of a successful request. The response has a body only if something was skipped.
+/// The result of a successful request. The response has a body only if something was skipped or needs a warning.
 #[derive(Debug, Serialize)]
 struct IngestResponse {
     /// The number of stored profiles.
     stored: usize,
     /// Messages about skipped profiles and skipped parts of profiles.
     skipped: Vec<String>,
+    /// Messages about stored profiles whose values are easily misread.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<&'static str>,
 }
 
 impl IngestResponse {
     fn answer(self) -> Response {
-        if self.skipped.is_empty() { StatusCode::OK.into_response() } else { Json(self).into_response() }
+        if self.skipped.is_empty() && self.warnings.is_empty() {
+            StatusCode::OK.into_response()
+        } else {
+            Json(self).into_response()
+        }
     }
 }
 
@@ -100,23 +108,32 @@ impl Distributor {
                 )
             })?;
         let (service, bytes) = (source.app.app.clone(), body.len() as u64);
-        let DecodedBody { series, skipped } =
+        let DecodedBody { mut series, mut idle, skipped } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
-        let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
-        if !series.is_empty() {
-            self.push(tenant, PushBatch { series }).await.map_err(|error| match error.code {
-                ErrorCode::InvalidArgument if !is_stacks_only(format, content_type) => {
-                    HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error.message)
-                }
-                _ => HttpError::from(error),
-            })?;
+        let warnings = self.report_cumulative(tenant, &series).into_iter().collect();
+        let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
+        for one in series.iter_mut().chain(&mut idle) {
+            // The label has done its work, and must not count against the limit of labels.
+            one.labels.retain(|(name, value)| name != label_name::DELTA || value != "true");
+            if is_average && one.label(label_name::STATES).is_empty() {
+                one.labels.push((label_name::STATES.to_owned(), ALL_TYPES.to_owned()));
+            }
         }
+        let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
+        let push = async { if series.is_empty() { Ok(()) } else { self.push(tenant, PushBatch { series }).await } };
+        let (pushed, ()) = tokio::join!(push, self.push_idle(tenant, idle));
+        pushed.map_err(|error| match error.code {
+            ErrorCode::InvalidArgument if !is_stacks_only(format, content_type) => {
+                HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error.message)
+            }
+            _ => HttpError::from(error),
+        })?;
         for message in &skipped {
             let (reason, bytes) = (Reason::PartlyLeftOut, if stored == 0 { bytes } else { 0 });
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: &service, message });
         }
-        Ok(IngestResponse { stored, skipped })
+        Ok(IngestResponse { stored, skipped, warnings })
     }
 
     async fn decode_body(

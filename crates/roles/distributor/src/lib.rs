@@ -16,6 +16,7 @@ mod service_rates;
 mod request;
 mod workers;
 mod prepare;
+mod declarations;
 mod outcome;
 mod distributors;
 mod limits;

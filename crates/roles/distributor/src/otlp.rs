@@ -2,12 +2,11 @@
 //! [`flamelake_formats::otlp`].
 
 use bytes::Bytes;
+use flamelake_formats::DecodedBody;
 use flamelake_formats::otlp::{MemoryBudget, RawExport, decode};
 use flamelake_model::StatusError;
 use flamelake_rpc::{RequestMemory, metered};
 use http::HeaderMap;
-
-use crate::PushBatch;
 
 /// The name is in lower case, as gRPC metadata requires.
 const HEADER: &str = "otlp-profiles-development-version";
@@ -28,9 +27,8 @@ impl MemoryBudget for RequestBudget {
 }
 
 /// Decodes all profiles of an export, and charges their memory to the current request.
-pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<PushBatch, StatusError> {
-    let decoded = decode(raw, is_newest, now_ns, &RequestBudget(RequestMemory::current()))?;
-    Ok(PushBatch { series: decoded.series })
+pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
+    decode(raw, is_newest, now_ns, &RequestBudget(RequestMemory::current()))
 }
 
 /// Refuses unsupported versions and malformed version headers before the body is decoded.

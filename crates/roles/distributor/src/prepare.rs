@@ -13,11 +13,12 @@ use flamelake_api::roles::AppendFrame;
 use flamelake_formats::Content;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::Frame;
-use flamelake_pprof::{DecodeError, Decoder, Language, Split};
+use flamelake_pprof::{DecodeError, Decoder, Language, Split, sanitise_type_part};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
 use crate::active_series::ActiveSeries;
+use crate::declarations::declared_states;
 use crate::error::{PushError, Reason};
 use crate::labels;
 use crate::metrics::Metrics;
@@ -33,7 +34,7 @@ use crate::usage::SamplingDecision;
 pub(crate) struct PreparedProfile {
     /// One frame per service name.
     pub(crate) frames: Vec<AppendFrame>,
-    /// The number of samples in all frames.
+    /// The number of samples in all frames. If it is 0, the push succeeds even if the frames cannot be stored.
     pub(crate) samples: u64,
 }
 
@@ -44,6 +45,8 @@ pub(crate) struct Preparer {
     decoders: Mutex<Vec<Decoder>>,
     limiter: RateLimiter,
     series: ActiveSeries,
+    /// The series of empty profiles are limited apart, so that they never take the place of one with samples.
+    empty_series: ActiveSeries,
     clock: SharedClock,
     metrics: Metrics,
 }
@@ -51,10 +54,11 @@ pub(crate) struct Preparer {
 impl Preparer {
     pub(crate) fn new(limiter: RateLimiter, clock: SharedClock, metrics: Metrics) -> Self {
         let series = ActiveSeries::new(SharedClock::clone(&clock));
-        Self { decoders: Mutex::default(), limiter, series, clock, metrics }
+        let empty_series = ActiveSeries::new(SharedClock::clone(&clock));
+        Self { decoders: Mutex::default(), limiter, series, empty_series, clock, metrics }
     }
 
-    /// Runs all steps and counts the outcome. Returns `None` if the profile is empty or dropped, which is not an error.
+    /// Runs all steps and counts the outcome. Returns `None` if the profile is dropped, which is not an error.
     pub(crate) fn prepare(&self, request: &Request, mut job: Job) -> Result<Option<PreparedProfile>, PushError> {
         // Do not decompress further profiles once the request has exceeded its size limit.
         request.check_size()?;
@@ -96,10 +100,21 @@ impl Passage<'_> {
         self.repair(language);
         self.drop_types()?;
         let samples = self.normalise(&decision)?;
+        // An empty profile only records that a process was idle. If a rule or a limit is against it, nothing is lost.
+        self.store(samples, &decision, time_ns).map_err(|why| if samples == 0 { NotStored::Empty } else { why })
+    }
+
+    /// The steps that turn the remaining samples into frames.
+    fn store(
+        &mut self,
+        samples: usize,
+        decision: &SamplingDecision,
+        time_ns: i64,
+    ) -> Result<PreparedProfile, NotStored> {
         let mut split = self.split();
         self.relabel(&mut split)?;
-        self.check_labels(&mut split, &decision)?;
-        self.limit_series(&split)?;
+        self.check_labels(&mut split, decision)?;
+        self.limit_series(&split, samples)?;
         let id = self.identify(time_ns);
         self.encode(&split, id, samples)
     }
@@ -186,12 +201,11 @@ impl Passage<'_> {
         let negatives = self.decoder.negative_values();
         let message = || format!("{negatives} negative values count as 0, as in the difference of two heap profiles");
         match (samples, negatives) {
-            (0, 0) => return Err(NotStored::Empty),
+            (_, 0) => {}
             (0, _) => {
                 let message = message() + "; nothing is left of the profile";
                 return Err(NotStored::Dropped(DroppedData::new(Reason::NegativeValues, 1, message)));
             }
-            (_, 0) => {}
             _ => self.tally.dropped_parts.push(DroppedData::new(Reason::NegativeValues, 0, message())),
         }
         Ok(samples)
@@ -219,7 +233,10 @@ impl Passage<'_> {
     /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server sets those.
     fn check_labels(&mut self, split: &mut Split, decision: &SamplingDecision) -> Result<(), NotStored> {
         let (limits, mut shed) = (self.request.limits.labels, 0);
+        let states = self.states();
         for group in &mut split.groups {
+            // The declaration is hidden, so it does not count against the limits of labels.
+            set(&mut group.labels, label_name::STATES, None);
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::SAMPLED, Some("true"));
             }
@@ -231,6 +248,7 @@ impl Passage<'_> {
             let annotation =
                 if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
             set(&mut group.labels, label_name::SAMPLED_BY, annotation);
+            set(&mut group.labels, label_name::STATES, states.as_deref());
         }
         if shed > 0 {
             let message = format!(
@@ -242,13 +260,22 @@ impl Passage<'_> {
         Ok(())
     }
 
-    fn limit_series(&self, split: &Split) -> Result<(), NotStored> {
+    /// The sample types of the profile that are states because the client says so.
+    fn states(&self) -> Option<String> {
+        let label = |name| labels::get(&self.job.labels, name);
+        let declared = Some(label(label_name::STATES)).filter(|declared| !declared.is_empty())?;
+        let types = self.decoder.sample_types().map(|(kind, _)| sanitise_type_part(&kind).into_owned());
+        declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
+    }
+
+    fn limit_series(&self, split: &Split, samples: usize) -> Result<(), NotStored> {
         let max = self.request.limits.series_max;
         if max == 0 {
             return Ok(());
         }
         let series: Vec<u64> = split.groups.iter().map(|group| labels::hash(&group.labels)).collect();
-        self.tools.series.admit(&self.request.tenant, max, &series).map_err(|active| {
+        let active = if samples == 0 { &self.tools.empty_series } else { &self.tools.series };
+        active.admit(&self.request.tenant, max, &series).map_err(|active| {
             let message = format!(
                 "{active} series are active and {} more would pass {max} (max_global_series_per_tenant): give labels fewer values",
                 series.len()

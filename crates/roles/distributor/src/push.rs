@@ -57,6 +57,15 @@ impl Distributor {
         self.push_each(tenant, batch).await?.into_partial_result()
     }
 
+    /// Stores the empty profiles that a decoder derived from a request. They never decide its answer.
+    pub(crate) async fn push_idle(&self, tenant: &TenantId, series: Vec<crate::PushSeries>) {
+        if !series.is_empty()
+            && let Err(error) = self.push(tenant, PushBatch { series }).await
+        {
+            tracing::debug!(%tenant, error = %error, "empty profiles not stored");
+        }
+    }
+
     async fn push_each(&self, tenant: &TenantId, batch: PushBatch) -> Result<PushOutcomes, StatusError> {
         let limits = self.limits.for_tenant(tenant);
         let jobs = jobs(batch, &limits);
@@ -110,7 +119,7 @@ impl Distributor {
             .await
     }
 
-    /// Sends all frames in one append, and returns one outcome per profile. A profile without frames succeeds.
+    /// Sends all frames in one append, and returns one outcome per profile. A profile without frames or samples succeeds.
     async fn store(
         &self,
         tenant: &TenantId,
@@ -120,13 +129,17 @@ impl Distributor {
         let mut take_frames = |mut profile: PreparedProfile| {
             let count = profile.frames.len();
             frames.append(&mut profile.frames);
-            count
+            (count, profile.samples == 0)
         };
-        let counts: Vec<_> = prepared.into_iter().map(|one| one.map(|one| one.map_or(0, &mut take_frames))).collect();
+        let counts: Vec<_> =
+            prepared.into_iter().map(|one| one.map(|one| one.map_or((0, true), &mut take_frames))).collect();
         let request = AppendRequest { tenant: tenant.clone(), frames };
         let mut appended = if request.frames.is_empty() { Vec::new() } else { self.append(request).await }.into_iter();
         let mut next = || appended.next().unwrap_or_else(|| Err(missing_outcome())).map_err(PushError::Storage);
-        let mut outcome = |frames: usize| (0..frames).map(|_| next()).fold(Ok(()), Result::and);
+        let mut outcome = |(frames, is_empty): (usize, bool)| {
+            let stored = (0..frames).map(|_| next()).fold(Ok(()), Result::and);
+            if is_empty { Ok(()) } else { stored }
+        };
         counts.into_iter().map(|count| outcome(count?)).collect()
     }
 

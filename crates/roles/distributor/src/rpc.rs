@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_api::push::v1::{PushRequest, PushResponse};
+use flamelake_formats::DecodedBody;
 use flamelake_formats::otlp::{ExportResponse, PartialSuccess, RawExport};
 use flamelake_model::StatusError;
 use flamelake_rpc::{Idempotent, RequestContext, RequestMemory, RpcRouter};
@@ -29,7 +30,10 @@ pub fn register(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max
             let distributor = Arc::clone(&push);
             async move {
                 let tenant = context.tenants.single()?;
-                distributor.push(tenant, PushBatch::from(request)).await?;
+                let batch = PushBatch::from(request);
+                // The response has no field for a warning.
+                distributor.report_cumulative(tenant, &batch.series);
+                distributor.push(tenant, batch).await?;
                 Ok(PushResponse {})
             }
         })
@@ -66,14 +70,18 @@ async fn export(
             .metrics
             .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });
     })?;
-    if batch.series.is_empty() {
-        return Ok(ExportResponse::default());
-    }
-    let refused = distributor.push_partially(tenant, batch).await?;
-    let partial_success = refused.map(|(profiles, error_message)| PartialSuccess {
-        rejected_profiles: i64::try_from(profiles).unwrap_or(i64::MAX),
-        error_message,
-    });
+    let DecodedBody { series, idle, .. } = batch;
+    let warning = distributor.report_cumulative(tenant, &series);
+    let push = async {
+        if series.is_empty() { Ok(None) } else { distributor.push_partially(tenant, PushBatch { series }).await }
+    };
+    let (refused, ()) = tokio::join!(push, distributor.push_idle(tenant, idle));
+    // OTLP expresses a warning as a partial success without rejected profiles.
+    let partial_success =
+        refused?.or(warning.map(|warning| (0, warning.to_owned()))).map(|(profiles, error_message)| PartialSuccess {
+            rejected_profiles: i64::try_from(profiles).unwrap_or(i64::MAX),
+            error_message,
+        });
     Ok(ExportResponse { partial_success })
 }
 

@@ -54,7 +54,10 @@ impl Plan {
         });
         let (mut blocks, mut known) = (Vec::new(), None);
         if matches!(query, PartialQuery::TimeSpan(_)) {
-            let spans = may_match.map(|(_, block)| {
+            // A block that has only empty profiles lists no type, and does not count as data.
+            let with_data =
+                may_match.filter(|(_, block)| block.partitions.iter().any(|part| !part.profile_types.is_empty()));
+            let spans = with_data.map(|(_, block)| {
                 Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
             });
             let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::join));

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::query::{PartialQuery, Selection};
-use flamelake_model::{Label, Labels, ProfileType, label_name};
+use flamelake_model::{Label, Labels, ProfileType, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_strings};
 use crate::select::{SeriesFilter, select};
@@ -157,9 +157,9 @@ pub(crate) fn intersect(left: &Labels, right: &Labels) -> Labels {
     pairs(left.iter().filter(|label| right.get(&label.name) == Some(&*label.value)))
 }
 
-/// Whether the label is really an annotation that is stored as a label (`label_name::SAMPLED_BY`).
+/// Whether the label is really an annotation that is stored as a label: the sampling rule, or a marker of what the values mean.
 fn is_annotation(name: &str) -> bool {
-    name == label_name::SAMPLED_BY
+    name == label_name::SAMPLED_BY || empty_profile::is_marker(name)
 }
 
 /// Returns the sampling annotation of a series, under the name that clients know.
@@ -170,10 +170,7 @@ pub(crate) fn annotation(labels: &Labels) -> Option<Label> {
 
 /// Returns the labels without annotations.
 pub(crate) fn public(labels: &Labels) -> Labels {
-    match labels.get(label_name::SAMPLED_BY) {
-        Some(_) => pairs(labels.iter().filter(|label| !is_annotation(&label.name))),
-        None => labels.clone(),
-    }
+    labels.filtered(|label| !is_annotation(&label.name))
 }
 
 /// Returns the labels without the named ones.

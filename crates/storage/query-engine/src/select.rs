@@ -56,6 +56,8 @@ impl<'a> SeriesFilter<'a> {
     /// Whether the partition can have a matching series.
     pub(crate) fn admits(&self, partition: &PartitionInfo) -> bool {
         self.overlaps(partition.min_time, partition.max_time)
+            // A partition that has only empty profiles lists no type.
+            && !partition.profile_types.is_empty()
             && self.type_id.as_ref().is_none_or(|id| holds(&partition.profile_types, id))
             && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
     }
@@ -63,7 +65,10 @@ impl<'a> SeriesFilter<'a> {
     /// Whether the series matches.
     pub(crate) fn matches(&self, entry: &SeriesEntry) -> bool {
         self.overlaps(entry.min_time, entry.max_time)
-            && self.type_id.as_ref().is_none_or(|id| entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id)
+            && match &self.type_id {
+                Some(id) => entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id,
+                None => !flamelake_model::empty_profile::is_empty_series(&entry.labels),
+            }
             && (self.stripped || !is_stripped(&entry.labels))
             && self.selection.selector.matches(&entry.labels)
     }

@@ -11,7 +11,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesEntry};
-use flamelake_model::{Label, ProfileId, is_state, label_name};
+use flamelake_model::{Label, ProfileId, is_state, is_state_series};
 use foldhash::fast::RandomState;
 
 use self::points::Points;
@@ -117,8 +117,8 @@ struct Buckets<'a> {
     group_of: HashMap<u32, usize, RandomState>,
     /// The sampling annotation of each selected series that has one.
     annotation_of: HashMap<u32, Label>,
-    /// Whether the query's profile type is a state, such as memory in use. `None` if the query has no profile type.
-    all_states: Option<bool>,
+    /// Whether the query's profile type is a state, such as memory in use.
+    all_states: bool,
     /// The partition's series that hold states. Sample labels split a profile into several series, but a state must be averaged over whole
     /// profiles.
     states: HashSet<u32, RandomState>,
@@ -139,7 +139,7 @@ impl<'a> Buckets<'a> {
             entries: std::sync::Arc::new([]),
             group_of: HashMap::default(),
             annotation_of: HashMap::new(),
-            all_states: query.selection.profile_type.as_ref().map(|kind| is_state(&kind.to_string())),
+            all_states: query.selection.profile_type.as_ref().is_some_and(|kind| is_state(&kind.to_string())),
             states: HashSet::default(),
             counted: HashMap::default(),
             exemplars: query.exemplars == ExemplarKind::Individual,
@@ -163,7 +163,7 @@ impl<'a> Buckets<'a> {
                 self.points.push(Points::default());
             }
             self.group_of.insert(series, group);
-            if self.all_states.unwrap_or_else(|| labels.get(label_name::PROFILE_TYPE).is_some_and(is_state)) {
+            if self.all_states || is_state_series(labels) {
                 self.states.insert(series);
             }
             if let Some(annotation) = annotation(labels) {

@@ -84,7 +84,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         let tables = stacks.into_tables(&head, per_value)?;
         series.extend(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)));
     }
-    Ok(DecodedBody { series, skipped: skipped.messages() })
+    Ok(DecodedBody { series, skipped: skipped.messages(), ..DecodedBody::default() })
 }
 
 /// Adds a stack. Its first two entries are the process and the thread, and the others have the form `file:function:line`.

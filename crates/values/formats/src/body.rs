@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use flamelake_model::ProfileId;
+use flamelake_pprof::Tables;
 use flamelake_pprof::inflate::Inflater;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -13,8 +14,8 @@ use crate::text::{is_text, text};
 use crate::text_type::TextType;
 use crate::unpack::{is_zstd_or_lz4, unpacked};
 use crate::{
-    DecodeLimits, DecodedBody, Format, FormatError, PushSeries, RequestParams, austin, cpuprofile, flamebearer, folded,
-    jfr, multipart, perf_script, pprof, speedscope, stackprof, tree,
+    DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, cpuprofile, flamebearer, folded, jfr,
+    multipart, perf_script, pprof, speedscope, stackprof, tree,
 };
 
 const FORM: &str = "multipart/form-data";
@@ -104,8 +105,8 @@ fn decode_form(
         Some(profile) => decode_file(profile, stated, attachments, source, limits),
         None if stated == Some(Format::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
         None => Ok(DecodedBody {
-            series: Vec::new(),
             skipped: vec!["the form has no file named profile or jfr".to_owned()],
+            ..DecodedBody::default()
         }),
     }
 }
@@ -146,7 +147,7 @@ fn decode_file(
         Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
         None => match Format::of(&plain) {
             Ok(format) => read(format, &plain),
-            Err(DetectError::Empty) => Ok(DecodedBody::default()),
+            Err(DetectError::Empty) => stacks_to_series(Stacks::new(limits, 0), 1, source),
             // Text without a stated format defaults to folded stacks, whose decoder reports the offending line.
             Err(DetectError::Unknown) if is_text(&plain) => read(Format::Folded, &plain),
             Err(unrecognised) => Err(FormatError::malformed(unrecognised.to_string())),
@@ -205,16 +206,22 @@ fn read(
         Format::Stackprof => stackprof::series(body, source, limits).map(DecodedBody::from),
         Format::Flamebearer => flamebearer::series(&text(), source, limits).map(DecodedBody::from),
         Format::PerfScript => perf_script::series(&text(), source, limits),
-        Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source).map(DecodedBody::from),
-        Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source).map(DecodedBody::from),
-        Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source).map(DecodedBody::from),
+        Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source),
+        Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source),
+        Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source),
         Format::Folded => {
             let text = text();
             if austin::is_recognised(&text) {
                 return austin::series(&text, source, limits);
             }
             let folded::FoldedStacks { stacks, per_count, skipped } = folded::groups(&text, limits)?;
-            Ok(DecodedBody { series: stacks_to_series(stacks, per_count, source)?, skipped: skipped.messages() })
+            let mut decoded =
+                DecodedBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
+            // Text that could not be read is no sign that the process was idle.
+            if !decoded.skipped.is_empty() {
+                decoded.idle.clear();
+            }
+            Ok(decoded)
         }
         Format::Otlp | Format::OtlpJson => {
             Err(FormatError::Otlp { plain: body.clone(), is_json: format == Format::OtlpJson })
@@ -231,13 +238,16 @@ fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody 
 }
 
 /// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
-fn stacks_to_series(stacks: Stacks, per_count: i64, source: &RequestParams) -> Result<Vec<PushSeries>, FormatError> {
+fn stacks_to_series(stacks: Stacks, per_count: i64, source: &RequestParams) -> Result<DecodedBody, FormatError> {
     let (service, kind) = TextType::of(&source.app.app);
     // Per-span profiles belong to an older protocol and no query reads them, so drop them.
     if source.app.labels.get("profile_id").is_some_and(|id| !id.is_empty()) {
-        return Ok(Vec::new());
+        return Ok(DecodedBody::default());
     }
     let (head, factor) = kind.head(source, source.period_ns());
-    let tables = stacks.into_tables_of(&head, factor, per_count)?;
-    Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)).into_iter().collect())
+    let series = |tables| vec![source.series_of_app(service, kind.name, &[], tables)];
+    Ok(match stacks.into_tables_of(&head, factor, per_count)? {
+        Some(tables) => series(tables).into(),
+        None => DecodedBody { idle: series(Tables::empty(&head)?), ..DecodedBody::default() },
+    })
 }

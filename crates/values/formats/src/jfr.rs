@@ -83,7 +83,11 @@ pub(crate) fn series(
         ));
     }
     let message = format!("the recording is unfinished: what its last {unfinished} bytes hold was left out");
-    Ok(DecodedBody { series, skipped: if unfinished > 0 { vec![message] } else { Vec::new() } })
+    Ok(DecodedBody {
+        series,
+        skipped: if unfinished > 0 { vec![message] } else { Vec::new() },
+        ..DecodedBody::default()
+    })
 }
 
 fn read_chunk(raw: RawChunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), FormatError> {

@@ -34,7 +34,7 @@ pub use app_name::{AppName, quoted_value};
 pub use body::{decode, stated_format};
 pub use detect::DetectError;
 pub use format::Format;
-pub use pprof::pprof_name;
+pub use pprof::{is_average, pprof_name};
 pub use series::{Content, DecodedBody, PushSeries, RawProfile};
 pub use text_type::is_type_suffix;
 pub use unpack::{is_compressed, unpacked};

@@ -37,9 +37,8 @@ pub fn decode(
     now_ns: i64,
     budget: &impl MemoryBudget,
 ) -> Result<DecodedBody, StatusError> {
-    let series = read(raw, is_newest, budget).and_then(|export| convert::series(&export, now_ns));
-    series
-        .map(DecodedBody::from)
+    read(raw, is_newest, budget)
+        .and_then(|export| convert::series(&export, now_ns))
         .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
 }
 

@@ -111,7 +111,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
             series.extend(tables.map(|tables| source.series_of_app(service, name, &[], tables)));
         }
     }
-    Ok(DecodedBody { series, skipped: skipped.messages() })
+    Ok(DecodedBody { series, skipped: skipped.messages(), ..DecodedBody::default() })
 }
 
 /// Whether a line belongs to the current event, as a frame or source position, rather than starting the next one.

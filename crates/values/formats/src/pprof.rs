@@ -5,9 +5,10 @@
 
 use std::collections::HashMap;
 
+use flamelake_model::{is_state, label_name};
 use flamelake_pprof::inflate::Inflater;
 use flamelake_pprof::reader::{BYTES, Fault, Reader, VARINT};
-use flamelake_pprof::{DecodeError, FieldValue, append_field};
+use flamelake_pprof::{DecodeError, FieldValue, append_field, sanitise_type_part};
 use serde::Deserialize;
 
 use crate::{Content, PushSeries};
@@ -16,7 +17,7 @@ use crate::{DecodeLimits, FormatError, RequestParams};
 /// A time within the year 1970 is treated as missing.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
-/// An entry of the client's `sample_type_config`. Only the display name is used.
+/// An entry of the client's `sample_type_config`. Units and sampling are taken from the profile itself.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct SampleType {
     #[serde(rename = "display-name", default)]
@@ -24,9 +25,9 @@ pub(crate) struct SampleType {
     #[serde(rename = "units", default)]
     _units: Option<String>,
     #[serde(rename = "aggregation", default)]
-    _aggregation: Option<String>,
+    aggregation: Option<String>,
     #[serde(rename = "cumulative", default)]
-    _cumulative: Option<bool>,
+    cumulative: Option<bool>,
     #[serde(rename = "sampled", default)]
     _sampled: Option<bool>,
 }
@@ -37,6 +38,11 @@ pub(crate) type SampleTypes = HashMap<String, SampleType>;
 pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
     serde_json::from_slice(json)
         .map_err(|error| FormatError::malformed(format!("sample_type_config is not valid: {error}")))
+}
+
+/// Whether the name of an aggregation declares values that are averaged over time.
+pub fn is_average(aggregation: &str) -> bool {
+    ["average", "avg"].iter().any(|word| aggregation.eq_ignore_ascii_case(word))
 }
 
 /// Derives the `__name__` of a profile from its sample types, for clients that send no name. `message` must be uncompressed.
@@ -70,7 +76,23 @@ pub(crate) fn series(
     if source.is_now || parts.time_ns < YEAR_1970_NS {
         append_field(&mut message, 9, FieldValue::Int(source.from_ns as u64));
     }
-    Ok(Some(source.series(&source.app.app, &name, &[], Content::Pprof(message.into()))))
+    let Declarations { states, is_cumulative } = parts.declarations(&name, types, source);
+    // Heap and lock profiles of SDKs cover the time of the request without stating it. Cumulative values cover an unknown, longer time.
+    if parts.duration_ns <= 0 && source.duration_ns() > 0 && !is_cumulative {
+        append_field(&mut message, 10, FieldValue::Int(source.duration_ns() as u64));
+    }
+    let mut declared =
+        vec![(label_name::STATES, states.as_str()), (label_name::DELTA, if is_cumulative { "true" } else { "" })];
+    declared.retain(|(_, value)| !value.is_empty());
+    Ok(Some(source.series(&source.app.app, &name, &declared, Content::Pprof(message.into()))))
+}
+
+/// What the client says about the values of a profile.
+struct Declarations {
+    /// The sample types that are averaged over time, as the value of the label `__states__`.
+    states: String,
+    /// Whether any values count from the start of the process.
+    is_cumulative: bool,
 }
 
 /// The fields of a pprof message that naming and repairs need.
@@ -82,6 +104,7 @@ struct ProfileFields<'a> {
     functions: Vec<Function>,
     location_ids: Vec<u64>,
     time_ns: i64,
+    duration_ns: i64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -117,6 +140,7 @@ impl<'a> ProfileFields<'a> {
                 }
                 (6, BYTES) => parts.texts.push(reader.bytes()?),
                 (9, VARINT) => parts.time_ns = reader.varint()? as i64,
+                (10, VARINT) => parts.duration_ns = reader.varint()? as i64,
                 (field, wire) => reader.skip(field, wire)?,
             }
         }
@@ -136,6 +160,20 @@ impl<'a> ProfileFields<'a> {
         let shown: Vec<&str> = texts.iter().map(|text| display_name(text, types)).collect();
         let known = shown.iter().find_map(|text| known_name(text));
         known.or(shown.last().copied()).unwrap_or_default().replace('-', "_")
+    }
+
+    fn declarations(&self, name: &str, types: Option<&SampleTypes>, source: &RequestParams) -> Declarations {
+        let mut is_cumulative = source.app.labels.get(label_name::DELTA).is_some_and(|delta| delta == "true");
+        let mut states = Vec::new();
+        for kind in self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))) {
+            let Some(declared) = types.and_then(|types| types.get(&*kind)) else { continue };
+            if declared.aggregation.as_deref().is_some_and(is_average) {
+                states.push(sanitise_type_part(&kind).into_owned());
+            } else {
+                is_cumulative |= declared.cumulative == Some(true) && !is_state(&format!("{name}:{kind}"));
+            }
+        }
+        Declarations { states: states.join(":"), is_cumulative }
     }
 
     fn repair_message(

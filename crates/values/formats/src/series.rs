@@ -9,13 +9,16 @@ use xxhash_rust::xxh3::xxh3_128;
 pub struct DecodedBody {
     /// The series to store.
     pub series: Vec<PushSeries>,
+    /// Empty profiles for the types that the body measures without having samples. They record that a process was idle, and the response
+    /// does not count them.
+    pub idle: Vec<PushSeries>,
     /// Messages for the client about data that was skipped.
     pub skipped: Vec<String>,
 }
 
 impl From<Vec<PushSeries>> for DecodedBody {
     fn from(series: Vec<PushSeries>) -> Self {
-        Self { series, skipped: Vec::new() }
+        Self { series, ..Self::default() }
     }
 }
 

@@ -180,7 +180,7 @@ impl Decoder {
 
     /// Applies `drop_frames`, drops empty samples, and merges equal ones (docs/compatibility/ingest.md#normalisation).
     ///
-    /// Returns the number of samples that remain. 0 means that there is nothing to store, which is not an error.
+    /// Returns the number of samples that remain. 0 means that the profile is empty, which is not an error.
     pub fn normalise(&mut self) -> usize {
         if self.profile.drop_frames > 0 {
             let texts = Texts { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };

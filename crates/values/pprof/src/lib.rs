@@ -42,7 +42,7 @@ pub use dot::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, dot};
 pub use error::{DecodeError, RejectReason};
 pub use language::Language;
 pub use merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder, PprofMeta};
-pub use series_labels::{series_fingerprint, series_labels};
+pub use series_labels::{sanitise_type_part, series_fingerprint, series_labels};
 pub use split::{Split, SplitGroup};
 pub use sum::PprofSum;
 pub use tables::{FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};

@@ -21,6 +21,10 @@ pub fn series_labels(frame: &Frame, group: &Group, sample_type: usize) -> Labels
     let (period_kind, period_unit) =
         (sanitise_type_part(text(frame.period_type.kind)), sanitise_type_part(text(frame.period_type.unit)));
     let name = sanitise_type_part(group_name(frame, group));
+    // The declaration names sample types of the whole profile. Each series keeps only what concerns its own.
+    if labels.remove(label_name::STATES).is_some_and(|states| states.split(':').any(|state| state == kind)) {
+        labels.set(label_name::STATES, &kind);
+    }
     labels.set(label_name::TYPE, &kind);
     labels.set(label_name::UNIT, &unit);
     labels.set(label_name::PROFILE_TYPE, &format!("{name}:{kind}:{unit}:{period_kind}:{period_unit}"));
@@ -51,7 +55,7 @@ fn group_name<'a>(frame: &'a Frame, group: &Group) -> &'a str {
 
 /// Makes a string safe as one part of a profile type id, where colons separate the parts and a brace starts the selector of a query. For
 /// example, perf's `cycles:u` becomes `cycles_u`.
-pub(crate) fn sanitise_type_part(text: &str) -> Cow<'_, str> {
+pub fn sanitise_type_part(text: &str) -> Cow<'_, str> {
     let is_other = |char: char| matches!(char, ':' | '{' | '}') || char.is_control();
     let text = text.trim();
     if text.contains(is_other) { text.replace(is_other, "_").into() } else { text.into() }

@@ -83,6 +83,10 @@ pub(crate) fn split(
 fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     let mut used = vec![false; normalised.label_set_ends.len()];
     normalised.sample_sets.iter().for_each(|set| used[*set as usize] = true);
+    // An empty profile still gets one group, which has only the series labels.
+    if let Some(unlabelled) = used.first_mut() {
+        *unlabelled |= normalised.sample_sets.is_empty();
+    }
     used
 }
 
@@ -135,8 +139,9 @@ fn hex<const N: usize>(text: &[u8]) -> Option<[u8; N]> {
 }
 
 /// Labels that the server sets or removes. A client's values for them are not stored.
-const SERVER_LABELS: [&str; 8] = [
+const SERVER_LABELS: [&str; 9] = [
     label_name::DELTA,
+    label_name::EMPTY,
     label_name::ORDER,
     label_name::SERVICE_NAME_PRIVATE,
     label_name::PERIOD_TYPE,

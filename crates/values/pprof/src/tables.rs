@@ -51,6 +51,14 @@ pub struct Tables {
 }
 
 impl Tables {
+    /// A profile without samples.
+    ///
+    /// # Errors
+    /// If the texts of the header are too large for a profile.
+    pub fn empty(head: &ProfileHead) -> Result<Self, DecodeError> {
+        TablesBuilder::new(u32::MAX as usize).finish(head)
+    }
+
     /// Estimated size of the profile as an uncompressed pprof message.
     pub fn bytes(&self) -> usize {
         self.bytes

@@ -170,11 +170,11 @@ impl Compactor {
     }
 }
 
-/// Whether the block may contain matching rows, judged by its catalog entry alone.
+/// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type cannot exclude a block, because the
+/// entry does not list the types of empty profiles.
 fn may_hold(meta: &BlockMeta, predicate: &DeletePredicate) -> bool {
     meta.partitions.iter().any(|part| {
         predicate.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
-            && predicate.profile_type.as_ref().is_none_or(|wanted| part.profile_types.contains(wanted))
             && predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name)
     })
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use flamelake_analysis::moment::moment_ns;
-use flamelake_formats::{AppName, Format, RequestParams, stated_format};
+use flamelake_formats::{AppName, Format, RequestParams, is_average, stated_format};
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
@@ -18,17 +18,27 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
     let is_now = get("now") == "true";
     let time_param = |key: &str| if is_now { "" } else { get(key) };
     // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
-    let time = |key: &str| moment_ns(time_param(key), now_ns).unwrap_or(now_ns);
+    let time =
+        |key: &str| Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| moment_ns(text, now_ns));
+    let from_ns = time("from").unwrap_or(now_ns);
+    // A duration needs both ends. A guessed one would give a false rate.
+    let until_ns = time("from").and(time("until")).unwrap_or(from_ns);
     let source = RequestParams {
         app: AppName::parse(get("name"))?,
-        from_ns: time("from"),
-        until_ns: time("until"),
+        from_ns,
+        until_ns,
         is_now,
         has_time: is_now || !get("from").is_empty(),
         sample_rate: sample_rate(get("sampleRate")),
         spy: Some(get("spyName")).filter(|spy| !spy.is_empty()).unwrap_or("unknown").to_owned(),
     };
     Ok((source, stated_format(get("format"), content_type)))
+}
+
+/// Whether the client declares that its values are averaged over time instead of added up.
+pub(crate) fn declares_average(query: &str) -> bool {
+    let declared = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "aggregationType");
+    declared.is_some_and(|(_, aggregation)| is_average(&aggregation))
 }
 
 /// Parses a rate in samples per second, in any number notation. Returns the default if it is missing or invalid.
@@ -97,6 +107,14 @@ mod tests {
             (source.spy.as_str(), source.app.app.as_str(), source.app.labels["c"].as_str()),
             ("unknown", "a.b", "d")
         );
+    }
+
+    #[test]
+    fn a_duration_needs_both_ends() {
+        for (times, seconds) in [("from=5&until=15", 10), ("from=5", 0), ("from=5&until=x", 0), ("until=150", 0)] {
+            let (source, _) = parse(&format!("name=a&{times}"), "", 100_000_000_000).unwrap();
+            assert_eq!(source.until_ns - source.from_ns, seconds * 1_000_000_000, "{times}");
+        }
     }
 
     #[test]

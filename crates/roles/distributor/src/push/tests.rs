@@ -212,12 +212,18 @@ async fn a_missing_service_name_is_set() {
 }
 
 #[tokio::test]
-async fn a_profile_without_samples_is_a_success_that_stores_nothing() {
+async fn a_profile_without_samples_is_a_success_that_stores_no_samples() {
     let harness = Harness::new();
     harness.push_one(cpu().folded("main;a 0\nmain;b -1").gzip()).await.unwrap();
     harness.push_one(cpu().gzip()).await.unwrap();
-    assert!(harness.frames().is_empty());
-    assert_eq!(harness.discarded(), "negative_values=1");
+    let [frame] = harness.frames().try_into().unwrap();
+    assert_eq!((labels(&frame, 0), frame.sample_values), (format!("{BASE} service_name=s"), vec![]));
+    // Neither a label that breaks a rule nor a full ingester turns the success into an error.
+    harness
+        .push(vec![with_labels(&[("a", "b")], vec![cpu().gzip()]), series("refuse", vec![cpu().gzip()])])
+        .await
+        .unwrap();
+    assert_eq!((harness.frames().len(), harness.discarded().as_str()), (1, "negative_values=1"));
 }
 
 #[tokio::test]

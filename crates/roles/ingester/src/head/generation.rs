@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, label_name};
+use flamelake_model::{Labels, empty_profile, label_name};
 use flamelake_pprof::frame::{Frame, Group};
 use flamelake_pprof::{series_fingerprint, series_labels};
 use flamelake_symbols::{SymbolSnapshot, SymbolTable};
@@ -76,6 +76,8 @@ pub(crate) struct Scratch {
     order: Vec<u64>,
     /// The entries of `order` whose value in the current column is not zero.
     kept: Vec<u64>,
+    /// For each sample type, whether no group has had a value so far.
+    is_empty: Vec<bool>,
     new: NewProfile,
 }
 
@@ -105,25 +107,49 @@ impl PartitionHead {
         let mut growth = Growth { rows: 0, symbols: self.symbols.intern(frame, &mut scratch.stacks) };
         self.min_time_ns = self.min_time_ns.min(frame.time_ns);
         self.max_time_ns = self.max_time_ns.max(frame.time_ns);
+        scratch.is_empty.clear();
+        scratch.is_empty.resize(frame.sample_types.len(), true);
         for group in &frame.groups {
             scratch.order_samples(frame, group);
             for column in 0..frame.sample_types.len() {
                 if scratch.gather(frame, column) {
-                    let at = self.series_of(frame, group, column, &mut growth);
+                    scratch.is_empty[column] = false;
+                    let fingerprint = series_fingerprint(frame, group, column);
+                    let at = self.series_of(fingerprint, || series_labels(frame, group, column), &mut growth);
                     growth.rows += self.series[at as usize].append(seq, &scratch.new) as u64;
                 }
             }
         }
+        if scratch.is_empty.contains(&true) {
+            self.append_empty(seq, frame, scratch, &mut growth);
+        }
         growth
     }
 
-    /// Finds or adds the series of one value column of a group.
-    fn series_of(&mut self, frame: &Frame, group: &Group, column: usize, growth: &mut Growth) -> u32 {
-        let fingerprint = series_fingerprint(frame, group, column);
+    /// Appends a profile without samples for each sample type that has no value in any group (see [`empty_profile`]). It belongs to the
+    /// process, so it gets the labels that all groups share.
+    #[cold]
+    fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch, growth: &mut Growth) {
+        let Some((first, others)) = frame.groups.split_first() else { return };
+        let mut shared = first.clone();
+        shared.labels.retain(|label| others.iter().all(|group| group.labels.contains(label)));
+        scratch.new.clear();
+        scratch.new.row = Some(profile_row(frame, 0));
+        for column in (0..frame.sample_types.len()).filter(|column| scratch.is_empty[*column]) {
+            // The complement distinguishes the series from the one that has the same labels and samples.
+            let fingerprint = !series_fingerprint(frame, &shared, column);
+            let at =
+                self.series_of(fingerprint, || empty_profile::mark(&series_labels(frame, &shared, column)), growth);
+            growth.rows += self.series[at as usize].append(seq, &scratch.new) as u64;
+        }
+    }
+
+    /// Finds or adds a series. Its labels are built only if the fingerprint is new.
+    fn series_of(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut Growth) -> u32 {
         if let Some(at) = self.by_fingerprint.get(&fingerprint) {
             return *at;
         }
-        let at = *self.by_labels.entry(series_labels(frame, group, column)).or_insert_with_key(|labels| {
+        let at = *self.by_labels.entry(labels()).or_insert_with_key(|labels| {
             if let Some(label) = labels.iter().find(|label| &*label.name == label_name::PROFILE_TYPE) {
                 self.profile_types.insert(Arc::clone(&label.value));
             }
@@ -148,8 +174,8 @@ impl Scratch {
         self.order.sort_unstable();
     }
 
-    /// Collects the non-zero values of one column of the sorted samples. Returns `false` if all are zero, in which case the sample type is
-    /// not stored (docs/compatibility/ingest.md#series-and-their-types).
+    /// Collects the non-zero values of one column of the sorted samples. Returns `false` if all are zero, in which case the group gets
+    /// no profile of this sample type (docs/compatibility/ingest.md#series-and-their-types).
     fn gather(&mut self, frame: &Frame, column: usize) -> bool {
         let columns = frame.sample_types.len();
         let new = &mut self.new;
@@ -173,17 +199,15 @@ impl Scratch {
             new.traces.extend(self.kept.iter().map(|at| frame.sample_traces[sample(at)]));
         }
         let total = new.values.iter().fold(0i64, |total, value| total.wrapping_add(*value));
-        new.row = (!new.stacks.is_empty()).then_some(ProfileRow {
-            time_ns: frame.time_ns,
-            id: frame.id,
-            duration_ns: frame.duration_ns,
-            period: frame.period,
-            total,
-            samples_start: 0,
-            samples_end: 0,
-        });
+        new.row = (!new.stacks.is_empty()).then(|| profile_row(frame, total));
         new.row.is_some()
     }
+}
+
+/// The row of one sample type of a frame. The chunk fills in its range of samples.
+fn profile_row(frame: &Frame, total: i64) -> ProfileRow {
+    let Frame { time_ns, id, duration_ns, period, .. } = *frame;
+    ProfileRow { time_ns, id, duration_ns, period, total, samples_start: 0, samples_end: 0 }
 }
 
 /// The rows of one tenant from a contiguous range of segments of one log.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::label_name;
+use flamelake_model::{is_state, label_name};
 use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
 
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
-use super::wire::{Dictionary, Export, Line, Location, Profile, Sample};
-use crate::{Content, PushSeries, RawProfile};
+use super::wire::{CUMULATIVE, Dictionary, Export, Line, Location, Profile, Sample};
+use crate::{Content, DecodedBody, PushSeries, RawProfile};
 
 const SERVICE: &str = "service.name";
 /// The allocation size that Go's heap profiles attach to each sample, and that collectors pass on. As in pprof, it does not become a label.
@@ -29,14 +29,12 @@ const UNKNOWN: &str = "[unknown]";
 const ATTRIBUTES_MAX: usize = 1024;
 /// Maximum total size of the converted profiles. They share the tables of the request, but each gets its own copy of the entries it uses.
 const BYTES_MAX: usize = 256 << 20;
-/// The duration in nanoseconds of a profile that does not declare one.
-const DURATION_DEFAULT: i64 = 10_000_000_000;
 
 /// Converts the profiles of all resources and scopes, in request order.
-pub(super) fn series(export: &Export, now_ns: i64) -> Result<Vec<PushSeries>, String> {
+pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String> {
     let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
     let known = Attributes::new(tables)?;
-    let (mut series, mut bytes) = (Vec::new(), 0_usize);
+    let (mut decoded, mut bytes) = (DecodedBody::default(), 0_usize);
     let mut take = |more: usize| {
         bytes = bytes.saturating_add(more);
         match bytes > BYTES_MAX {
@@ -57,18 +55,22 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<Vec<PushSeries>, St
             let cpu_times = CpuProfileTimes::of(tables, &scope.profiles);
             for profile in &scope.profiles {
                 let kind = ProfileKind::of(tables, profile, &cpu_times)?;
+                let temporality = profile.sample_type.as_ref().map(|of| of.aggregation_temporality);
+                let is_cumulative =
+                    temporality == Some(CUMULATIVE) && !is_state(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::bytes_of(&more) + service.len())?;
                     let profile = ProfileConverter::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
                     take(profile.bytes())?;
                     let content = Content::Tables(Box::new(profile));
                     let profiles = vec![RawProfile { content, id: String::new() }];
-                    series.push(PushSeries { labels: labels(&kind.name, &more, service), profiles });
+                    let series = if samples.is_empty() { &mut decoded.idle } else { &mut decoded.series };
+                    series.push(PushSeries { labels: labels(&kind.name, &more, service, is_cumulative), profiles });
                 }
             }
         }
     }
-    Ok(series)
+    Ok(decoded)
 }
 
 fn by_service<'a>(
@@ -80,6 +82,9 @@ fn by_service<'a>(
     for sample in &profile.samples {
         let own = known.of(&sample.attribute_indices).find(|(key, _)| *key == SERVICE);
         groups.entry(own.map_or(default, |(_, value)| &**value)).or_default().push(sample);
+    }
+    if groups.is_empty() {
+        groups.insert(default, Vec::new());
     }
     groups
 }
@@ -94,10 +99,13 @@ fn service_name(resource: &[Label<'_>]) -> String {
 }
 
 /// Builds the series labels. If a key occurs more than once, the first value wins.
-fn labels(name: &str, more: &[Label<'_>], service: &str) -> Vec<(String, String)> {
+fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) -> Vec<(String, String)> {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    let mut labels =
-        vec![pair(label_name::DELTA, "false"), pair(label_name::OTEL, "true"), pair(label_name::NAME, name)];
+    let mut labels = vec![
+        pair(label_name::DELTA, &is_cumulative.to_string()),
+        pair(label_name::OTEL, "true"),
+        pair(label_name::NAME, name),
+    ];
     for (key, value) in more {
         if *key != label_name::SERVICE_NAME && labels.iter().all(|(name, _)| name.as_str() != *key) {
             labels.push(pair(key, value));
@@ -155,7 +163,7 @@ impl<'a> ProfileConverter<'a> {
             period_type: (kind, unit),
             period,
             time_nanos: positive(profile.time_unix_nano).or_else(|| first_timestamp(samples)).unwrap_or(now_ns),
-            duration_nanos: positive(profile.duration_nano).unwrap_or(DURATION_DEFAULT),
+            duration_nanos: positive(profile.duration_nano).unwrap_or_default(),
             has_mapping: false,
         };
         self.out.finish(&head).map_err(text_of)

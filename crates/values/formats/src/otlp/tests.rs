@@ -60,7 +60,7 @@ fn key_value(key: &str, value: &str) -> KeyValue {
 }
 
 fn of(r#type: i32, unit: i32) -> Option<ValueType> {
-    Some(ValueType { type_strindex: r#type, unit_strindex: unit })
+    Some(ValueType { type_strindex: r#type, unit_strindex: unit, ..ValueType::default() })
 }
 
 fn functions() -> Vec<Function> {
@@ -180,7 +180,7 @@ fn waiting_is_summed_and_other_types_are_named_by_their_period() {
     let profile =
         pprof::Profile::decode(batch(&raw, false, NOW).unwrap().series[0].profiles[0].content.clone().into_pprof())
             .unwrap();
-    assert_eq!((profile.time_nanos, profile.duration_nanos), (NOW, 10_000_000_000));
+    assert_eq!((profile.time_nanos, profile.duration_nanos), (NOW, 0));
 }
 
 fn of_1_9() -> RawExport {

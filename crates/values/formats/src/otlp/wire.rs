@@ -205,6 +205,10 @@ messages! {
         #[prost(int32, tag = "2")]
         #[serde(deserialize_with = "json::number")]
         unit_strindex: i32,
+        /// Only the layouts before 1.9 have this field.
+        #[prost(int32, tag = "3")]
+        #[serde(deserialize_with = "temporality")]
+        aggregation_temporality: i32,
     }
     Sample {
         #[prost(int32, tag = "1")]
@@ -223,6 +227,16 @@ messages! {
         #[serde(deserialize_with = "json::numbers")]
         timestamps_unix_nano: Vec<u64>,
     }
+}
+
+/// The temporality of values that count from a fixed start instead of from the previous profile.
+pub(super) const CUMULATIVE: i32 = 2;
+
+/// Reads a temporality, which JSON gives as a number or by its name. Only [`CUMULATIVE`] has an effect, so any other value is 0.
+fn temporality<'de, D: serde::Deserializer<'de>>(from: D) -> Result<i32, D::Error> {
+    let value = serde_json::Value::deserialize(from)?;
+    let is_cumulative = value == CUMULATIVE || value == "2" || value == "AGGREGATION_TEMPORALITY_CUMULATIVE";
+    Ok(if is_cumulative { CUMULATIVE } else { 0 })
 }
 
 /// The value of [`RawExport::json_layout`] for JSON with the field names of 1.7.

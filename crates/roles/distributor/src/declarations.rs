@@ -1,0 +1,68 @@
+//! Acts on what a client declares about its values: that they are states, or that they are cumulative.
+//!
+//! Every protocol turns its declarations into the series labels `__states__` and `__delta__`, so the rules are here once.
+
+use std::collections::BTreeSet;
+
+use flamelake_model::{TenantId, is_state, label_name};
+
+use crate::error::Reason;
+use crate::refusals::DiscardReport;
+use crate::{Distributor, PushSeries};
+
+/// The value of `__states__` that declares a whole profile to be a state.
+pub(crate) const ALL_TYPES: &str = "*";
+
+const CUMULATIVE: &str = "the profile declares cumulative values, but the server does not subtract one profile from the next, so \
+                          sums over time count them repeatedly: send differences, for example with ?seconds= or flamelake push";
+
+/// Returns the value of `__states__` to store for a profile: those of its sample types that are states only by declaration. `None` if there
+/// are none, so that the usual declarations of SDKs add no label.
+pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
+    let is_known = |kind: &&String| is_state(&format!("{name}:{kind}"));
+    // One word for a whole Go heap profile means its memory in use, not its allocations.
+    let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
+    // The repairs for .NET turn dashes in sample types into underscores.
+    let is_named = |kind: &str| declared.split(':').any(|one| one == kind || one.replace('-', "_") == kind);
+    let states = types.iter().filter(|kind| !is_known(kind) && (covers_all || is_named(kind)));
+    Some(states.map(String::as_str).collect::<Vec<_>>().join(":")).filter(|states| !states.is_empty())
+}
+
+impl Distributor {
+    /// Lists the services that send cumulative values in `/api/v1/discarded`. Returns the warning for the client, if there are any.
+    pub(crate) fn report_cumulative(&self, tenant: &TenantId, series: &[PushSeries]) -> Option<&'static str> {
+        let cumulative = series.iter().filter(|series| is_cumulative(series));
+        let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
+        for service in &services {
+            let note =
+                DiscardReport { reason: Reason::Cumulative, profiles: 0, bytes: 0, service, message: CUMULATIVE };
+            self.metrics.record_discarded(tenant, note);
+        }
+        (!services.is_empty()).then_some(CUMULATIVE)
+    }
+}
+
+/// Profiles of godeltaprof are always differences, whatever their label says.
+fn is_cumulative(series: &PushSeries) -> bool {
+    series.label(label_name::DELTA) == "true" && !series.label(label_name::NAME).starts_with("godeltaprof_")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_types_that_need_a_declaration_keep_one() {
+        for (declared, types, expected) in [
+            ("open", "open opened", Some("open")),
+            ("open-files:other", "open_files", Some("open_files")),
+            ("*", "open idle", Some("open:idle")),
+            ("*", "alloc_space inuse_space", None),
+            ("inuse_space", "alloc_space inuse_space", None),
+            ("", "open", None),
+        ] {
+            let types: Vec<String> = types.split(' ').map(str::to_owned).collect();
+            assert_eq!(declared_states(declared, "pool", &types).as_deref(), expected, "{declared} of {types:?}");
+        }
+    }
+}
