@@ -12,7 +12,7 @@ use flamelake_model::query::{ExemplarKind, GoPgo, SampleFilter, Selection, TimeS
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TimeRange, TimestampMs};
 
-pub(crate) use self::filter::SampleFilterInput;
+pub(crate) use self::filter::{SampleFilterInput, check_selected_ids};
 pub(crate) use self::functions::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput};
 pub(crate) use self::heatmap::{CheckedHeatmap, HeatmapInput};
 pub(crate) use self::range::Now;

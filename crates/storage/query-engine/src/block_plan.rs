@@ -10,11 +10,13 @@ use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::sample_ids::IdMatcher;
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 use futures::FutureExt as _;
 
 use crate::function_series::reads_rollups;
+use crate::id_filter::ID_COLUMNS;
 use crate::labels::needs_series;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, select};
@@ -181,7 +183,9 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
             Needs { profiles: true, samples: (heatmap.kind == DotKind::Span).then_some(ids), ..Needs::default() }
         }
     };
-    Some((needs, SeriesFilter::for_values(query)))
+    let selects_ids = !IdMatcher::all_of(&query.selection().selector).is_empty();
+    let samples = if selects_ids { Some(SampleNeeds::Each(ID_COLUMNS)) } else { needs.samples };
+    Some((Needs { samples, ..needs }, SeriesFilter::for_values(query)))
 }
 
 fn samples(filter: &SampleFilter) -> SampleNeeds {

@@ -2,6 +2,7 @@
 
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 
+use crate::id_filter::IdSubset;
 use crate::select::SeriesFilter;
 use crate::{ProfileSource, SourceError, function_series, functions, heatmap, labels, pprof, time_series, tree};
 
@@ -9,6 +10,8 @@ use crate::{ProfileSource, SourceError, function_series, functions, heatmap, lab
 ///
 /// Fails with [`SourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
 pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result<PartialAnswer, SourceError> {
+    let of_ids = IdSubset::new(source, query);
+    let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let mut stats = QueryStats::default();
     let result = match query {
         PartialQuery::LabelNames(selection) => PartialResult::Strings(labels::names(source, query, selection).await?),

@@ -13,6 +13,7 @@ mod execute;
 mod select;
 mod labels;
 mod sample_filter;
+mod id_filter;
 mod call_site;
 mod stack_sums;
 mod tree;

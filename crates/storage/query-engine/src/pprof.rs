@@ -6,7 +6,7 @@ use flamelake_model::ProfileId;
 use flamelake_model::query::{GoPgo, PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{Coverage, FunctionParts, MappingParts, MappingRef, PprofBuilder};
+use flamelake_pprof::{Coverage, FunctionParts, MappingParts, MappingRef, PprofBuilder, is_go_instance};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 
@@ -41,7 +41,7 @@ pub(crate) async fn pprof(
         let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, false, stats).await?;
         // Stacks share their nodes in a block, but pprof lists each one in full. A single partition can therefore need a lot of memory.
         charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
-        SymbolTranslator::new(&*symbols).add(&sums, &site, &mut builder);
+        SymbolTranslator::new(&*symbols, go_pgo.is_some()).add(&sums, &site, &mut builder);
         covered.add(source, &partition, &series_filter, filter).await?;
         pause().await;
     }
@@ -111,11 +111,13 @@ struct SymbolTranslator<'a> {
     mappings: Vec<Option<MappingRef>>,
     functions: Vec<Option<u32>>,
     locations: Vec<Option<u32>>,
+    /// If true, generic Go functions are named with their type arguments, because the compiler knows them by no other name.
+    is_for_compiler: bool,
 }
 
 impl<'a> SymbolTranslator<'a> {
-    fn new(symbols: &'a dyn SymbolSource) -> Self {
-        Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new() }
+    fn new(symbols: &'a dyn SymbolSource, is_for_compiler: bool) -> Self {
+        Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new(), is_for_compiler }
     }
 
     fn add(&mut self, sums: &StackSums, site: &CallSite, builder: &mut PprofBuilder) {
@@ -176,12 +178,13 @@ impl<'a> SymbolTranslator<'a> {
             return *known;
         }
         let view = self.symbols.function(function);
-        let new = builder.function(FunctionParts {
-            name: view.name,
-            system_name: view.system_name,
-            filename: view.filename,
-            start_line: view.start_line,
-        });
+        let (name, system_name) = match is_go_instance(view.name, view.system_name) {
+            true if self.is_for_compiler => (view.system_name, view.system_name),
+            true => (view.name, view.name),
+            false => (view.name, view.system_name),
+        };
+        let new =
+            builder.function(FunctionParts { name, system_name, filename: view.filename, start_line: view.start_line });
         *slot(&mut self.functions, function) = Some(new);
         new
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::rows::SeriesEntry;
+use flamelake_model::sample_ids::admits_series;
 use flamelake_model::{Labels, TimestampNs, label_name};
 use flamelake_runtime::pause;
 
@@ -70,7 +71,7 @@ impl<'a> SeriesFilter<'a> {
                 None => !flamelake_model::empty_profile::is_empty_series(&entry.labels),
             }
             && (self.stripped || !is_stripped(&entry.labels))
-            && self.selection.selector.matches(&entry.labels)
+            && self.selection.selector.matchers().iter().all(|matcher| admits_series(matcher, &entry.labels))
     }
 
     fn overlaps(&self, min: TimestampNs, max: TimestampNs) -> bool {

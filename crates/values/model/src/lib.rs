@@ -13,6 +13,7 @@ pub mod empty_profile;
 mod profile_id;
 mod sorted;
 pub mod selector;
+pub mod sample_ids;
 pub mod relabel;
 pub mod usage_group;
 pub mod recording_rule;

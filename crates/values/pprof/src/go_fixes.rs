@@ -13,14 +13,21 @@ type State = foldhash::fast::RandomState;
 
 const OPEN: &[u8] = b"[go.shape.";
 
+/// Whether a stored function is an instance of a generic Go function, whose system name holds the type arguments that its name has lost.
+pub fn is_go_instance(name: &str, system_name: &str) -> bool {
+    name != system_name && system_name.contains("[go.shape.")
+}
+
 /// Removes every `[go.shape.…]` group from all strings, then merges the functions and locations that have become equal. Changed strings are
 /// appended to `rewritten`.
+///
+/// In a CPU profile, the full name of a function is kept as its system name, because profile-guided optimisation needs it.
 pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     if !may_have_groups(&profile.strings, message) {
         return;
     }
-    let mut changed = false;
-    for span in &mut profile.strings {
+    let mut originals: HashMap<i64, Span, State> = HashMap::default();
+    for (at, span) in (0..).zip(&mut profile.strings) {
         let text = Texts { message, rewritten }.get(*span);
         if !text.contains(&b'[') {
             continue;
@@ -28,12 +35,29 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
         let Some(clean) = without_type_parameters(text) else { continue };
         let start = message.len() + rewritten.len();
         let Ok(start) = u32::try_from(start) else { return };
-        *span = Span { start, len: clean.len() as u32 };
+        originals.insert(at, std::mem::replace(span, Span { start, len: clean.len() as u32 }));
         rewritten.extend_from_slice(&clean);
-        changed = true;
     }
-    if changed {
-        merge_equal(profile, Texts { message, rewritten });
+    if originals.is_empty() {
+        return;
+    }
+    let texts = Texts { message, rewritten };
+    let text = |at: i64| profile.strings.get(at as usize).map(|span| texts.get(*span));
+    if profile.sample_types.iter().any(|column| text(column.kind) == Some(b"cpu")) {
+        keep_full_names(profile, &originals);
+    }
+    merge_equal(profile, texts);
+}
+
+/// Sets the system names of functions to the `originals` of their names, which are listed by string index.
+fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, State>) {
+    let mut kept: HashMap<i64, i64, State> = HashMap::default();
+    for function in &mut profile.functions {
+        let Some(original) = originals.get(&function.name) else { continue };
+        function.system_name = *kept.entry(function.name).or_insert_with(|| {
+            profile.strings.push(*original);
+            profile.strings.len() as i64 - 1
+        });
     }
 }
 

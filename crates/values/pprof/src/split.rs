@@ -3,9 +3,11 @@
 //! There are two steps, so that the caller can relabel and validate each group in between. [`split`] lists the groups. `FrameWriter` then
 //! merges groups whose labels have become equal, and writes only the symbols that their samples use.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use flamelake_model::label_name;
+use flamelake_model::sample_ids::{Id, IdLabel};
 
 use crate::normalise::NormalisedSamples;
 use crate::scan::RawProfile;
@@ -39,9 +41,35 @@ pub(crate) struct SetIds {
     pub(crate) trace: [u8; 16],
 }
 
-const SPAN_ID: &[u8] = b"span_id";
-const PROFILE_ID: &[u8] = b"profile_id";
-const TRACE_ID: &[u8] = b"trace_id";
+impl SetIds {
+    /// Stores the id of a label, and returns whether the label is used up. If not, it is a label of the series.
+    fn take(&mut self, label: IdLabel, value: &[u8]) -> bool {
+        let is_datadog = matches!(label, IdLabel::DatadogSpan | IdLabel::DatadogRoot);
+        match label.parse(value) {
+            Some(Id::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
+            Some(Id::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => self.trace = trace,
+            // A sample has room for one span and one trace. A selector still finds a further id of dd-trace as a label.
+            _ => return !is_datadog,
+        }
+        true
+    }
+}
+
+/// Returns the ids that the series labels give to all samples, and the labels that remain. `profile_id` has a new value for each push of
+/// the SDKs that send it, so it does not remain.
+fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
+    let (mut ids, mut labels) = (SetIds::default(), Cow::Borrowed(series));
+    for (name, value) in series {
+        let Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) = IdLabel::of(name.as_bytes()) else {
+            continue;
+        };
+        ids.take(label, value.as_bytes());
+        if label == IdLabel::Profile && matches!(label.parse(value.as_bytes()), Some(Id::Span(_))) {
+            labels.to_mut().retain(|(other, _)| other != name);
+        }
+    }
+    (ids, labels)
+}
 
 /// Groups the label sets by their labels, ignoring span and trace ids.
 pub(crate) fn split(
@@ -52,25 +80,27 @@ pub(crate) fn split(
 ) -> Split {
     let text = |at: u32| texts.get(profile.strings.get(at as usize).copied().unwrap_or_default());
     let used = used_sets(normalised);
-    let mut split = Split { groups: Vec::new(), sets: vec![SetIds::default(); used.len()] };
+    let (of_series, series) = take_series_ids(series);
+    let mut split = Split { groups: Vec::new(), sets: vec![of_series; used.len()] };
     let mut numbers: HashMap<Vec<(u32, u32)>, u32, foldhash::fast::RandomState> = HashMap::default();
     let mut own = Vec::new();
     for (set, _) in used.iter().enumerate().filter(|(_, used)| **used) {
         own.clear();
         let ids = &mut split.sets[set];
         for [key, value] in normalised.label_set_at(set as u32) {
-            match text(*key) {
-                SPAN_ID | PROFILE_ID => ids.span = span_id(text(*value)).unwrap_or(ids.span),
-                TRACE_ID => ids.trace = hex(text(*value)).unwrap_or(ids.trace),
+            match IdLabel::of(text(*key)) {
+                Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) => _ = ids.take(label, text(*value)),
                 _ => own.push((*key, *value)),
             }
         }
+        // The ids of dd-trace come second, so that they never displace the standard ones.
+        own.retain(|(key, value)| !IdLabel::of(text(*key)).is_some_and(|label| ids.take(label, text(*value))));
         ids.group = match numbers.get(&own) {
             Some(number) => *number,
             None => {
                 let number = split.groups.len() as u32;
                 let pairs = own.iter().map(|(key, value)| (text(*key), text(*value)));
-                split.groups.push(SplitGroup { labels: merged_labels(series, pairs), number });
+                split.groups.push(SplitGroup { labels: merged_labels(&series, pairs), number });
                 numbers.insert(own.clone(), number);
                 number
             }
@@ -119,23 +149,6 @@ fn merged_labels<'a>(
     labels.retain(|(name, _)| !empty.contains(name));
     labels.sort();
     labels
-}
-
-/// Parses 16 hex digits as the bytes of a little-endian number. An id of 0 means no span.
-fn span_id(text: &[u8]) -> Option<u64> {
-    hex(text).map(u64::from_le_bytes)
-}
-
-fn hex<const N: usize>(text: &[u8]) -> Option<[u8; N]> {
-    let digit = |byte: u8| (byte as char).to_digit(16).map(|digit| digit as u8);
-    if text.len() != 2 * N {
-        return None;
-    }
-    let mut bytes = [0; N];
-    for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
-        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
-    }
-    Some(bytes)
 }
 
 /// Labels that the server sets or removes. A client's values for them are not stored.

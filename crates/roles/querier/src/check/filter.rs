@@ -1,6 +1,8 @@
 //! Parses the sample filters of a request: ids and call sites. An invalid filter is a client error even if no data would match.
 
-use flamelake_model::query::{GoPgo, SampleFilter};
+use flamelake_model::query::{GoPgo, PartialQuery, SampleFilter};
+use flamelake_model::sample_ids::IdLabel;
+use flamelake_model::selector::MatchOp;
 use flamelake_model::{ProfileId, StatusError};
 
 /// The maximum number of ids in one selector.
@@ -45,6 +47,29 @@ impl SampleFilterInput {
             call_site: self.call_site.clone(),
         })
     }
+}
+
+/// Explains an empty result whose selector compares `span_id` or `trace_id` with a text that no sample can have. This cannot be checked
+/// beforehand, because a series may have a label of that name with any value.
+pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError> {
+    use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
+    if matches!(query, LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_)) {
+        return Ok(());
+    }
+    for matcher in query.selection().selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
+        let (name, value) = (matcher.name(), matcher.value());
+        let (label, digits, field) = match IdLabel::of(name.as_bytes()) {
+            Some(label @ IdLabel::Span) => (label, 16, "span_selector"),
+            Some(label @ IdLabel::Trace) => (label, 32, "trace_id_selector"),
+            _ => continue,
+        };
+        if !value.is_empty() && label.parse(value.as_bytes()).is_none() {
+            return Err(StatusError::invalid_argument(format!(
+                "invalid {name} {value:?} in the selector: as in {field}, it must be {digits} hex characters and not zero"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn read_all<T>(

@@ -56,10 +56,19 @@ fn type_parameters_are_removed() {
 
 #[test]
 fn what_becomes_equal_is_merged() {
-    let profile = ProfileBuilder::cpu().folded("main;f[go.shape.int];x 1\nmain;f[go.shape.string];x 2\nmain;f 4");
+    let stacks = [("main;f[go.shape.int];x", 1), ("main;f[go.shape.string];x", 2), ("main;f", 4)];
+    let profile = heap(&stacks.map(|(stack, value)| (stack.to_owned(), value)));
     let frames = frames_with(&profile.plain(), &go_series(), &limits()).unwrap();
     assert_eq!(text(&frames[0]), "main;f 4\nmain;f;x 3");
     assert_eq!((frames[0].functions.len(), frames[0].locations.len()), (3, 3));
+}
+
+#[test]
+fn a_cpu_profile_keeps_type_arguments_in_system_names() {
+    let profile = ProfileBuilder::cpu().folded("f[go.shape.int] 1\nf[go.shape.string] 2");
+    let frame = &frames_with(&profile.plain(), &go_series(), &limits()).unwrap()[0];
+    let names = frame.functions.iter().map(|f| [f.name, f.system_name].map(|at| frame.strings.get(at)));
+    assert_eq!(names.collect::<Vec<_>>(), [["f", "f[go.shape.int]"], ["f", "f[go.shape.string]"]]);
 }
 
 #[test]

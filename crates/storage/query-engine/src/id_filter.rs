@@ -1,0 +1,143 @@
+//! A view of a source that has only the samples whose span, trace or profile a selector names (`flamelake_model::sample_ids`).
+//!
+//! The totals of profiles are recomputed from the samples that pass, so every kind of query works on the view unchanged.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flamelake_model::TimestampNs;
+use flamelake_model::query::PartialQuery;
+use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::sample_ids::{IdMatcher, SampleIds};
+use flamelake_symbols::{SymbolDetail, SymbolSource};
+
+use crate::{PartitionInfo, ProfileSource, SourceError};
+
+/// The columns that the view reads, whatever the query requests.
+pub(crate) const ID_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
+
+pub(crate) struct IdSubset<'a> {
+    source: &'a dyn ProfileSource,
+    matchers: Vec<IdMatcher>,
+    /// If true, a profile in which no sample passes stays, with a total of 0.
+    keeps_profiles: bool,
+}
+
+impl<'a> IdSubset<'a> {
+    /// Returns `None` if the query's selector has no matcher that tests samples.
+    pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
+        let matchers = IdMatcher::all_of(&query.selection().selector);
+        let keeps_profiles = false;
+        (!matchers.is_empty()).then_some(Self { source, matchers, keeps_profiles })
+    }
+}
+
+/// The rows of one batch that pass.
+#[derive(Default)]
+struct PassingRows {
+    profiles: Vec<ProfileRow>,
+    stacks: Vec<u32>,
+    values: Vec<i64>,
+    spans: Vec<u64>,
+    traces: Vec<[u8; 16]>,
+}
+
+impl PassingRows {
+    fn of(batch: &SampleBatch<'_>, matchers: &[&IdMatcher], keeps_profiles: bool) -> Self {
+        let mut rows = Self::default();
+        // Many samples in a row have no ids, and a regular expression need not see each of them.
+        let mut previous: Option<(SampleIds, bool)> = None;
+        for profile in batch.profiles {
+            let (start, mut total) = (rows.stacks.len(), 0_i64);
+            for at in profile.samples_start as usize..profile.samples_end as usize {
+                let Some((&stack, &value)) = batch.stacks.get(at).zip(batch.values.get(at)) else { break };
+                let span = batch.spans.get(at).copied().unwrap_or_default();
+                let trace = batch.traces.get(at).copied().unwrap_or_default();
+                let ids = SampleIds { profile: profile.id, span, trace };
+                let known = previous.filter(|(known, _)| *known == ids).map(|(_, passes)| passes);
+                let passes = known.unwrap_or_else(|| matchers.iter().all(|matcher| matcher.accepts(&ids)));
+                previous = Some((ids, passes));
+                if passes {
+                    rows.stacks.push(stack);
+                    rows.values.push(value);
+                    rows.spans.push(span);
+                    rows.traces.push(trace);
+                    total = total.wrapping_add(value);
+                }
+            }
+            if keeps_profiles || rows.stacks.len() > start {
+                let (samples_start, samples_end) = (start as u32, rows.stacks.len() as u32);
+                rows.profiles.push(ProfileRow { total, samples_start, samples_end, ..*profile });
+            }
+        }
+        rows
+    }
+}
+
+#[async_trait]
+impl ProfileSource for IdSubset<'_> {
+    fn name(&self) -> String {
+        self.source.name()
+    }
+
+    fn partitions(&self) -> Vec<PartitionInfo> {
+        self.source.partitions()
+    }
+
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+        self.source.series(part).await
+    }
+
+    async fn profiles(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
+    ) -> Result<(), SourceError> {
+        let mut totals = |batch: SampleBatch<'_>| sink(batch.series, batch.profiles);
+        self.samples(part, series, from, to, ID_COLUMNS, &mut totals).await
+    }
+
+    async fn samples(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        _columns: SampleColumns,
+        sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
+    ) -> Result<(), SourceError> {
+        let entries = self.source.series(part).await?;
+        let mut narrow = |batch: SampleBatch<'_>| {
+            let labels = &entries[batch.series as usize].labels;
+            let matchers: Vec<&IdMatcher> = self.matchers.iter().filter(|one| one.applies_to(labels)).collect();
+            if matchers.is_empty() {
+                return sink(batch);
+            }
+            let PassingRows { profiles, stacks, values, spans, traces } =
+                &PassingRows::of(&batch, &matchers, self.keeps_profiles);
+            if !profiles.is_empty() {
+                sink(SampleBatch { series: batch.series, profiles, stacks, values, spans, traces });
+            }
+        };
+        self.source.samples(part, series, from, to, ID_COLUMNS, &mut narrow).await
+    }
+
+    /// Rollups have no ids, so this reads every sample.
+    async fn summed(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
+    ) -> Result<(), SourceError> {
+        self.samples(part, series, from, to, ID_COLUMNS, sink).await
+    }
+
+    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+        self.source.symbols(part, detail).await
+    }
+}

@@ -1,0 +1,217 @@
+//! The labels that name a span, a trace or a profile, and what a selector's matchers on them mean (docs/compatibility/query.md#selectors).
+//!
+//! Such a label has a new value for each request, so it is stored with the samples and makes no series. A series can still have a label of
+//! the same name, for example in old data. A matcher therefore tests the series' label if there is one, and otherwise each sample.
+
+use std::fmt::Write as _;
+
+use crate::selector::{MatchOp, Matcher, Selector};
+use crate::{Labels, ProfileId};
+
+/// A label whose value is an id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdLabel {
+    /// `span_id`: 16 hex digits.
+    Span,
+    /// `trace_id`: 32 hex digits.
+    Trace,
+    /// `profile_id`: the name of `span_id` in older SDKs. In a selector, it can also be the UUID of a stored profile.
+    Profile,
+    /// `span id` of dd-trace: the span's id in decimal.
+    DatadogSpan,
+    /// `local root span id` of dd-trace, in decimal. It identifies the request in one service, so it is stored in place of a trace id.
+    DatadogRoot,
+}
+
+/// The value of an [`IdLabel`], in the form in which it is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Id {
+    /// The 8 bytes of the hex text, read as a little-endian number.
+    Span(u64),
+    /// The 16 bytes of the hex text.
+    Trace([u8; 16]),
+    /// A stored profile.
+    Profile(ProfileId),
+}
+
+/// The ids of one sample. Zero means that the sample has no span or no trace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SampleIds {
+    /// The profile that holds the sample.
+    pub profile: ProfileId,
+    /// As in [`Id::Span`].
+    pub span: u64,
+    /// As in [`Id::Trace`].
+    pub trace: [u8; 16],
+}
+
+impl IdLabel {
+    /// Returns the label with this name, or `None` for an ordinary label.
+    pub fn of(name: &[u8]) -> Option<Self> {
+        match name {
+            b"span_id" => Some(Self::Span),
+            b"trace_id" => Some(Self::Trace),
+            b"profile_id" => Some(Self::Profile),
+            b"span id" => Some(Self::DatadogSpan),
+            b"local root span id" => Some(Self::DatadogRoot),
+            _ => None,
+        }
+    }
+
+    /// Parses a value of the label. Returns `None` if it is not an id, or is zero.
+    pub fn parse(self, text: &[u8]) -> Option<Id> {
+        let span = || hex(text).map(|bytes| Id::Span(u64::from_le_bytes(bytes)));
+        let id = match self {
+            Self::Span => span(),
+            Self::Trace => hex(text).map(Id::Trace),
+            Self::Profile => span().or_else(|| ProfileId::parse(str::from_utf8(text).ok()?).map(Id::Profile)),
+            Self::DatadogSpan => decimal(text).map(|number| Id::Span(number.swap_bytes())),
+            Self::DatadogRoot => decimal(text).map(|number| Id::Trace(u128::from(number).to_be_bytes())),
+        };
+        id.filter(|id| *id != Id::Span(0) && *id != Id::Trace([0; 16]))
+    }
+
+    /// Returns the value that a sample has for the label, which is empty if the sample lacks the id.
+    fn text(self, ids: &SampleIds) -> String {
+        let (span, trace, mut text) = (ids.span.swap_bytes(), u128::from_be_bytes(ids.trace), String::new());
+        let written = match self {
+            Self::Span | Self::Profile if span != 0 => write!(text, "{span:016x}"),
+            Self::Trace if trace != 0 => write!(text, "{trace:032x}"),
+            Self::DatadogSpan if span != 0 => write!(text, "{span}"),
+            Self::DatadogRoot if trace != 0 && trace >> 64 == 0 => write!(text, "{trace}"),
+            _ => Ok(()),
+        };
+        written.expect("writing to a String");
+        text
+    }
+}
+
+fn hex<const BYTES: usize>(text: &[u8]) -> Option<[u8; BYTES]> {
+    let digit = |byte: u8| (byte as char).to_digit(16).map(|digit| digit as u8);
+    if text.len() != 2 * BYTES {
+        return None;
+    }
+    let mut bytes = [0; BYTES];
+    for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
+        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
+    }
+    Some(bytes)
+}
+
+/// Accepts only the spelling that [`IdLabel::text`] writes, so that a regular expression sees the text that was sent.
+fn decimal(text: &[u8]) -> Option<u64> {
+    text.first().filter(|digit| (b'1'..=b'9').contains(digit))?;
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+/// A matcher that accepts some samples of a series and rejects others.
+#[derive(Clone, Debug)]
+pub struct IdMatcher {
+    matcher: Matcher,
+    label: IdLabel,
+    /// The parsed value of `=` and `!=`, which spares formatting the id of each sample.
+    id: Option<Id>,
+}
+
+impl IdMatcher {
+    /// Returns `None` if the matcher is on an ordinary label, or gives the same result for all samples.
+    pub fn new(matcher: &Matcher) -> Option<Self> {
+        let (label, value) = (IdLabel::of(matcher.name().as_bytes())?, matcher.value());
+        let id = match matcher.op() {
+            MatchOp::Matches | MatchOp::MatchesNot if value == ".*" => return None,
+            MatchOp::Equal | MatchOp::NotEqual if !value.is_empty() => Some(label.parse(value.as_bytes())?),
+            _ => None,
+        };
+        Some(Self { matcher: matcher.clone(), label, id })
+    }
+
+    /// Lists the matchers of a selector that test samples.
+    pub fn all_of(selector: &Selector) -> Vec<Self> {
+        selector.matchers().iter().filter_map(Self::new).collect()
+    }
+
+    /// Whether the matcher tests the samples of this series. If not, the series has the label, which decides for all of its samples.
+    pub fn applies_to(&self, series: &Labels) -> bool {
+        series.get(self.matcher.name()).is_none()
+    }
+
+    /// Whether a sample passes.
+    pub fn accepts(&self, ids: &SampleIds) -> bool {
+        let is_positive = matches!(self.matcher.op(), MatchOp::Equal | MatchOp::Matches);
+        let names = |text: &str| self.matcher.matches_value(text) == is_positive;
+        let is_named = match self.id {
+            Some(Id::Span(span)) => ids.span == span,
+            Some(Id::Trace(trace)) => ids.trace == trace,
+            Some(Id::Profile(profile)) => ids.profile == profile,
+            None => names(&self.label.text(ids)) || (self.label == IdLabel::Profile && names(&ids.profile.to_string())),
+        };
+        is_named == is_positive
+    }
+}
+
+/// Whether a series can have samples that pass the matcher. Queries use this in place of a plain comparison with the label.
+pub fn admits_series(matcher: &Matcher, series: &Labels) -> bool {
+    match series.get(matcher.name()) {
+        Some(value) => matcher.matches_value(value),
+        None => matcher.matches_value("") || IdMatcher::new(matcher).is_some(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+    const UUID: &str = "0f5ac8f2-4d9c-4b1a-9d41-2f6d3c0f0001";
+
+    /// Returns the names of the samples that pass, in a series without any of these labels.
+    fn passing(selector: &str) -> String {
+        let none = SampleIds { profile: ProfileId([7; 16]), span: 0, trace: [0; 16] };
+        let trace = u128::from_str_radix(TRACE, 16).unwrap().to_be_bytes();
+        let samples = [
+            ("otel", SampleIds { span: 0xb7ad_6b71_6920_3331_u64.swap_bytes(), trace, ..none }),
+            ("dd", SampleIds { span: 255_u64.swap_bytes(), trace: 52_u128.to_be_bytes(), ..none }),
+            ("plain", SampleIds { profile: ProfileId::parse(UUID).unwrap(), ..none }),
+        ];
+        let selector = Selector::parse(selector).unwrap();
+        let is_admitted = selector.matchers().iter().all(|matcher| admits_series(matcher, &Labels::default()));
+        let matchers = IdMatcher::all_of(&selector);
+        let passing = samples.iter().filter(|(_, ids)| is_admitted && matchers.iter().all(|one| one.accepts(ids)));
+        passing.map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn every_operator_tests_the_samples() {
+        for (selector, expected) in [
+            (r#"{span_id="B7AD6B7169203331"}"#, "otel"),
+            (r#"{span_id!="b7ad6b7169203331"}"#, "dd plain"),
+            (r#"{span_id=~"b7ad6b7169203331|00000000000000ff"}"#, "otel dd"),
+            (r#"{span_id!~"b7.*"}"#, "dd plain"),
+            (r#"{span_id!=""}"#, "otel dd"),
+            (r#"{span_id=""}"#, "plain"),
+            (r#"{span_id=~".*"}"#, "otel dd plain"),
+            (r#"{span_id="junk"}"#, ""),
+            (r#"{span_id!="junk"}"#, "otel dd plain"),
+            (&format!(r#"{{trace_id="{TRACE}"}}"#), "otel"),
+            (&format!(r#"{{trace_id="{TRACE}",span_id="00000000000000ff"}}"#), ""),
+            (r#"{profile_id="b7ad6b7169203331"}"#, "otel"),
+            (&format!(r#"{{profile_id="{UUID}"}}"#), "plain"),
+            (&format!(r#"{{profile_id=~"{UUID}|b7ad6b7169203331"}}"#), "otel plain"),
+            (r#"{profile_id!=""}"#, "otel dd"),
+            (r#"{"span id"="255"}"#, "dd"),
+            (r#"{"span id"=~"25[0-9]"}"#, "dd"),
+            (r#"{"local root span id"="52"}"#, "dd"),
+            (r#"{"local root span id"!=""}"#, "dd"),
+        ] {
+            assert_eq!(passing(selector), expected, "{selector}");
+        }
+    }
+
+    #[test]
+    fn a_label_of_the_series_decides_for_all_its_samples() {
+        let series = Labels::from_pairs([("span id", "255")]);
+        let matcher = |value| Matcher::new("span id", MatchOp::Equal, value).unwrap();
+        assert!(admits_series(&matcher("255"), &series) && !admits_series(&matcher("256"), &series));
+        assert!(!IdMatcher::new(&matcher("255")).unwrap().applies_to(&series));
+    }
+}
