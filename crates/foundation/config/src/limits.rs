@@ -38,10 +38,12 @@ crate::section! {
         "validation.max-label-names-per-series" => pub max_label_names_per_series: usize = 30,
         /// Number of different values of the label `__session_id__` per series. 0 = the label is removed.
         "validation.max-sessions-per-series" => pub max_sessions_per_series: usize = 0,
-        /// Maximum size of a profile in bytes, uncompressed. Larger profiles are refused. 0 = no limit.
-        "validation.max-profile-size-bytes" => pub max_profile_size_bytes: usize = 4_194_304,
-        /// Maximum number of samples per profile. Profiles with more samples are refused. 0 = no limit.
-        "validation.max-profile-stacktrace-samples" => pub max_profile_stacktrace_samples: usize = 16_000,
+        /// Maximum size of a profile in bytes, uncompressed. Larger profiles are refused. 0 = no limit. With less than 2 GiB of
+        /// `memory.limit`, the default is smaller, but at least 4 MiB.
+        "validation.max-profile-size-bytes" => pub max_profile_size_bytes: usize = 32 << 20,
+        /// Maximum number of samples per profile. Profiles with more samples are refused. 0 = no limit. With less than 4 GiB of
+        /// `memory.limit`, the default is smaller.
+        "validation.max-profile-stacktrace-samples" => pub max_profile_stacktrace_samples: usize = 1_000_000,
         /// Maximum number of labels per sample. Profiles with more labels are refused. 0 = no limit.
         "validation.max-profile-stacktrace-sample-labels" => pub max_profile_stacktrace_sample_labels: usize = 100,
         /// Maximum number of frames per stack. Deeper stacks keep both ends, and the frame `[truncated]` replaces their middle. 0 = no
@@ -70,14 +72,18 @@ crate::section! {
         /// If true, label names may contain any UTF-8 text. If false, `.` becomes `_`, and names with characters other than letters, digits
         /// and `_` are refused.
         "validation.disable-label-sanitization" => pub disable_label_sanitization: bool = true,
-        /// Maximum age of a profile. Older profiles are refused. 0 = no limit. Raise it to import old profiles.
+        /// Maximum age of a profile. Older profiles are refused. 0 = only `retention-period` applies. Raise it to import old profiles.
         "validation.reject-older-than" => pub reject_older_than: Duration = HOUR,
         /// How far in the future the time of a profile may be. Later profiles are refused. 0 = no limit.
         "validation.reject-newer-than" => pub reject_newer_than: Duration = MINUTE * 10,
-        /// How far back queries can read. Older data is left out of answers. 0 = no limit.
-        "querier.max-query-lookback" => pub max_query_lookback: Duration = DAY * 7,
-        /// Maximum time range of a query. Longer ranges are refused. 0 = no limit.
-        "querier.max-query-length" => pub max_query_length: Duration = DAY,
+        /// How far back queries can read. A range that starts earlier is cut, and the answer says so. 0 = as far back as
+        /// `retention-period`.
+        "querier.max-query-lookback" => pub max_query_lookback: Duration = Duration::ZERO,
+        /// Maximum time range of a query. Longer ranges are refused. 0 = as long as the look-back and `retention-period` allow.
+        "querier.max-query-length" => pub max_query_length: Duration = Duration::ZERO,
+        /// Maximum number of stored samples that the selected services have in the range of a query. A query that reads only totals counts
+        /// profiles instead. Larger queries are refused before anything is read. 0 = no limit.
+        "querier.max-query-samples" => pub max_query_samples: u64 = 100_000_000_000,
         /// Maximum number of queries of a tenant that one querier runs at the same time. Further queries wait. 0 = only
         /// `querier.max-concurrent` applies.
         "querier.max-query-concurrency" => pub max_query_concurrency: usize = 0,
@@ -96,8 +102,8 @@ crate::section! {
         "recording-rules.static" => pub recording_rules: StaticRules = StaticRules::default(),
         /// Maximum number of recording rules per tenant that requests may create. 0 = no limit.
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
-        /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`. `m` means minutes, so write months in days. 0 =
-        /// forever.
+        /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
+        /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
     }
 }

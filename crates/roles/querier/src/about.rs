@@ -60,6 +60,7 @@ mod tests {
         assert_eq!((on(false), on(true)), (2, 4));
         let limits = limits(&Limits::default());
         assert_eq!(limits["ingestion_rate_mb"], "4");
-        assert_eq!(limits["max_query_length"], "1d");
+        assert_eq!(limits["max_query_length"], "0");
+        assert_eq!(limits["retention_period"], "30d");
     }
 }

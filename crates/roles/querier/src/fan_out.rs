@@ -69,10 +69,17 @@ macro_rules! span {
 
 impl FanOut {
     /// Runs the query for each tenant and merges the results. The merged result does not record which tenant a row came from.
-    pub(crate) async fn query(&self, tenants: &[TenantId], query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
+    ///
+    /// The query is refused if it covers more than `samples_max` samples in a tenant's blocks; 0 = no limit.
+    pub(crate) async fn query(
+        &self,
+        tenants: &[TenantId],
+        query: &PartialQuery,
+        samples_max: u64,
+    ) -> Result<PartialAnswer, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
         for some in tenants.chunks(TENANTS_CONCURRENT_MAX) {
-            parts.extend(gather(some.iter().map(|tenant| self.query_tenant(tenant, query))).await?);
+            parts.extend(gather(some.iter().map(|tenant| self.query_tenant(tenant, query, samples_max))).await?);
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         Bounds::of_process().check_whole(&answer.result)?;
@@ -84,7 +91,12 @@ impl FanOut {
         Ok(answer)
     }
 
-    async fn query_tenant(&self, tenant: &TenantId, query: &PartialQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_tenant(
+        &self,
+        tenant: &TenantId,
+        query: &PartialQuery,
+        samples_max: u64,
+    ) -> Result<PartialAnswer, StatusError> {
         let mut replans = 0;
         let mut missed = None;
         let until = self.clock.monotonic() + self.failover_timeout;
@@ -97,7 +109,9 @@ impl FanOut {
             let failover = Some(FailoverDeadline { ring, epoch, clock, until });
             let ingesters = AllIngesters { members, partial: self.partial, failover };
             // If a file was missing at this same version, and the version is still the newest, the block is damaged rather than moved.
-            let plan = |state: &CatalogState| Plan::new(tenant, state, query, missed == Some(state.version));
+            let plan = |state: &CatalogState| {
+                Plan::new(tenant, state, query, missed == Some(state.version)).within(samples_max)
+            };
             let (state, answer) = self.query_newest_version(tenant, &ingesters, plan).await?;
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
@@ -146,7 +160,7 @@ impl FanOut {
         &self,
         tenant: &TenantId,
         ingesters: &AllIngesters,
-        plan: impl Fn(&CatalogState) -> Plan,
+        plan: impl Fn(&CatalogState) -> Result<Plan, StatusError>,
     ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
         let newest = self.catalog.load(tenant).instrument(span!("plan", %tenant));
         let newest = if let Some(known) = self.catalog.known(tenant) {
@@ -171,7 +185,12 @@ impl FanOut {
     }
 
     /// Queries ingesters and store-gateways concurrently. The first error cancels the other side.
-    async fn run_plan(&self, ingesters: &AllIngesters, plan: Plan) -> Result<PartialAnswer, StatusError> {
+    async fn run_plan(
+        &self,
+        ingesters: &AllIngesters,
+        plan: Result<Plan, StatusError>,
+    ) -> Result<PartialAnswer, StatusError> {
+        let plan = plan?;
         let query = plan.ingesters.query.clone();
         let recent = ingesters.query(&plan.ingesters).instrument(span!("ask ingesters"));
         if let Some(known) = plan.known {

@@ -63,6 +63,7 @@ impl Querier {
             .with_state(routes)
             .merge(packed)
             .merge(self.prometheus(tenancy))
+            .layer(axum::middleware::from_fn(crate::range_cut::add_header))
     }
 }
 

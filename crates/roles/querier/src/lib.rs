@@ -15,6 +15,7 @@ mod rpc;
 mod http;
 mod check;
 mod limits;
+mod range_cut;
 mod admission;
 mod plan;
 mod fan_out;

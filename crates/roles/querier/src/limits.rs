@@ -10,8 +10,12 @@ use flamelake_model::StatusError;
 pub(crate) struct QueryLimits {
     /// The maximum age of data that is read: the look-back limit or the retention, whichever is shorter.
     pub(crate) lookback: Duration,
+    /// How long profiles are kept.
+    pub(crate) retention: Duration,
     /// The maximum length of the time range.
     pub(crate) length: Duration,
+    /// The maximum number of stored samples that a query may cover in one tenant's blocks.
+    pub(crate) samples: u64,
     /// The node limit of a flame graph if the request sets none.
     pub(crate) nodes_default: i64,
     /// The largest node limit that a request may set.
@@ -27,7 +31,9 @@ impl QueryLimits {
     pub(crate) fn none() -> Self {
         Self {
             lookback: Duration::ZERO,
+            retention: Duration::ZERO,
             length: Duration::ZERO,
+            samples: 0,
             nodes_default: 0,
             nodes_max: 0,
             nodes_on_merge_profile: false,
@@ -37,10 +43,15 @@ impl QueryLimits {
 
     /// Extracts the query limits of one tenant.
     pub(crate) fn of(limits: &Limits) -> Self {
+        // Expired data may or may not have been deleted yet, and answers must not depend on that (P8).
+        let lookback = least(limits.max_query_lookback, limits.retention_period);
+        // A length that covers the whole look-back could only refuse a range for ending in the future, where nothing is read.
+        let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
-            // Expired data may or may not have been deleted yet, and answers must not depend on that (P8).
-            lookback: least(limits.max_query_lookback, limits.retention_period),
-            length: limits.max_query_length,
+            lookback,
+            retention: limits.retention_period,
+            length: if covers_all { Duration::ZERO } else { limits.max_query_length },
+            samples: limits.max_query_samples,
             nodes_default: limits.max_flamegraph_nodes_default,
             nodes_max: limits.max_flamegraph_nodes_max,
             nodes_on_merge_profile: limits.max_flamegraph_nodes_on_select_merge_profile,
@@ -57,7 +68,9 @@ impl QueryLimits {
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             lookback: least(self.lookback, other.lookback),
+            retention: least(self.retention, other.retention),
             length: least(self.length, other.length),
+            samples: least(self.samples, other.samples),
             nodes_default: least(self.nodes_default, other.nodes_default),
             nodes_max: least(self.nodes_max, other.nodes_max),
             nodes_on_merge_profile: self.nodes_on_merge_profile || other.nodes_on_merge_profile,
@@ -90,11 +103,11 @@ mod tests {
         };
         let both = QueryLimits {
             lookback: Duration::from_secs(5),
-            length: Duration::ZERO,
             nodes_default: 3,
             nodes_max: 7,
             nodes_on_merge_profile: true,
             concurrency: 4,
+            ..QueryLimits::none()
         };
         assert_eq!(one.clone().and(two.clone()), both);
         assert_eq!(two.and(one), both);

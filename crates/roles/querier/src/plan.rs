@@ -6,7 +6,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
 use flamelake_catalog::{CatalogState, CatalogStore};
+use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
+use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
 
 /// The querier's view of the catalog. It is a trait so that tests can control the versions.
@@ -38,6 +40,8 @@ pub(crate) struct Plan {
     pub(crate) gateways: Option<StoreGatewayQuery>,
     /// The answer for the blocks, if the catalog alone provides it. No store-gateway is queried then.
     pub(crate) known: Option<PartialAnswer>,
+    /// An estimate of the rows that the query covers in blocks. The rows of ingesters are few, because memory limits them.
+    rows: u64,
 }
 
 impl Plan {
@@ -78,8 +82,31 @@ impl Plan {
             query: query.clone(),
             set_missing_aside,
         });
-        Self { ingesters, gateways, known }
+        Self { ingesters, gateways, known, rows: filter.estimate_rows(state, query) }
     }
+
+    /// Refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
+    pub(crate) fn within(self, samples_max: u64) -> Result<Self, StatusError> {
+        if samples_max == 0 || self.rows <= samples_max {
+            return Ok(self);
+        }
+        Err(StatusError::invalid_argument(format!(
+            "the query is too large: the selected services have about {} samples in this range, and the limit is {samples_max} \
+             (max_query_samples); shorten the range, or select fewer services by service_name",
+            self.rows
+        )))
+    }
+}
+
+/// Whether the query reads the samples of profiles, and not only their totals.
+fn reads_samples(query: &PartialQuery) -> bool {
+    let by_kind = match query {
+        PartialQuery::Tree { .. } | PartialQuery::Pprof { .. } | PartialQuery::FunctionSeries(_) => true,
+        PartialQuery::TimeSeries(series) => !series.filter.call_site.is_empty(),
+        PartialQuery::Heatmap(heatmap) => heatmap.kind == DotKind::Span,
+        _ => false,
+    };
+    by_kind || !IdMatcher::all_of(&query.selection().selector).is_empty()
 }
 
 /// The conditions under which a block may hold rows that match the query.
@@ -96,11 +123,88 @@ impl<'a> BlockFilter<'a> {
         Self { from, to, type_id: selection.profile_type.as_ref().map(ToString::to_string), selection }
     }
 
+    /// Counts the samples or profiles of the matching partitions. A partition counts in proportion to its time within the range, so that
+    /// merging blocks does not change which queries are refused.
+    fn estimate_rows(&self, state: &CatalogState, query: &PartialQuery) -> u64 {
+        use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
+        if matches!(query, LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_)) {
+            return 0;
+        }
+        let reads_samples = reads_samples(query);
+        let blocks = state.blocks.values().filter(|block| self.overlaps(block.min_time_ns, block.max_time_ns));
+        let rows = blocks.flat_map(|block| &block.partitions).map(|partition| {
+            let (min_ns, max_ns) = (partition.min_time_ns, partition.max_time_ns);
+            let is_selected = self.overlaps(min_ns, max_ns)
+                && self.has_type(&partition.profile_types)
+                && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name);
+            if !is_selected {
+                return 0.0;
+            }
+            let length = |from: i64, to: i64| to.abs_diff(from) as f64 + 1.0;
+            let share = length(min_ns.max(self.from.0), max_ns.min(self.to.0)) / length(min_ns, max_ns);
+            share * if reads_samples { partition.samples } else { partition.profiles } as f64
+        });
+        rows.sum::<f64>().round() as u64
+    }
+
     fn overlaps(&self, min_ns: i64, max_ns: i64) -> bool {
         self.from.0 <= max_ns && min_ns <= self.to.0
     }
 
     fn has_type(&self, sorted_ids: &[String]) -> bool {
         self.type_id.as_ref().is_none_or(|id| sorted_ids.binary_search(id).is_ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::query::{ExemplarKind, SampleFilter, TimeSeriesQuery};
+    use flamelake_model::selector::Selector;
+    use flamelake_model::{ErrorCode, TimeRange, TimestampMs};
+
+    use super::*;
+
+    /// Plans a query on one block of 100 s, in which the services `a` and `b` have 1,000 samples in 10 profiles each.
+    fn plan(selector: &str, until_s: i64, query: fn(Selection) -> PartialQuery) -> Plan {
+        let partition = |part, service| {
+            serde_json::json!({"part": part, "service_name": service, "profile_types": ["x:y:z:p:q"], "min_time_ns": 0,
+                "max_time_ns": 100_000_000_000_i64, "series": 1, "profiles": 10, "samples": 1000})
+        };
+        let ulid = "00000000000000000000000001";
+        let block = serde_json::json!({"version": 1, "ulid": ulid, "tenant": "t", "min_time_ns": 0,
+            "max_time_ns": 100_000_000_000_i64, "bytes": 1, "level": 0, "log_ranges": [], "sources": [],
+            "partitions": [partition(0, "a"), partition(1, "b")]});
+        let mut state = CatalogState::default();
+        state.blocks.insert(ulid.parse().unwrap(), Arc::new(serde_json::from_str(&block.to_string()).unwrap()));
+        let range = TimeRange::new(TimestampMs(0), TimestampMs(until_s * 1000)).unwrap();
+        let selection = Selection { profile_type: None, selector: Selector::parse(selector).unwrap(), range };
+        Plan::new(&TenantId::anonymous(), &state, &query(selection), false)
+    }
+
+    fn tree(selection: Selection) -> PartialQuery {
+        PartialQuery::Tree { selection, filter: SampleFilter::default() }
+    }
+
+    fn totals(selection: Selection) -> PartialQuery {
+        let (filter, exemplars) = (SampleFilter::default(), ExemplarKind::None);
+        PartialQuery::TimeSeries(TimeSeriesQuery { selection, filter, group_by: Vec::new(), step_ms: 1000, exemplars })
+    }
+
+    #[test]
+    fn work_follows_services_range_and_what_is_read() {
+        assert_eq!(plan("{}", 999, tree).rows, 2000);
+        assert_eq!(plan(r#"{service_name="a"}"#, 999, tree).rows, 1000);
+        assert_eq!(plan(r#"{service_name="a"}"#, 25, tree).rows, 250);
+        assert_eq!(plan("{}", 999, totals).rows, 20);
+        assert_eq!(plan(r#"{span_id!=""}"#, 999, totals).rows, 2000);
+        assert_eq!(plan("{}", 999, PartialQuery::LabelNames).rows, 0);
+    }
+
+    #[test]
+    fn too_much_work_is_refused() {
+        assert!(plan("{}", 999, tree).within(2000).is_ok() && plan("{}", 999, tree).within(0).is_ok());
+        let error = plan("{}", 999, tree).within(1999).unwrap_err();
+        assert_eq!(error.code, ErrorCode::InvalidArgument);
+        assert!(error.message.contains("about 2000 samples in this range, and the limit is 1999 (max_query_samples)"));
     }
 }

@@ -10,19 +10,19 @@ use flamelake_api::types::v1 as types;
 use flamelake_model::query::{GoPgo, TimeSpan};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::{Idempotent, Reply, RequestContext, RpcRouter};
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::render::ProfileConsumer;
 use crate::service::{Answer, Caller};
-use crate::{Querier, about};
+use crate::{Querier, about, range_cut};
 
 /// The response header that lists the data that an answer had to exclude.
 pub(crate) const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-flamelake-partial");
 /// The maximum length of the value of [`PARTIAL_HEADER`].
 const PARTIAL_HEADER_BYTES_MAX: usize = 2048;
 
-/// Registers a method. Its handler is queued and runs within the timeout, and excluded data is reported in a header.
+/// Registers a method. Its handler is queued and runs within the timeout, and headers report excluded data and a cut range.
 macro_rules! method {
     ($router:expr, $querier:expr, $name:literal, $request:ty, $response:ty, $handler:expr) => {{
         let querier = $querier.clone();
@@ -33,8 +33,8 @@ macro_rules! method {
                 let querier = querier.clone();
                 async move {
                     let caller = caller(&context);
-                    let answer = querier.run(&caller, $name, $handler(&querier, &caller, request)).await?;
-                    Ok::<_, StatusError>(reply(answer))
+                    let call = Box::pin(querier.run(&caller, $name, $handler(&querier, &caller, request)));
+                    reply(call).await
                 }
             },
         )
@@ -56,8 +56,8 @@ impl Querier {
             method!(router, self, "LabelValues", types::LabelValuesRequest, types::LabelValuesResponse, label_values);
         let router = method!(router, self, "Series", v1::SeriesRequest, v1::SeriesResponse, series_labels);
         let router = match async_queries {
-            Some(async_queries) => stacktraces(router, Arc::new(async_queries)),
-            None => stacktraces(router, Arc::new(self.clone())),
+            Some(async_queries) => stacktraces(router, self.clone(), Arc::new(async_queries)),
+            None => stacktraces(router, self.clone(), Arc::new(self.clone())),
         };
         let router = method!(
             router,
@@ -88,13 +88,17 @@ impl Querier {
 }
 
 /// Registers `SelectMergeStacktraces`, which asynchronous queries may answer instead of the querier.
-fn stacktraces(router: RpcRouter, answers: Arc<dyn MergeStacktraces>) -> RpcRouter {
+fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStacktraces>) -> RpcRouter {
     router.unary_with_headers(
         "/querier.v1.QuerierService/SelectMergeStacktraces",
         Idempotent::Yes,
         move |context, request: v1::SelectMergeStacktracesRequest| {
-            let answers = Arc::clone(&answers);
-            async move { Ok(reply(answers.merge_stacktraces(context.tenants.as_slice(), request).await?)) }
+            let (querier, answers) = (querier.clone(), Arc::clone(&answers));
+            reply(async move {
+                // An asynchronous query checks its range in another task, where no response is waiting for the cut.
+                querier.range_cut(&caller(&context), request.start, request.end);
+                answers.merge_stacktraces(context.tenants.as_slice(), request).await
+            })
         },
     )
 }
@@ -122,12 +126,13 @@ fn caller(context: &RequestContext) -> Caller {
     Caller { tenants: context.tenants.as_slice().to_vec(), utf8_label_names: context.utf8_label_names }
 }
 
-fn reply<T>(answer: Answer<T>) -> Reply<T> {
-    let mut headers = HeaderMap::new();
+async fn reply<T>(call: impl Future<Output = Result<Answer<T>, StatusError>>) -> Result<Reply<T>, StatusError> {
+    let (answer, mut headers) = range_cut::with_header(call).await;
+    let answer = answer?;
     if let Some(value) = partial_header(&answer.set_aside) {
         headers.insert(PARTIAL_HEADER, value);
     }
-    Reply { message: answer.value, headers }
+    Ok(Reply { message: answer.value, headers })
 }
 
 pub(crate) fn partial_header(set_aside: &[String]) -> Option<HeaderValue> {

@@ -29,7 +29,7 @@ use tracing::Instrument as _;
 use self::answers::ResultPayload;
 use crate::admission::Admission;
 use crate::budget::in_budget;
-use crate::check::{Checker, Now};
+use crate::check::{Checker, Now, check_selected_ids};
 use crate::config::QuerierConfig;
 use crate::error::QuerierError;
 use crate::failover::failover_timeout;
@@ -37,6 +37,7 @@ use crate::fan_out::FanOut;
 use crate::limits::QueryLimits;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
+use crate::range_cut::RangeCut;
 
 /// The dependencies of a [`Querier`].
 #[derive(Clone)]
@@ -175,7 +176,11 @@ impl Querier {
         query: PartialQuery,
     ) -> Result<Answer<T>, StatusError> {
         // This future is large. Boxing it here keeps the futures of all callers small.
-        let answer = in_budget(|| Box::pin(self.shared.fan_out.query(&caller.tenants, &query))).await?;
+        let samples_max = self.limits(caller).samples;
+        let answer = in_budget(|| Box::pin(self.shared.fan_out.query(&caller.tenants, &query, samples_max))).await?;
+        if answer.stats.profiles == 0 {
+            check_selected_ids(&query)?;
+        }
         let value = T::from_result(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))?;
         Ok(Answer { value, set_aside: answer.stats.set_aside })
     }
@@ -194,6 +199,11 @@ impl Querier {
         end: i64,
     ) -> Result<Option<TimeRange>, StatusError> {
         self.check(caller, |checker| checker.range(start, end))
+    }
+
+    /// Returns how the look-back limit or the retention cuts a range, if a person would notice. The response's header reports it too.
+    pub(crate) fn range_cut(&self, caller: &Caller, start: i64, end: i64) -> Option<RangeCut> {
+        RangeCut::check(start, end, self.now().0, &self.limits(caller))
     }
 
     /// Returns the value of `querier.promql-samples-max`.

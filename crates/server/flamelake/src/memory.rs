@@ -50,7 +50,7 @@ const SHARES: [DerivedLimit; 7] = [
     count("querier.promql-samples-max", 512, 5_000_000, |to, max| to.querier.promql_samples_max = max as usize),
 ];
 
-const WITHIN_OTHERS: [DerivedLimit; 5] = [
+const WITHIN_OTHERS: [DerivedLimit; 7] = [
     // Part of the head's share.
     bytes("ingester.flush-bytes", [4, 4], 48 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
     // The size of the file while it is converted. Its sections may decompress to more.
@@ -59,6 +59,13 @@ const WITHIN_OTHERS: [DerivedLimit; 5] = [
     }),
     // Part of the share of profiles in flight.
     bytes("log.queue-bytes", [8, 8], 128 << 20, |to, max| to.journal.queue_bytes = ByteSize(max)),
+    // A decoded profile takes up to twelve times its size. Agents must be able to send 4 MiB to the smallest server.
+    count("validation.max-profile-size-bytes", 64, 32 << 20, |to, max| {
+        to.limits.max_profile_size_bytes = max.max(4 << 20) as usize;
+    }),
+    count("validation.max-profile-stacktrace-samples", 4 << 10, 1_000_000, |to, max| {
+        to.limits.max_profile_stacktrace_samples = max as usize;
+    }),
     // Each query holds its partial results, and each block that is being read holds some pages.
     count("querier.max-concurrent", 32 << 20, 32, |to, max| to.querier.max_concurrent = max as usize),
     count("store-gateway.blocks-concurrent-max", flamelake_store_gateway::BLOCK_READ_BYTES, 16, |to, max| {
@@ -187,6 +194,7 @@ mod tests {
         assert_eq!(large.symbolizer, defaults.symbolizer);
         assert_eq!(large.journal, defaults.journal);
         assert_eq!(large.querier, defaults.querier);
+        assert_eq!(large.limits, defaults.limits);
     }
 
     #[test]

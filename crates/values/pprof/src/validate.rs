@@ -34,8 +34,8 @@ impl Default for ProfileLimits {
     /// The defaults of the configuration, with `now_ns` set to 0.
     fn default() -> Self {
         Self {
-            max_profile_size_bytes: 4 << 20,
-            max_samples: 16_000,
+            max_profile_size_bytes: 32 << 20,
+            max_samples: 1_000_000,
             max_sample_labels: 100,
             max_depth: 1000,
             max_symbol_length: 65_535,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flamelake_model::{StatusError, TimeRange, TimestampMs};
 
 use crate::limits::QueryLimits;
+use crate::range_cut::RangeCut;
 
 /// The current time, read once for all checks of a request.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +29,8 @@ impl Now {
     }
 }
 
-/// Returns the range to read, clamped to the look-back limit. Returns `None` if the whole range is older than that limit.
+/// Returns the range to read, clamped to the look-back limit, and records a cut for the client. Returns `None` if the whole range is
+/// older than that limit.
 pub(crate) fn check(
     start: TimestampMs,
     end: TimestampMs,
@@ -39,6 +41,7 @@ pub(crate) fn check(
         return Err(StatusError::invalid_argument("missing time range in the query"));
     }
     let asked = TimeRange::new(start, end).map_err(|error| StatusError::from_coded(&error))?;
+    RangeCut::check(start.0, end.0, now.0, limits);
     let Some(range) = clamp(asked, now, limits.lookback) else { return Ok(None) };
     check_length(range, limits.length)?;
     Ok(Some(range))

@@ -19,8 +19,7 @@ fn limits() -> QueryLimits {
         length: Duration::from_secs(24 * 3600),
         nodes_default: 8192,
         nodes_max: 1_048_576,
-        nodes_on_merge_profile: false,
-        concurrency: 0,
+        ..QueryLimits::none()
     }
 }
 
@@ -112,6 +111,16 @@ fn ranges_longer_than_the_limit_are_refused() {
 fn zero_switches_a_range_limit_off() {
     let off = QueryLimits { lookback: Duration::ZERO, length: Duration::ZERO, ..limits() };
     assert_eq!(range_within(&off, 1, NOW), Ok(format!("{}..0", 1 - NOW)));
+}
+
+#[test]
+fn by_default_a_range_is_only_cut_to_the_retention() {
+    let defaults = flamelake_config::Limits::default();
+    let as_long = flamelake_config::Limits { max_query_length: defaults.retention_period, ..defaults.clone() };
+    for limits in [QueryLimits::of(&defaults), QueryLimits::of(&as_long)] {
+        assert_eq!(range_within(&limits, NOW - 8 * DAY, NOW), Ok(format!("{}..0", -8 * DAY)));
+        assert_eq!(range_within(&limits, NOW - 90 * DAY, NOW + HOUR), Ok(format!("{}..{HOUR}", -30 * DAY)));
+    }
 }
 
 #[test]

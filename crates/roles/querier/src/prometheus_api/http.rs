@@ -21,6 +21,7 @@ use super::metrics::Metric;
 use super::params::invalid;
 use super::source::ProfileSource;
 use crate::Querier;
+use crate::range_cut::RangeCut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::Answer;
 
@@ -64,8 +65,9 @@ fn json_response(text: String) -> Response {
 /// Builds a success response with warnings about excluded or truncated data. Excluded data is also listed in `x-flamelake-partial`.
 fn answer(data: &str, set_aside: &[String], cut: bool) -> Response {
     let gaps = set_aside.iter().map(|gap| format!("the answer leaves out {gap}"));
+    let too_old = RangeCut::recorded().map(|cut| cut.to_string());
     let cut = cut.then(|| "results truncated due to limit".to_owned());
-    let warnings: Vec<String> = gaps.chain(cut).map(|warning| json_text(&warning)).collect();
+    let warnings: Vec<String> = gaps.chain(too_old).chain(cut).map(|warning| json_text(&warning)).collect();
     let mut response = if warnings.is_empty() {
         document(data)
     } else {

@@ -1,0 +1,138 @@
+//! Tells the client when the look-back limit or the retention has cut the range of a query.
+//!
+//! Every check of a range records its cut for the request that is being served. So each route reports it in a header, and a route with a
+//! document of its own can ask for it.
+
+use std::cell::Cell;
+use std::fmt;
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use chrono::{DateTime, SecondsFormat};
+use flamelake_config::format_duration;
+use flamelake_model::TimestampMs;
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+use crate::limits::QueryLimits;
+
+/// The response header that holds the sentence of a [`RangeCut`].
+const RANGE_CUT_HEADER: HeaderName = HeaderName::from_static("x-flamelake-range-cut");
+
+tokio::task_local! {
+    /// The cut of the request that this task serves.
+    static RECORDED: Cell<Option<RangeCut>>;
+}
+
+/// The start of a range was raised by a limit. It displays as a sentence for people.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RangeCut {
+    /// The oldest time that queries read.
+    oldest: TimestampMs,
+    /// Whether the whole range is older than that.
+    is_whole: bool,
+    limit: Duration,
+    /// Whether the limit is the retention rather than a shorter look-back.
+    is_retention: bool,
+}
+
+impl RangeCut {
+    /// Returns the cut of a range and records it for the current request. Returns `None` if the range loses nothing that a person would
+    /// miss: a client's "last 30 days" begin a moment before the server's, and charts start at a whole step.
+    pub(crate) fn check(start: i64, end: i64, now: TimestampMs, limits: &QueryLimits) -> Option<Self> {
+        let limit = limits.lookback;
+        let oldest = now.0.saturating_sub(i64::try_from(limit.as_millis()).unwrap_or(i64::MAX));
+        let (lost, length) = (oldest.saturating_sub(start), end.min(now.0).saturating_sub(start));
+        let negligible = (length / 200).max((length / 20).min(60_000));
+        if limit.is_zero() || start == 0 || start > end || lost <= negligible.max(0) {
+            return None;
+        }
+        let is_retention = limit == limits.retention;
+        let cut = Self { oldest: TimestampMs(oldest), is_whole: end < oldest, limit, is_retention };
+        // Of several ranges in one request, the first cut is reported. Work outside a request has no client to report to.
+        let _ = RECORDED.try_with(|recorded| recorded.set(recorded.get().or(Some(cut))));
+        Some(cut)
+    }
+
+    /// Returns the cut that the current request has recorded so far.
+    pub(crate) fn recorded() -> Option<Self> {
+        RECORDED.try_with(Cell::get).ok().flatten()
+    }
+}
+
+impl fmt::Display for RangeCut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let limit = format_duration(self.limit);
+        let oldest = DateTime::from_timestamp_millis(self.oldest.0).unwrap_or_default();
+        let oldest = oldest.to_rfc3339_opts(SecondsFormat::Secs, true);
+        match self.is_retention {
+            true => {
+                write!(f, "Profiles are kept for {limit} (retention_period), so queries look back only to {oldest}")?
+            }
+            false => write!(f, "Queries look back at most {limit} (max_query_lookback), to {oldest}")?,
+        }
+        f.write_str(if self.is_whole { ": the whole range is older." } else { ": the range was cut there." })
+    }
+}
+
+/// Serves a request, and returns its result together with the header that reports a cut.
+pub(crate) async fn with_header<T>(serve: impl Future<Output = T>) -> (T, HeaderMap) {
+    let (result, cut) = RECORDED.scope(Cell::new(None), async { (serve.await, RangeCut::recorded()) }).await;
+    let value = cut.and_then(|cut| HeaderValue::try_from(cut.to_string()).ok());
+    (result, value.map(|value| (RANGE_CUT_HEADER, value)).into_iter().collect())
+}
+
+/// The middleware that adds the header to the plain HTTP routes.
+pub(crate) async fn add_header(request: Request, next: Next) -> Response {
+    let (mut response, headers) = with_header(next.run(request)).await;
+    response.headers_mut().extend(headers);
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_config::Limits;
+
+    use super::*;
+
+    const HOUR: i64 = 3_600_000;
+    const DAY: i64 = 24 * HOUR;
+    /// 2026-11-22T16:00:00Z.
+    const NOW: i64 = 1_795_363_200_000;
+
+    fn sentence(limits: &Limits, start_ago: i64, end_ago: i64) -> Option<String> {
+        let cut = RangeCut::check(NOW - start_ago, NOW - end_ago, TimestampMs(NOW), &QueryLimits::of(limits));
+        cut.map(|cut| cut.to_string())
+    }
+
+    #[test]
+    fn the_sentence_names_the_limit_that_cuts() {
+        let kept = "Profiles are kept for 30d (retention_period), so queries look back only to 2026-10-23T16:00:00Z";
+        assert_eq!(sentence(&Limits::default(), 31 * DAY, 0), Some(format!("{kept}: the range was cut there.")));
+        assert_eq!(
+            sentence(&Limits::default(), 32 * DAY, 31 * DAY),
+            Some(format!("{kept}: the whole range is older."))
+        );
+        let short = Limits { max_query_lookback: Duration::from_secs(3600), ..Limits::default() };
+        let expected =
+            "Queries look back at most 1h (max_query_lookback), to 2026-11-22T15:00:00Z: the range was cut there.";
+        assert_eq!(sentence(&short, 2 * HOUR, -365 * DAY).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn a_range_that_loses_next_to_nothing_is_not_reported() {
+        for start_ago in [HOUR, 30 * DAY, 30 * DAY + 5000, 30 * DAY + HOUR] {
+            assert_eq!(sentence(&Limits::default(), start_ago, -5000), None, "{start_ago}");
+        }
+        assert!(sentence(&Limits::default(), 30 * DAY + 5000, 30 * DAY - 5000).is_some(), "half of it is lost");
+        assert_eq!(sentence(&Limits { retention_period: Duration::ZERO, ..Limits::default() }, 999 * DAY, 0), None);
+    }
+
+    #[tokio::test]
+    async fn the_header_belongs_to_its_request() {
+        let (told, headers) = with_header(async { sentence(&Limits::default(), 31 * DAY, 0) }).await;
+        assert_eq!(headers[RANGE_CUT_HEADER], told.unwrap());
+        assert!(with_header(async { sentence(&Limits::default(), DAY, 0) }).await.1.is_empty());
+    }
+}
