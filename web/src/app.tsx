@@ -2,11 +2,12 @@
 
 import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { cancelAll, useActivities } from './data/activity';
-import { longestRange, profileTypes, services, stats } from './data/api';
+import { longestRange, services, stats } from './data/api';
 import { useToken } from './data/auth';
+import { kindsOf, NO_KINDS } from './data/kinds';
 import { findObstacle } from './data/link';
 import { hourOf, newestOf } from './data/newest';
-import { selector } from './data/selector';
+import { ALL, selector, serviceLabel } from './data/selector';
 import { setSetting, useSetting } from './data/settings';
 import { copy } from './data/share';
 import { fixedLink, PageContext, useUrlState, type Page } from './data/state';
@@ -16,6 +17,7 @@ import { OF_SERVICE, type View } from './data/url';
 import { forget, useQuery } from './data/use-query';
 import { Access, barred } from './ui/access';
 import { Icon } from './ui/icons';
+import { KindPicker } from './ui/kind-picker';
 import { LabelFilter } from './ui/label-filter';
 import { LabelValues } from './ui/label-values';
 import { IgnoredNotice, ObstacleNotice } from './ui/link-notice';
@@ -49,8 +51,8 @@ export const VIEWS: { value: View; text: string }[] = [
 const TOAST_MS = 2500;
 const LETTER_MS = 25;
 const NO_NAMES: string[] = [];
-/** What a server takes unless it says otherwise. */
-const DAY_MS = 8.64e7;
+/** The longest range until the server has reported its limit. */
+const NO_LIMIT = Number.POSITIVE_INFINITY;
 /** Seconds between refreshes. */
 const REFRESHES = ['', '10', '30', '60', '300'];
 
@@ -97,7 +99,16 @@ export function App() {
   // Without a service the other views have nothing to show: all are listed, and the chosen one opens in the view.
   const isList = state.view === 'services' || (!state.service && state.view !== 'functions' && !isFiles);
   const known = useQuery('services', isFiles || isUnread ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
-  const types = useQuery('profile types', isFiles || isUnread || isList ? null : `types|${span}|${state.service}`, (signal) => profileTypes(selector(state.service, ''), range, { tenant: state.tenant, signal }));
+  const serviceOptions = useMemo(() => (known.data && known.data.length > 1 ? [ALL, ...known.data] : (known.data ?? NO_NAMES)), [known.data]);
+  const isFleet = isList || state.view === 'functions';
+  const kindsSelector = selector(isFleet ? ALL : state.service, '');
+  const types = useQuery('profile types', isFiles || isUnread ? null : `kinds|${span}|${kindsSelector}`, async (signal) => {
+    const kinds = await kindsOf(kindsSelector, range, { tenant: state.tenant, signal });
+    return { selector: kindsSelector, kinds, ids: kinds.flatMap((kind) => kind.types) };
+  });
+  // While the range changes, the kinds of the previous range stay, and so does the result that is shown.
+  const kinds = types.data?.selector === kindsSelector ? types.data.kinds : types.error || types.cancelled ? NO_KINDS : null;
+  const ids = types.stale ? undefined : types.data?.ids;
   const ever = useQuery('the state of the server', known.data?.length === 0 ? `stats|${span}` : null, (signal) => stats({ tenant: state.tenant, signal }));
 
   const longest = useQuery('', `limits|${state.tenant}`, (signal) => longestRange({ tenant: state.tenant, signal }));
@@ -107,11 +118,11 @@ export function App() {
     if (!state.service && state.view === 'explore' && known.data?.length === 1 && !known.stale) update({ service: known.data[0] }, 'replace');
   }, [known.data, known.stale, state.service, state.view, update]);
   useEffect(() => {
-    if (isList || !types.data?.length || types.stale || types.data.includes(state.type)) return;
-    // A link may name the type as another profiler does.
-    const type = state.type ? closestType(types.data, state.type) : preferredType(types.data);
+    if (isFleet || !ids?.length || ids.includes(state.type)) return;
+    // A link may name the type as another profiler does, or by the name of its kind.
+    const type = state.type ? (kinds?.find(({ name }) => name === state.type)?.id ?? closestType(ids, state.type)) : preferredType(ids);
     if (type) update({ type }, 'replace');
-  }, [types.data, types.stale, state.type, isList, update]);
+  }, [ids, kinds, state.type, isFleet, update]);
 
   const share = useCallback(() => {
     const link = `${location.origin}${location.pathname}${fixedLink(state, now)}`;
@@ -124,15 +135,15 @@ export function App() {
   });
   const busy = useActivities().length > 0;
   useEffect(() => {
-    document.title = [isList ? '' : state.service, 'Flamelake'].filter(Boolean).join(' · ');
-  }, [state.service, isList]);
+    document.title = [isFleet ? '' : serviceLabel(state.service), 'Flamelake'].filter(Boolean).join(' · ');
+  }, [state.service, isFleet]);
 
-  const page = useMemo<Page>(() => ({ state, update, now, refresh, notify }), [state, update, now, refresh, notify]);
+  const page = useMemo<Page>(() => ({ state, update, now, kinds, refresh, notify }), [state, update, now, kinds, refresh, notify]);
   const empty = known.data?.length === 0 && !known.loading && !state.service;
   // Without a type there is nothing that a view could ask.
-  const lacks = !isList && state.view !== 'functions' && state.view !== 'compare' && state.type !== '' && !types.stale && types.data !== undefined && types.data.length > 0 && !types.data.includes(state.type);
-  const bare = !isList && state.view !== 'functions' && state.service !== '' && state.type === '' && types.data?.length === 0 && !types.stale;
-  const newest = useQuery('the newest profile', bare && longest.data !== undefined ? `newest|${span}|${state.service}` : null, (signal) => newestOf(state.service, now, longest.data ?? DAY_MS, { tenant: state.tenant, signal }));
+  const lacks = !isFleet && state.view !== 'compare' && state.type !== '' && ids !== undefined && ids.length > 0 && !ids.includes(state.type);
+  const bare = !isFleet && state.service !== '' && state.type === '' && ids?.length === 0;
+  const newest = useQuery('the newest profile', bare && longest.data !== undefined ? `newest|${span}|${state.service}` : null, (signal) => newestOf(state.service, now, longest.data ?? NO_LIMIT, { tenant: state.tenant, signal }));
   const goTo = (time: number | undefined) => (time ? { text: 'Show the newest', run: () => update(hourOf(time, now)) } : undefined);
   const show = (view: View, byHand = false) => {
     update({ view, focus: '', ...(isList ? { find: '' } : {}) });
@@ -176,13 +187,13 @@ export function App() {
               <FunctionSearch />
             ) : (
               <>
-                <Picker id="service" label="Service" shortcut="p" placeholder="choose" value={state.service} options={known.data ?? NO_NAMES} loading={known.loading} choose={(service) => update({ ...OF_SERVICE, service })} />
-                <Picker id="type" label="Type" shortcut="t" placeholder="choose" value={state.type} options={types.data ?? NO_NAMES} text={typeLabel} loading={types.loading} choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })} />
-                {!isUnread && <LabelValues query={{ ...range, type: state.type, selector: '' }} />}
+                <Picker id="service" label="Service" shortcut="p" placeholder="choose" value={state.service} options={serviceOptions} text={serviceLabel} note={() => ''} loading={known.loading} choose={(service) => update({ ...OF_SERVICE, service, ...(service === ALL ? { group: 'service_name' } : {}) })} />
+                <KindPicker label="Type" kinds={kinds ?? NO_KINDS} value={state.type} loading={types.loading} choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })} />
+                {!isUnread && <LabelValues />}
                 <LabelFilter id="filter" value={state.filter} service={state.service} tenant={state.tenant} range={range} apply={(filter) => update({ filter, focus: '' })} />
               </>
             )}
-            <TimePicker id="time" value={state} now={now} longest={longest.data ?? DAY_MS} apply={(next) => update({ ...next })} />
+            <TimePicker id="time" value={state} now={now} longest={longest.data ?? NO_LIMIT} apply={(next) => update({ ...next })} />
             <Refresh now={now} refresh={refresh} isLive={state.until === 'now'} />
           </div>
           <main id="content" className={current} aria-busy={busy} tabIndex={-1}>
@@ -194,19 +205,19 @@ export function App() {
               <Notice tone="error" title={known.code ? 'The server refused the request' : 'The server did not answer'} action={known.code === 'invalid_argument' ? { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) } : { text: 'Try again', run: known.retry }}>{known.error}</Notice>
             ) : empty && ever.data?.ingested ? (
               <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>There are profiles at other times, the newest from {dateTime(ever.data.newest)}.</Notice>
-            ) : types.error && state.type === '' ? (
+            ) : types.error && (state.type === '' || isFleet) ? (
               <Notice tone="error" title="The profile types could not be read" action={{ text: 'Try again', run: types.retry }}>{types.error}</Notice>
             ) : bare ? (
               <Notice title="No profiles in this range" action={goTo(newest.data) ?? lastDay(state, update)}>
-                {state.service} has none here. {newest.data ? `Its newest profile is from ${dateTime(newest.data).slice(0, 16)}.` : newest.loading ? 'Looking for its newest profile…' : 'Choose another range or another service.'}
+                {state.service === ALL ? 'No service has any' : `${state.service} has none`} here. {newest.data ? `The newest profile is from ${dateTime(newest.data).slice(0, 16)}.` : newest.loading ? 'Looking for the newest profile…' : 'Choose another range or another service.'}
               </Notice>
             ) : lacks ? (
-              <Notice title={`${state.service} has no ${typeLabel(state.type)} profiles in this range`}>
+              <Notice title={`${state.service === ALL ? 'No service has' : `${state.service} has no`} ${typeLabel(state.type)} profiles in this range`}>
                 <span className="offers">
                   <span>Show instead:</span>
-                  {types.data?.map((id) => (
+                  {kinds?.map(({ id, label }) => (
                     <button type="button" key={id} className="chip" title={id} onClick={() => update({ type: id, focus: '', profile: '', span: '', trace: '' })}>
-                      {typeLabel(id)}
+                      {label}
                     </button>
                   ))}
                 </span>
@@ -216,7 +227,7 @@ export function App() {
             ) : isList ? (
               <Services />
             ) : state.view === 'compare' ? (
-              <Compare theme={theme} services={known.data ?? NO_NAMES} types={types.stale ? NO_NAMES : (types.data ?? NO_NAMES)} />
+              <Compare theme={theme} services={known.data ?? NO_NAMES} types={ids ?? NO_NAMES} />
             ) : state.view === 'heatmap' ? (
               <Heatmap theme={theme} />
             ) : state.view === 'spans' ? (

@@ -3,6 +3,7 @@ import { App } from './app';
 import './styles/base.css';
 import './styles/parts.css';
 import './styles/views.css';
+import './styles/readings.css';
 import './styles/charts.css';
 import './styles/compare.css';
 import { applyStoredTheme } from './ui/theme';

@@ -2,9 +2,9 @@
 
 import { fromFlamebearer } from '../flame/flamebearer';
 import { quoteRegex } from '../flame/search';
-import { fromDiffLevels, fromLevels, type FlameTree, type WireFlameGraph } from '../flame/tree';
+import { fromDiffLevels, type FlameTree, type WireFlameGraph } from '../flame/tree';
 import { token } from './auth';
-import { FORMAT_PPROF, pprofOf, stacktracesRequest } from './proto';
+import { pprofOf, stacktracesRequest } from './proto';
 import type { Instants } from './time';
 
 export class ApiError extends Error {
@@ -25,7 +25,10 @@ export interface Call {
 
 /** What a profile is chosen by. */
 export interface Query extends Instants {
+  /** The id of a stored type. */
   type: string;
+  /** The name of its kind, if that covers further stored types. Only readings use it. */
+  kind?: string;
   selector: string;
 }
 
@@ -174,12 +177,6 @@ function stacktraces(query: Query, { maxNodes, profileIds, traces }: Stacks) {
   };
 }
 
-export async function flameGraph(query: Query, stacks: Stacks, call: Call): Promise<FlameTree> {
-  const body = { ...stacktraces(query, stacks), ...(stacks.spans?.length ? { spanSelector: stacks.spans } : {}) };
-  const answer = await querier<{ flamegraph?: WireFlameGraph }>('SelectMergeStacktraces', body, call);
-  return fromLevels(answer.flamegraph ?? {});
-}
-
 export async function diff(left: Query, right: Query, maxNodes: number, call: Call): Promise<FlameTree> {
   const answer = await querier<{ flamegraph?: WireFlameGraph }>('Diff', { left: stacktraces(left, { maxNodes }), right: stacktraces(right, { maxNodes }) }, call);
   return fromDiffLevels(answer.flamegraph ?? {});
@@ -290,12 +287,6 @@ export async function pprof(query: Query, { profileIds = [], spans = [], traces 
   return pprofOf(await bytesOf(response));
 }
 
-/** Seconds that the profiles of a query were recorded for, all together; 0 if their senders did not say. */
-export async function recorded(query: Query, call: Call): Promise<number> {
-  const answer = await querier<{ pprof?: { profile?: { durationNanos?: string | number } } }>('SelectMergeStacktraces', { ...stacktraces(query, { maxNodes: 0 }), format: FORMAT_PPROF }, call);
-  return Number(answer.pprof?.profile?.durationNanos ?? 0) / 1e9;
-}
-
 /** `POST /ingest`. */
 export async function ingest(parameters: Record<string, string>, body: Uint8Array<ArrayBuffer>, contentType: string, call: Call): Promise<string[]> {
   const response = await fetch(`ingest?${new URLSearchParams(parameters)}`, { method: 'POST', headers: headers(call.tenant, contentType), body, signal: call.signal });
@@ -313,64 +304,7 @@ export async function stats(call: Call): Promise<{ ingested: boolean; oldest: nu
   return { ingested: answer.dataIngested ?? false, oldest: Number(answer.oldestProfileTime ?? 0), newest: Number(answer.newestProfileTime ?? 0) };
 }
 
-/** One function over time; both lists are as long as `times`. */
-export interface FunctionLine {
-  name: string;
-  values: number[];
-}
-
-export interface FunctionSeries {
-  step: number;
-  times: number[];
-  /** Of all functions together. */
-  totals: number[];
-  functions: FunctionLine[];
-  /** How many there are before the limit. */
-  found: number;
-}
-
 export type FunctionsBy = 'self' | 'total';
-
-interface WireFunctionSeries {
-  step_ms?: number;
-  timestamps?: number[];
-  totals?: number[];
-  functions?: { function?: string; self?: number[]; total?: number[] }[];
-  found?: number;
-}
-
-export interface FunctionSeriesOptions {
-  /** Seconds. */
-  step: number;
-  limit: number;
-  by: FunctionsBy;
-  /** Only this one, or those whose whole name matches (RE2). */
-  function?: string;
-  regex?: string;
-}
-
-/** The largest functions over time. */
-export async function functionSeries(query: Query, { step, limit, by, function: name = '', regex = '' }: FunctionSeriesOptions, call: Call): Promise<FunctionSeries> {
-  const parameters = {
-    query: `${query.type}${query.selector}`,
-    from: String(query.start),
-    until: String(query.end),
-    step: String(step),
-    limit: String(limit),
-    by,
-    ...(name ? { function: name } : {}),
-    ...(regex ? { regex } : {}),
-  };
-  const answer = await get<WireFunctionSeries>('api/v1/functions/series', parameters, call);
-  const times = answer.timestamps ?? [];
-  return {
-    step: (answer.step_ms || step * 1000) / 1000,
-    times,
-    totals: answer.totals ?? [],
-    functions: (answer.functions ?? []).map((each) => ({ name: each.function ?? '', values: each[by] ?? [] })),
-    found: answer.found ?? answer.functions?.length ?? 0,
-  };
-}
 
 /** A file of the ad hoc service, without its content. */
 export interface AdHocFile {

@@ -1,41 +1,56 @@
-// The lines of a chart: what is asked for, and what of the answer is shown.
+// The lines of a chart, from the series of a report.
 
-import type { Line } from '../ui/time-chart';
-import { series, type Call, type Query, type Series, type SeriesOptions } from './api';
-import { asked, gridOf, rates, states, unfinished, type Grid, type Steps } from './grid';
-import { rhythm } from './interval';
-import { isGauge, parseType, seriesValue, type ProfileType } from './types';
+import type { Call, Query } from './api';
+import { readings, type Note, type Reading, type Report, type ReportOptions, type Values } from './readings';
+import { step } from './time';
+
+export interface Steps {
+  /** The middle of each step that has a value, in milliseconds. */
+  times: number[];
+  values: number[];
+}
 
 export interface Chart {
-  grid: Grid;
+  /** The length of a step, in seconds. */
+  step: number;
   unit: string;
-  lines: (Omit<Line, 'label'> & { labels: Record<string, string> })[];
-  /** From when on more is to come, in milliseconds. */
+  /** One line per group, or one for the total. `reading` is of the whole range. */
+  lines: (Steps & { labels: Record<string, string>; reading: Reading })[];
+  /** The number of groups before the limit. */
+  found: number;
+  /** From when on more profiles are to come, in milliseconds. */
   unfinished: number | null;
+  total: Reading;
+  notes: Note[];
 }
 
-/** Values of each line that are asked for where there are several. */
-const VALUES_EACH = 480;
+/** A profile is sent when it is over, and arrives a little later. So this many profiles of each process can be missing at the end. */
+const UNSENT = 2;
 
 /** The series of a query in about `points` steps. */
-export async function chartOf(query: Query, points: number, options: Pick<SeriesOptions, 'groupBy' | 'limit' | 'callSite'>, now: number, call: Call): Promise<Chart> {
-  const type = parseType(query.type);
-  const isState = isGauge(type);
-  const every = await rhythm(query, call);
-  call.signal?.throwIfAborted();
-  // Nobody knows how long these profiles took: each step shows their sum, and no rate.
-  const isSum = !isState && !every.seconds;
-  const grid = gridOf(query, points, every, now, isState || isSum ? 1 : options.groupBy.length ? VALUES_EACH : undefined);
-  const answer = await series({ ...query, ...asked(grid) }, { ...options, step: grid.fine, average: isState }, call);
-  const steps = ({ times, values }: Series) => (isState || isSum ? states(grid, times, values) : ratesOf(grid, times, values, type));
-  return { grid, unit: isSum ? type.unit : seriesValue(type, 0, 1).unit, lines: answer.map((each) => ({ labels: each.labels, ...steps(each) })), unfinished: unfinished(grid) };
+export async function chartOf(query: Query, points: number, options: Pick<ReportOptions, 'groupBy' | 'limit' | 'callSite'>, now: number, call: Call): Promise<Chart> {
+  const report = await readings(query, { ...options, include: ['series'], step: step(query, points) }, call);
+  const { total, notes } = report;
+  const lines = options.groupBy?.length
+    ? report.groups.map(({ labels, series = [], ...reading }) => ({ labels, reading, ...stepsOf(report, series) }))
+    : [{ labels: {}, reading: total, ...stepsOf(report, report.series) }];
+  return { step: report.step_ms / 1000, unit: total.value_unit, lines: lines.filter(({ times }) => times.length > 0), found: report.groups_found, unfinished: unfinished(report, now), total, notes };
 }
 
-function ratesOf(grid: Grid, times: number[], values: number[], type: ProfileType): Steps {
-  const found = rates(grid, times, values);
-  return { times: found.times, values: found.values.map((value) => seriesValue(type, value, 1).value) };
+/** A step without profiles has no value, which is not the same as zero. */
+export function stepsOf({ timestamps, step_ms: width }: Pick<Report, 'timestamps' | 'step_ms'>, series: Values): Steps {
+  const steps: Steps = { times: [], values: [] };
+  series.forEach((value, i) => {
+    if (value === null) return;
+    steps.times.push(timestamps[i] + width / 2);
+    steps.values.push(value);
+  });
+  return steps;
 }
 
-export function mean(values: number[]): number {
-  return values.length ? values.reduce((sum, value) => sum + value, 0) / values.length : 0;
+/** The start of the first step that can still change; null if none can. */
+export function unfinished({ total, step_ms: width, until_ms: until }: Pick<Report, 'total' | 'step_ms' | 'until_ms'>, now: number): number | null {
+  if (total.profiles < 2 || !width) return null;
+  const known = now - (UNSENT * 1000 * total.seconds * total.processes) / total.profiles;
+  return Math.ceil(until / width) * width > known ? Math.floor(known / width) * width : null;
 }

@@ -1,13 +1,13 @@
-// When a service sent its newest profile. The server answers ranges of limited length, so one after the other is asked for, back from now.
+// When a service sent its newest profile. If the server limits the length of a query, one range after the other is requested, back from now.
 
-import { profileTypes, series, stats, type Call } from './api';
+import { profileTypes, stats, type Call } from './api';
+import { readings } from './readings';
 import { selector } from './selector';
 import type { Instants, Range } from './time';
 import { preferredType } from './types';
 
 /** So many ranges are asked for at most. */
 const RANGES_MAX = 14;
-const PARTS = 240;
 const HOUR_MS = 3.6e6;
 
 /** Ranges of a length, back from `end` to the oldest profile of all. */
@@ -17,16 +17,14 @@ export function backwards(end: number, oldest: number, length: number): Instants
   return ranges;
 }
 
-/** About when it was, in milliseconds; 0 if there is none, or only one that is too old to be found. */
+/** When it was, in milliseconds; 0 if there is none, or only one that is too old to be found. */
 export async function newestOf(service: string, now: number, longest: number, call: Call): Promise<number> {
   const { ingested, oldest } = await stats(call);
   if (!ingested) return 0;
   for (const range of backwards(now, oldest, longest)) {
     const type = preferredType(await profileTypes(selector(service, ''), range, call));
     if (!type) continue;
-    const step = Math.max(1, Math.ceil((range.end - range.start) / PARTS / 1000));
-    const [points] = await series({ ...range, type, selector: selector(service, '') }, { step, groupBy: [], average: false, limit: 1 }, call);
-    return Math.min(range.end, points?.times[points.times.length - 1] ?? range.end);
+    return (await readings({ ...range, type, selector: selector(service, '') }, {}, call)).total.last_ms;
   }
   return 0;
 }

@@ -32,7 +32,7 @@ export interface StacktracesRequest {
 }
 
 /** `querier.v1.ProfileFormat`. */
-export const FORMAT_PPROF = 4;
+const FORMAT_PPROF = 4;
 
 /** `querier.v1.SelectMergeStacktracesRequest`, which asks for pprof. */
 export function stacktracesRequest(request: StacktracesRequest): Uint8Array<ArrayBuffer> {

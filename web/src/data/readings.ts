@@ -129,10 +129,10 @@ export const ROWS_MAX = 100_000;
 /** The server leaves out the parts that were not requested. */
 const NO_PARTS = { groups: [], groups_found: 0, step_ms: 0, timestamps: [], series: [], functions: [], functions_found: 0, packages: [], packages_found: 0, callers: [], callees: [], notes: [] };
 
-/** The type of `query` is a type id, or a name for people such as `cpu`. */
-export async function readings({ type, selector, start, end }: Query, options: ReportOptions, call: Call): Promise<Report> {
+/** Reads all stored types of the query's kind, or its one type if it names no kind. */
+export async function readings({ type, kind = type, selector, start, end }: Query, options: ReportOptions, call: Call): Promise<Report> {
   const { profileIds: profileId, spans: spanId, traces: traceId, ...rest } = options;
-  const parameters = new URLSearchParams({ query: `${type}${selector}`, from: String(start), until: String(end) });
+  const parameters = new URLSearchParams({ query: `${kind}${selector}`, from: String(start), until: String(end) });
   for (const [name, values] of Object.entries({ ...rest, profileId, spanId, traceId })) {
     for (const value of [values ?? []].flat()) parameters.append(name, String(value));
   }

@@ -85,11 +85,16 @@ function readQuoted(text: string, at: number): { text: string; end: number } | n
   return null;
 }
 
+/** Stands for all services in place of a service's name. */
+export const ALL = '*';
+
+export const serviceLabel = (service: string): string => (service === ALL ? 'All services' : service);
+
 /** The selector of a service and further matchers. */
 export function selector(service: string, filter: string): string {
   const parsed = parseMatchers(filter);
   const more = 'matchers' in parsed ? parsed.matchers : [];
-  const all = service ? [{ name: 'service_name', op: '=', value: service } as Matcher, ...more] : more;
+  const all = service && service !== ALL ? [{ name: 'service_name', op: '=', value: service } as Matcher, ...more] : more;
   return `{${all.map(formatMatcher).join(', ')}}`;
 }
 

@@ -1,6 +1,7 @@
 // The state of the page lives in the address. A change is an entry of the history, except where it only refines (typing).
 
 import { createContext, useCallback, useContext, useEffect, useState } from 'react';
+import type { Kind } from './kinds';
 import { fixedRange, rangeProblem, resolve, type Range } from './time';
 import { format, parse, sideRangeOf, type Side, type State } from './url';
 
@@ -11,6 +12,8 @@ export interface Page {
   update: Update;
   /** What `now` means; moves on refresh. */
   now: number;
+  /** The kinds of measurement of the chosen service, or of all services in the views that list them. Null until they are known. */
+  kinds: readonly Kind[] | null;
   refresh: () => void;
   notify: (message: string) => void;
 }

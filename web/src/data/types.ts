@@ -1,6 +1,4 @@
-// Profile types: `process_cpu:cpu:nanoseconds:cpu:nanoseconds` as people say it, and what its values mean over time.
-
-import { spacing } from './time';
+// Profile types: `process_cpu:cpu:nanoseconds:cpu:nanoseconds` as people say it.
 
 export interface ProfileType {
   id: string;
@@ -33,9 +31,15 @@ const KNOWN: Record<string, string> = {
   'wall:wall': 'Wall clock',
 };
 
+/** The name of a common type. */
+export function knownLabel(id: string): string | undefined {
+  const { name, sampleType } = parseType(id);
+  return KNOWN[`${name}:${sampleType}`];
+}
+
 export function typeLabel(id: string): string {
-  const type = parseType(id);
-  return KNOWN[`${type.name}:${type.sampleType}`] ?? `${type.name} ${type.sampleType.replaceAll('_', ' ')}`.trim();
+  const { name, sampleType } = parseType(id);
+  return knownLabel(id) ?? `${name} ${sampleType.replaceAll('_', ' ')}`.trim();
 }
 
 /** What people look at first, in this order. */
@@ -61,26 +65,4 @@ export function closestType(ids: readonly string[], wanted: string): string {
   const { name, sampleType, unit } = parseType(wanted);
   const alike = ids.filter((id) => parseType(id).unit === unit);
   return ids.find((id) => id === wanted) ?? alike.find((id) => id.startsWith(`${name}:${sampleType}:`)) ?? alike.find((id) => parseType(id).sampleType === sampleType) ?? '';
-}
-
-/** Types that are a state rather than something that adds up. */
-export function isGauge(type: ProfileType): boolean {
-  return /^(inuse_|goroutine|live)/.test(type.sampleType);
-}
-
-/** A second in these units. */
-const SECOND: Record<string, number> = { nanoseconds: 1e9, microseconds: 1e6, milliseconds: 1e3, seconds: 1 };
-
-/** What a bucket of `step` seconds shows: a rate for what adds up, the value for what is a state. */
-export function seriesValue(type: ProfileType, value: number, step: number): { value: number; unit: string } {
-  if (isGauge(type)) return { value, unit: type.unit };
-  const second = SECOND[type.unit];
-  if (second) return { value: value / second / step, unit: /cpu/.test(type.sampleType) ? 'cores' : 's/s' };
-  return { value: value / step, unit: type.unit === 'bytes' ? 'bytes/s' : `${type.unit === 'count' ? '' : type.unit}/s` };
-}
-
-/** Values of a series over time; each counts for the time to the next one. */
-export function seriesValues(type: ProfileType, times: readonly number[], values: readonly number[], step: number): number[] {
-  const every = spacing(times, step);
-  return values.map((value) => seriesValue(type, value, every).value);
 }

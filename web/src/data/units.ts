@@ -1,56 +1,46 @@
 // Numbers as people read them.
 
+import { formatReading } from './amount';
+import type { Reading } from './readings';
+
 const BINARY = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 /** Units of time, as profilers write them. */
 const NANOSECONDS: Record<string, number> = { nanoseconds: 1, nanosecond: 1, ns: 1, microseconds: 1e3, microsecond: 1e3, us: 1e3, µs: 1e3, milliseconds: 1e6, millisecond: 1e6, ms: 1e6, seconds: 1e9, second: 1e9, s: 1e9 };
 const DECIMAL = ['', 'k', 'M', 'G', 'T', 'P'];
 
-/** Value of a unit of a profile type: `1.24 s`, `3.1 MiB`, `12.4k`. */
+/** A value as the server writes it, with a space before its unit: `1.24 s`, `3.10 MiB`, `0.250 cores`. Files have further names for units of time. */
 export function formatValue(value: number, unit: string): string {
-  const time = NANOSECONDS[unit];
-  if (time) return formatNanoseconds(value * time);
-  switch (unit) {
-    case 'bytes':
-      return scaled(value, 1024, BINARY, ' ');
-    case 'cores':
-      return `${digits(value)} cores`;
-    case 's/s':
-      return value !== 0 && Math.abs(value) < 0.095 ? `${digits(value * 1000)} ms/s` : `${digits(value)} s/s`;
-    case 'bytes/s':
-      return scaled(value, 1024, BINARY, ' ') + '/s';
-    case 'count':
-    case 'samples':
-    case 'objects':
-    case '':
-      return scaled(value, 1000, DECIMAL, '');
-    default:
-      return `${scaled(value, 1000, DECIMAL, '')}${unit.startsWith('/') ? '' : ' '}${unit}`;
-  }
+  const text = Object.hasOwn(NANOSECONDS, unit) ? formatReading(value * NANOSECONDS[unit], 'nanoseconds') : formatReading(value, unit);
+  return text.replace(/^(-?[\d.]+)(?=[KMGT]iB|B|[mµn]?s$|h$)/, '$1 ');
+}
+
+/** Processes overlap at a restart, which does not make them several. */
+const SEVERAL = 1.5;
+
+/** `mean 0.420 cores`, `mean 64.0 MiB per process`, `sum 30.0 s`. */
+export function readingText({ measure, value, value_unit: unit, processes }: Reading): string {
+  return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${measure === 'average' && processes >= SEVERAL ? ' per process' : ''}`;
+}
+
+/** `4 processes, 0.420 cores each`, `4 processes, 256 MiB together`; '' for one process. */
+export function processesText({ measure, value_unit: unit, processes, per_process: each, together }: Reading): string {
+  if (measure === 'sum' || processes < SEVERAL) return '';
+  return `${Number(processes.toFixed(processes < 10 ? 1 : 0))} processes, ${measure === 'average' ? `${formatValue(together, unit)} together` : `${formatValue(each, unit)} each`}`;
+}
+
+/** Below this part of the total's time, a group's rate is clearly less than what it cost while it ran. */
+const MOSTLY = 0.9;
+
+/** `ran 20 min` for a group whose rate is spread over a longer time; '' otherwise. */
+export function partTimeText({ measure, seconds }: Reading, total: Reading): string {
+  if (measure !== 'rate' || !(seconds < total.seconds * MOSTLY)) return '';
+  const [size, name] = ([[86_400, 'd'], [3600, 'h'], [60, 'min']] as const).find(([size]) => seconds >= 2 * size) ?? [1, 's'];
+  return `ran ${Math.round(seconds / size)} ${name}`;
 }
 
 /** A value beside an axis whose unit is written elsewhere. */
 export function formatAxis(value: number, unit: string): string {
   return unit === 'cores' ? digits(value) : formatValue(value, unit);
-}
-
-function formatNanoseconds(value: number): string {
-  const size = Math.abs(value);
-  if (size >= 3.6e12) return `${digits(value / 3.6e12)} h`;
-  if (size >= 6e10 * 2) return `${digits(value / 6e10)} min`;
-  if (size >= 1e9) return `${digits(value / 1e9)} s`;
-  if (size >= 1e6) return `${digits(value / 1e6)} ms`;
-  if (size >= 1e3) return `${digits(value / 1e3)} µs`;
-  return `${digits(value)} ns`;
-}
-
-function scaled(value: number, base: number, units: string[], gap: string): string {
-  let unit = 0;
-  let rest = value;
-  while (Math.abs(rest) >= base && unit + 1 < units.length) {
-    rest /= base;
-    unit++;
-  }
-  return `${digits(rest)}${units[unit] ? gap + units[unit] : ''}`;
 }
 
 /** Values of a column in one unit and with as many decimals, those of the largest, so that they compare at a glance. What is smaller is said to be less. Where the head of the column names the unit, they do not. */
@@ -83,7 +73,9 @@ function columnUnit(largest: number, unit: string): [number, string] {
     const [, divisor, name] = COLUMN_TIMES.find(([least]) => largest * time >= least)!;
     return [divisor / time, name];
   }
-  if (unit === 'cores' || unit === 's/s') return [1, unit];
+  if (unit === 'cores') return [1, unit];
+  if (unit === 'seconds/s') return [1, 's/s'];
+  if (unit === 'count/s') return columnUnit(largest, '/s');
   const isBytes = unit === 'bytes' || unit === 'bytes/s';
   const [base, names] = isBytes ? [1024, BINARY] : [1000, DECIMAL];
   let at = 0;

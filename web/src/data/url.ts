@@ -73,10 +73,14 @@ export interface State {
   /** The thread of the file that is shown in order of time; '' for all of it, merged. */
   thread: string;
   side: 'diff' | 'both';
-  /** Whether a diff is of costs, or of shares of each side's whole. */
-  scale: 'value' | 'share';
+  /** Whether a diff is of costs for the same work, of costs as they were, or of shares of each side's whole. */
+  scale: 'work' | 'value' | 'share';
+  /** Whether the user says that both sides did the same work. */
+  load: 'any' | 'same';
   /** How the list of services is sorted. */
   order: 'cost' | 'change' | 'name';
+  /** What the ranking of all services lists. */
+  rank: 'functions' | 'packages';
   left: Side;
   right: Side;
 }
@@ -126,8 +130,10 @@ export const DEFAULTS: State = {
   kind: '',
   thread: '',
   side: 'diff',
-  scale: 'value',
+  scale: 'work',
+  load: 'any',
   order: 'cost',
+  rank: 'functions',
   left: SIDE,
   right: SIDE,
 };
@@ -141,8 +147,10 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
   by: ['self', 'total'],
   shape: ['area', 'lines'],
   side: ['diff', 'both'],
-  scale: ['value', 'share'],
+  scale: ['work', 'value', 'share'],
+  load: ['any', 'same'],
   order: ['cost', 'change', 'name'],
+  rank: ['functions', 'packages'],
   frame: ['function', 'package', 'file'],
 };
 

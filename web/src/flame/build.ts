@@ -2,7 +2,7 @@
 //
 // `Builder` takes nodes in any order and lays them out at the end, so each transformation says only which node goes where.
 
-import { allocate, placeChildren, placeShares, type FlameTree } from './tree';
+import { allocate, placeChildren, placeShares, sumUp, type FlameTree } from './tree';
 
 export class Builder {
   private readonly parent: number[] = [-1];
@@ -10,6 +10,7 @@ export class Builder {
   private readonly self: number[] = [0];
   private readonly left: number[] = [0];
   private readonly right: number[] = [0];
+  private readonly confirmed: number[] = [0];
   /** Children by `parent * names + name`. */
   private readonly children = new Map<number, number>();
 
@@ -32,6 +33,7 @@ export class Builder {
       this.self.push(0);
       this.left.push(0);
       this.right.push(0);
+      this.confirmed.push(0);
     }
     return node;
   }
@@ -43,6 +45,7 @@ export class Builder {
     if (sides) {
       this.left[node] += sides.leftSelf[from];
       this.right[node] += sides.rightSelf[from];
+      this.confirmed[node] += sides.confirmed?.self[from] ?? 0;
     }
   }
 
@@ -53,7 +56,14 @@ export class Builder {
     if (sides) {
       this.left[node] += sides.leftTotal[from];
       this.right[node] += sides.rightTotal[from];
+      this.confirmed[node] += sides.confirmed?.total[from] ?? 0;
     }
+  }
+
+  /** Adds an own value. In a diff, `side` 0 is the left one. */
+  addValue(node: number, value: number, side: number): void {
+    this.self[node] += value;
+    (side === 0 ? this.left : this.right)[node] += value;
   }
 
   /** Siblings stand by name, or the heaviest first. */
@@ -100,6 +110,11 @@ export class Builder {
       tree.sides.leftTicks = this.source.sides.leftTicks;
       tree.sides.rightTicks = this.source.sides.rightTicks;
       tree.sides.byShare = this.source.sides.byShare;
+      if (this.source.sides.confirmed) {
+        const self = new Float64Array(count);
+        placed.forEach((node, i) => (self[node] = this.confirmed[i]));
+        tree.sides.confirmed = { self, total: sumUp(tree, self) };
+      }
       placeShares(tree);
     } else {
       placeChildren(tree);

@@ -157,11 +157,16 @@ export function nameBuckets(names: string[], by: ColorBy, hues: ReadonlyMap<stri
 export function packages(tree: FlameTree, by: 'self' | 'total' = 'self'): { name: string; cost: number }[] {
   const byName = new Float64Array(tree.names.length);
   for (let node = 1; node < tree.x.length; node++) byName[tree.name[node]] += tree[by][node];
+  return packagesOfRows(tree.names.map((label, i) => ({ label, self: i === 0 ? 0 : byName[i] })));
+}
+
+/** What packages cost by themselves, according to a table of functions. */
+export function packagesOfRows(rows: readonly { label: string; self: number }[]): { name: string; cost: number }[] {
   const costs = new Map<string, number>();
-  tree.names.forEach((name, i) => {
-    const key = i === 0 || name === 'other' ? '' : packageOf(name);
-    if (key && byName[i] > 0) costs.set(key, (costs.get(key) ?? 0) + byName[i]);
-  });
+  for (const { label, self } of rows) {
+    const name = packageOf(label);
+    if (name && self > 0) costs.set(name, (costs.get(name) ?? 0) + self);
+  }
   return [...costs].map(([name, cost]) => ({ name, cost })).sort((a, b) => b.cost - a.cost || (a.name < b.name ? -1 : 1));
 }
 
@@ -176,9 +181,19 @@ export function ownPackages(tree: FlameTree): string[] {
   return [...new Set([...first, ...packages(tree, 'total')].map(({ name }) => name))].slice(0, OWN_HUES);
 }
 
+/** A confirmed change is not noise, so it has a colour from this part of a node's cost on. */
+const CONFIRMED_MIN = 0.01;
+
+function confirmedBucket(before: number, change: number): number {
+  if (!(Math.abs(change) > before * CONFIRMED_MIN)) return 6;
+  const bucket = changeBucket(before, 1, Math.max(0, before + change), 1);
+  return bucket === 6 ? 6 + Math.sign(change) : bucket;
+}
+
 /** The bucket of each node of a diff. */
 export function diffBuckets(tree: FlameTree): Int8Array {
   const sides = tree.sides!;
+  if (sides.confirmed) return Int8Array.from(sides.confirmed.total, (change, node) => confirmedBucket(sides.leftTotal[node], change));
   const [left, right] = wholes(sides);
   return Int8Array.from(tree.x, (_, node) => changeBucket(sides.leftTotal[node], left, sides.rightTotal[node], right));
 }

@@ -2,7 +2,8 @@
 
 import type { FlameTree } from './tree';
 
-export function folded(tree: FlameTree): string {
+/** `count` turns a value of the tree into the number at the end of its line. */
+export function folded(tree: FlameTree, count: (value: number) => number = (value) => value): string {
   const lines: string[] = [];
   const stack: string[] = [];
   const order = depthFirst(tree);
@@ -14,7 +15,7 @@ export function folded(tree: FlameTree): string {
     const sides = tree.sides;
     if (sides) {
       if (sides.leftSelf[node] || sides.rightSelf[node]) lines.push(`${stack.join(';')} ${sides.leftSelf[node]} ${sides.rightSelf[node]}`);
-    } else if (tree.self[node] > 0) lines.push(`${stack.join(';')} ${tree.self[node]}`);
+    } else if (tree.self[node] > 0) lines.push(`${stack.join(';')} ${count(tree.self[node])}`);
   }
   return lines.join('\n') + (lines.length ? '\n' : '');
 }

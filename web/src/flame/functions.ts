@@ -1,9 +1,8 @@
 // Self and total of each function: the table beside the flame graph, and its accessible twin.
 
-import type { FlameTree } from './tree';
+import { OTHER, type FlameTree } from './tree';
 
 export interface FunctionRow {
-  name: number;
   label: string;
   self: number;
   total: number;
@@ -13,8 +12,12 @@ export interface FunctionRow {
   rightTotal: number;
 }
 
-/** Those of a part of the tree. A function that stands above itself counts once in `total`. The virtual root is left out. */
-export function functions(tree: FlameTree, root = 0): FunctionRow[] {
+/**
+ * The functions of a part of the tree, by the server's rules: a stack counts once in `total`, however often it contains the function. The virtual
+ * root is not a function, and neither is `other` in a tree that was cut.
+ */
+export function functions(tree: FlameTree, root = 0, isCut = false): FunctionRow[] {
+  const rest = isCut ? tree.names.indexOf(OTHER) : -1;
   const rows: (FunctionRow | undefined)[] = new Array(tree.names.length);
   const sides = tree.sides;
   const nested = nestedNodes(tree, root);
@@ -24,9 +27,10 @@ export function functions(tree: FlameTree, root = 0): FunctionRow[] {
     if (!inside[node] && !inside[tree.parent[node]]) continue;
     inside[node] = 1;
     const name = tree.name[node];
+    if (name === rest) continue;
     let row = rows[name];
     if (!row) {
-      row = { name, label: tree.names[name], self: 0, total: 0, leftSelf: 0, leftTotal: 0, rightSelf: 0, rightTotal: 0 };
+      row = { label: tree.names[name], self: 0, total: 0, leftSelf: 0, leftTotal: 0, rightSelf: 0, rightTotal: 0 };
       rows[name] = row;
     }
     row.self += tree.self[node];
@@ -39,6 +43,11 @@ export function functions(tree: FlameTree, root = 0): FunctionRow[] {
     row.rightTotal += sides.rightTotal[node];
   }
   return rows.filter((row) => row !== undefined);
+}
+
+/** The value that a cut has summed up as `other`, in a part of the tree. */
+export function restOf(tree: FlameTree, root: number): number {
+  return functions(tree, root).find(({ label }) => label === OTHER)?.self ?? 0;
 }
 
 /** 1 where a node of the same name stands above, within the part. */

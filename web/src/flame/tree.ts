@@ -13,6 +13,8 @@ export interface Sides {
   rightTicks: number;
   /** Whether each side is compared as shares of its own whole; else values are, of one scale. */
   byShare: boolean;
+  /** The part of each node's change that the server's test found to be beyond the noise. If it is present, only this part has a colour. */
+  confirmed?: { self: Float64Array; total: Float64Array };
 }
 
 /** What values of the left and of the right side are parts of, where they are compared. */
@@ -52,6 +54,14 @@ export interface WireFlameGraph {
 
 export function nodeCount(tree: FlameTree): number {
   return tree.x.length;
+}
+
+/** The name of the nodes in which the server sums up what is too small for a graph. */
+export const OTHER = 'other';
+
+/** Whether the server has cut the tree. It keeps at least `maxNodes` nodes, so in a smaller tree `other` is a real function. */
+export function isCut(tree: FlameTree, maxNodes: number): boolean {
+  return nodeCount(tree) >= maxNodes && tree.names.includes(OTHER);
 }
 
 export function isEmpty(tree: FlameTree): boolean {
@@ -156,7 +166,7 @@ export function placeShares(tree: FlameTree): void {
   placeChildren(tree);
 }
 
-/** The same tree with each value multiplied: a mean of a sum. */
+/** The same tree with each value multiplied. */
 export function scaled(tree: FlameTree, factor: number): FlameTree {
   const by = (values: Float64Array) => values.map((value) => value * factor);
   return factor === 1 ? tree : { ...tree, x: by(tree.x), total: by(tree.total), self: by(tree.self) };
@@ -184,6 +194,13 @@ export function scaledSides(tree: FlameTree, left: number, right: number, byShar
   };
   placeShares(next);
   return next;
+}
+
+/** The total of each node, given a value of its own for each. */
+export function sumUp(tree: FlameTree, self: Float64Array): Float64Array {
+  const totals = self.slice();
+  for (let node = totals.length - 1; node > 0; node--) totals[tree.parent[node]] += totals[node];
+  return totals;
 }
 
 /** Fills `x` from `total`, `self` and `parent`: children stand side by side behind their parent's own share. */

@@ -3,7 +3,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'react';
 import type { Place } from '../data/pprof';
 import { columnFormat, columnName, formatChange, formatShare, formatValue } from '../data/units';
-import { change, functions, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
+import { change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
 import { matcher } from '../flame/search';
 import { wholes, type FlameTree } from '../flame/tree';
 import { formatRelative } from './change-table';
@@ -12,14 +12,18 @@ import { reveal, useWindow } from './virtual-list';
 
 interface Props {
   tree: FlameTree;
-  /** Functions below this node alone are listed, and shares are of it. */
+  /** Shares are of this node. */
   root: number;
+  all: FunctionRow[];
+  stale: boolean;
   unit: string;
+  /** Whether each value is written as the server writes it. Otherwise a column has one unit. */
+  isReading: boolean;
   search: string;
   sort: SortKey;
   ascending: boolean;
   setSort: (sort: SortKey, ascending: boolean) => void;
-  marked: number;
+  marked: string;
   places?: ReadonlyMap<string, Place>;
   choose: (row: FunctionRow) => void;
   open: (row: FunctionRow) => void;
@@ -40,9 +44,8 @@ const DOUBLE: { key: SortKey; text: string }[] = [
   { key: 'change', text: 'Change' },
 ];
 
-export function FunctionTable({ tree, root, unit, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
+export function FunctionTable({ tree, root, all, stale, unit, isReading, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
   const scroller = useRef<HTMLDivElement>(null);
-  const all = useMemo(() => functions(tree, root), [tree, root]);
   const sides = tree.sides;
   const columns = sides ? DOUBLE : SINGLE;
   const key = columns.some((column) => column.key === sort) ? sort : sides ? 'change' : 'self';
@@ -60,7 +63,7 @@ export function FunctionTable({ tree, root, unit, search, sort, ascending, setSo
   const [active, setActive] = useState(0);
   useLayoutEffect(() => setActive(0), [rows]);
   const whole = tree.total[root] || 1;
-  const format = useMemo(() => columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides), [sides, whole, unit]);
+  const format = useMemo(() => (isReading ? (value: number) => formatValue(value, unit) : columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides)), [isReading, sides, whole, unit]);
   const go = (index: number) => {
     const next = Math.max(0, Math.min(rows.length - 1, index));
     setActive(next);
@@ -68,7 +71,7 @@ export function FunctionTable({ tree, root, unit, search, sort, ascending, setSo
   };
   return (
     <div
-      className={sides ? (sides.byShare ? 'table double' : 'table double values') : 'table'}
+      className={`table${sides ? (sides.byShare ? ' double' : ' double values') : ''}${isReading ? ' readings' : ''}${stale ? ' stale' : ''}`}
       ref={scroller}
       tabIndex={0}
       role="table"
@@ -105,10 +108,10 @@ export function FunctionTable({ tree, root, unit, search, sort, ascending, setSo
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
           {rows.slice(first, last).map((row, i) => {
             const index = first + i;
-            const className = `table-row${index === active ? ' active' : ''}${row.name === marked ? ' marked' : ''}`;
+            const className = `table-row${index === active ? ' active' : ''}${row.label === marked ? ' marked' : ''}`;
             const place = places?.get(row.label);
             return (
-              <div key={row.name} role="row" aria-rowindex={index + 2} className={className} onClick={() => { setActive(index); choose(row); }} onDoubleClick={() => open(row)}>
+              <div key={row.label} role="row" aria-rowindex={index + 2} className={className} onClick={() => { setActive(index); choose(row); }} onDoubleClick={() => open(row)}>
                 <div role="cell" className="cell name" title={place ? `${row.label}\n${place.file}${place.line ? `:${place.line}` : ''}` : row.label}>
                   <Name of={row.label} file={place && fileLine(place)} />
                 </div>

@@ -3,7 +3,7 @@
 import { useEffect, useId, useMemo, useRef, useState } from 'react';
 import { labelNames, labelValues } from '../data/api';
 import { filterNames } from '../data/filter';
-import { formatMatcher, parseMatchers, quote, selector, wantedAt, type Wanted } from '../data/selector';
+import { ALL, formatMatcher, parseMatchers, quote, selector, wantedAt, type Wanted } from '../data/selector';
 import type { Instants } from '../data/time';
 import { useQuery } from '../data/use-query';
 import { ListBox } from './virtual-list';
@@ -149,5 +149,5 @@ function useOptions(wanted: Wanted | null, service: string, tenant: string, rang
   const values = useQuery('label values', name ? `values|${tenant}|${service}|${name}|${span}` : null, (signal) => labelValues(name, matchers, range, { tenant, signal }));
   if (!wanted) return NONE;
   if (wanted.kind === 'op') return OPERATORS;
-  return (wanted.kind === 'name' ? names.data?.filter((each) => each !== 'service_name') : values.data) ?? NONE;
+  return (wanted.kind === 'name' ? names.data?.filter((each) => each !== 'service_name' || service === ALL) : values.data) ?? NONE;
 }

@@ -2,13 +2,12 @@
 
 import { useState } from 'react';
 import { labelNames, type Query } from '../data/api';
-import { alike, costOf } from '../data/graph';
-import { chosenValues, selector, withoutLabel, withValues } from '../data/selector';
+import { readings } from '../data/readings';
+import { queryKey, useSelection } from '../data/selection';
+import { ALL, chosenValues, selector, withoutLabel, withValues } from '../data/selector';
 import { usePage } from '../data/state';
-import { totals } from '../data/totals';
-import { isGauge, parseType } from '../data/types';
 import { useQuery } from '../data/use-query';
-import { columnFormat, formatCount, formatShare } from '../data/units';
+import { formatCount, formatShare, formatValue, partTimeText } from '../data/units';
 import { Icon } from './icons';
 import { Popover } from './popover';
 
@@ -16,12 +15,12 @@ import { Popover } from './popover';
 const FEW = 6;
 const MANY = 200;
 /** Labels that people filter by stand first. */
-const FIRST = ['version', 'service_version', 'service_git_ref', 'region', 'zone', 'cluster', 'namespace', 'env', 'pod', 'instance', 'hostname'];
+const FIRST = ['service_name', 'version', 'service_version', 'service_git_ref', 'region', 'zone', 'cluster', 'namespace', 'env', 'pod', 'instance', 'hostname'];
 
-export function LabelValues({ query }: { query: Query }) {
+export function LabelValues() {
   return (
     <Popover id="values" label="Values of labels" className="button" shortcut="v" button={<><Icon name="filter" /><span className="wide">Labels</span></>}>
-      {(close) => <Values query={query} close={close} />}
+      {(close) => <Values close={close} />}
     </Popover>
   );
 }
@@ -29,11 +28,12 @@ export function LabelValues({ query }: { query: Query }) {
 /** Those that are known first, then by name. */
 export function sortLabels(names: readonly string[]): string[] {
   const place = (name: string) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
-  return names.filter((name) => name !== 'service_name').sort((a, b) => place(a) - place(b) || (a < b ? -1 : 1));
+  return [...names].sort((a, b) => place(a) - place(b) || (a < b ? -1 : 1));
 }
 
-function Values({ query, close }: { query: Query; close: () => void }) {
+function Values({ close }: { close: () => void }) {
   const { state, update } = usePage();
+  const { query, key } = useSelection();
   const [picked, setPicked] = useState<{ name: string; value: string } | null>(null);
   const names = useQuery('labels', state.service ? `groups|${state.tenant}|${state.service}|${Math.floor(query.start / 6e4)}|${Math.floor(query.end / 6e4)}` : null, (signal) =>
     labelNames([selector(state.service, '')], query, { tenant: state.tenant, signal }),
@@ -48,8 +48,8 @@ function Values({ query, close }: { query: Query; close: () => void }) {
     close();
   };
   if (names.error) return <p className="problem" role="alert">{names.error}</p>;
-  if (!names.data) return <p className="nothing">Loading…</p>;
-  const sorted = sortLabels(names.data);
+  if (!names.data || (state.type && !key)) return <p className="nothing">Loading…</p>;
+  const sorted = sortLabels(names.data.filter((name) => name !== 'service_name' || state.service === ALL));
   return (
     <div className="label-values">
       <p className="panel-title" role="status">
@@ -72,42 +72,37 @@ function Values({ query, close }: { query: Query; close: () => void }) {
 function Label({ name, query, picked, compare }: { name: string; query: Query; picked: string | null; compare: (value: string) => void }) {
   const { state, update } = usePage();
   const [all, setAll] = useState(false);
-  const type = parseType(query.type);
   // What the label itself is narrowed to must not hide its other values.
-  const others = selector(state.service, withoutLabel(state.filter, name));
-  const answer = useQuery('values of labels', query.type ? `costs|${state.tenant}|${query.type}|${others}|${query.start}|${query.end}|${name}` : null, async (signal) => {
-    const found = await totals({ ...query, selector: others }, name, isGauge(type), MANY, MANY, { tenant: state.tenant, signal });
-    const values = [...found.keys()];
-    return alike(query.type, [...found.values()])
-      .map((total, i) => ({ value: values[i], sum: total.sum, cost: costOf(query.type, total).value, unit: costOf(query.type, total).unit }))
-      .sort((a, b) => b.cost - a.cost);
-  });
+  const others = { ...query, selector: selector(state.service, withoutLabel(state.filter, name)) };
+  const answer = useQuery('values of labels', query.type ? `costs|${queryKey(state.tenant, others)}|${name}` : null, (signal) => readings(others, { groupBy: [name], limit: MANY }, { tenant: state.tenant, signal }));
   const { only, not } = chosenValues(state.filter, name);
-  const rows = (answer.data ?? []).filter(({ cost }) => cost > 0);
+  const report = answer.data;
+  const rows = (report?.groups ?? []).map((group) => ({ value: group.labels[name] ?? '', group }));
   const known = new Set(rows.map(({ value }) => value));
   // What was chosen stays, even where it has no profiles now.
-  const list = [...rows, ...[...only, ...not].filter((value) => !known.has(value)).map((value) => ({ value, cost: 0, sum: 0 }))];
-  const whole = rows.reduce((all, { sum }) => all + sum, 0);
-  const most = Math.max(1e-9, ...rows.map(({ cost }) => cost));
-  const format = columnFormat(most, rows[0]?.unit ?? '');
+  const list = [...rows, ...[...only, ...not].filter((value) => !known.has(value)).map((value) => ({ value, group: null }))];
+  const most = Math.max(Number.MIN_VALUE, ...rows.map(({ group }) => group.value));
   const set = (next: { only: string[]; not: string[] }) => update({ filter: withValues(state.filter, name, next), focus: '' });
   const toggle = (list: string[], value: string) => (list.includes(value) ? list.filter((each) => each !== value) : [...list, value]);
   const without = (list: string[], value: string) => list.filter((each) => each !== value);
   return (
     <section className="label-group" aria-label={name}>
       <h3>
-        {name} {answer.data && <span className="muted">{formatCount(rows.length)}{rows.length >= MANY && ' or more'}</span>}
+        {name} {report && <span className="muted">{report.groups_found > rows.length && `top ${rows.length} of `}{formatCount(report.groups_found)}</span>}
       </h3>
+      {answer.error && <p className="problem" role="alert">{answer.error}</p>}
       <ul>
-        {list.slice(0, all ? undefined : FEW).map(({ value, cost, sum }) => {
+        {list.slice(0, all ? undefined : FEW).map(({ value, group }) => {
           const text = value || '(none)';
+          const partTime = group && report && partTimeText(group, report.total);
           return (
             <li key={value} className={not.includes(value) ? 'left-out' : undefined}>
               <button type="button" className="value-button" aria-pressed={only.includes(value)} title={text} onClick={() => set({ only: toggle(only, value), not: without(not, value) })}>
-                <span className="share-bar" style={{ transform: `scaleX(${cost / most})` }} aria-hidden="true" />
+                <span className="share-bar" style={{ transform: `scaleX(${(group?.value ?? 0) / most})` }} aria-hidden="true" />
                 <span className="option-text">{text}</span>
-                <span className="figure">{format(cost)}</span>
-                {!isGauge(type) && <span className="muted">{formatShare(sum, whole)}</span>}
+                {partTime && <span className="part-time" title="The rate is spread over the time of all values, so that the rows add up">{partTime}</span>}
+                <span className="figure">{group ? formatValue(group.value, group.value_unit) : 'no profiles'}</span>
+                {group && group.measure !== 'average' && <span className="muted">{formatShare(group.share, 1)}</span>}
               </button>
               <button type="button" className="tiny" aria-pressed={not.includes(value)} aria-label={`Exclude ${text}`} title="Exclude" onClick={() => set({ only: without(only, value), not: toggle(not, value) })}>
                 ≠

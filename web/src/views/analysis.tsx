@@ -1,22 +1,26 @@
 // A flame graph with its tools: search, panes, table, sandwich, export. Used by every view that has a tree.
 
-import { useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode, type Ref } from 'react';
+import { useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
+import type { Query } from '../data/api';
+import type { Graph } from '../data/graph';
 import type { Place } from '../data/pprof';
 import { regexProblem } from '../data/selector';
 import { setSetting, useSetting } from '../data/settings';
 import { save } from '../data/share';
 import { sourceLink, sourceTemplate } from '../data/sources';
 import { usePage } from '../data/state';
+import type { Source } from '../data/tables';
 import { formatCount, formatShare, formatValue } from '../data/units';
 import { NODES, type Pane, type State } from '../data/url';
-import { callees, callers, collapseRecursion, hasRecursion, leftHeavy } from '../flame/build';
-import { LEGEND_MAX, ownPackages, packageHues, packages, palette, type Theme } from '../flame/color';
+import { useRows } from '../data/use-rows';
+import { collapseRecursion, hasRecursion, leftHeavy } from '../flame/build';
+import { LEGEND_MAX, ownPackages, packageHues, packages, packagesOfRows, palette, type Theme } from '../flame/color';
 import { folded } from '../flame/folded';
 import { describeRule, formatRules, parseRules, reshape, RUNTIME, toggled, type FrameRule, type FrameUnit } from '../flame/frames';
-import { functions, heaviestNode, sortRows } from '../flame/functions';
-import { search as searchTree } from '../flame/search';
+import { heaviestNode, sortRows, type FunctionRow } from '../flame/functions';
+import { matcher, search as searchTree } from '../flame/search';
 import { svg } from '../flame/svg';
-import { callSite, findKey, isEmpty, nodeCount, nodeKey, pathOf, type FlameTree } from '../flame/tree';
+import { callSite, findKey, isCut, isEmpty, nodeCount, nodeKey, pathOf, type FlameTree } from '../flame/tree';
 import { formatSpan, parseSpan, spanOf } from '../flame/zoom';
 import { ExportMenu, type ExportItem } from '../ui/export-menu';
 import { FlameGraph, type FlameHandle } from '../ui/flame-graph';
@@ -26,11 +30,16 @@ import { Popover } from '../ui/popover';
 import { Segmented } from '../ui/segmented';
 import { SourceDialog } from '../ui/source-dialog';
 import { describeNode } from '../ui/tooltip';
+import { Sandwich } from './sandwich';
+
+/** A graph of stored profiles, or any other tree with the unit of its values. */
+type Shown = { graph: Graph; tree?: never; unit?: never } | { graph?: never; tree: FlameTree; unit: string };
 
 interface Props {
-  tree: FlameTree;
-  /** Of its values. */
-  unit: string;
+  /** The queries of a diff. If its tree was cut, they give the exact table. */
+  sides?: [Query, Query];
+  /** The same tree with more nodes, for the table. */
+  larger?: { tree: FlameTree; maxNodes: number };
   theme: Theme;
   title: string;
   /** What exported files are called by. */
@@ -38,14 +47,12 @@ interface Props {
   stale: boolean;
   /** One of two on the page: the key for searching is the other's. */
   second?: boolean;
-  /** What a value is in another unit, beside the focused block: a rate. */
-  rate?: (value: number) => string;
   /** Blocks stand in order of time: the same stack may come again, and has no place of its own in an address but its part of the time. */
   isOrdered?: boolean;
   /** Where functions stand in source code. */
   places?: ReadonlyMap<string, Place>;
-  /** The pprof of these data, where there is one. */
-  pprof?: () => Promise<void>;
+  /** Saves the pprof of one of the graph's stored types. */
+  pprof?: (type: string) => Promise<void>;
   onCallSite?: (path: string[]) => void;
   /** The pane of functions over time; `open` shows a function in the graph. */
   trend?: (open: (name: string) => void) => ReactNode;
@@ -63,23 +70,43 @@ const PANES: { value: Pane; text: string; title: string }[] = [
 const TREND = { value: 'trend' as Pane, text: 'Trend', title: 'Top functions over time' };
 const CHANGES = { value: 'changes' as Pane, text: 'Changes', title: 'Which functions changed beyond the noise' };
 
-export function Analysis({ tree: source, unit, theme, title, name, stale, second = false, isOrdered = false, rate, places, pprof, onCallSite, trend, changes }: Props) {
+export function Analysis(props: Props & Shown) {
+  const { graph, sides, larger, theme, title, name, stale, second = false, isOrdered = false, places, pprof, onCallSite, trend, changes } = props;
+  const { tree: original, unit } = props.graph ?? props;
   const { state, update, notify } = usePage();
   const [told, setTold] = useState<string | null>(null);
-  const whole = useMemo(() => {
-    const rules = parseRules(state.frames);
-    return rules.length || state.frame !== 'function' ? reshape(source, rules, state.frame, (each) => places?.get(each)?.file ?? '') : source;
-  }, [source, state.frames, state.frame, places]);
+  const isReshaped = parseRules(state.frames).length > 0 || state.frame !== 'function';
+  const shape = useCallback(
+    (of: FlameTree) => (isReshaped ? reshape(of, parseRules(state.frames), state.frame, (each) => places?.get(each)?.file ?? '') : of),
+    [isReshaped, state.frames, state.frame, places],
+  );
+  const arrange = useCallback(
+    (of: FlameTree) => {
+      const collapsed = state.collapse && hasRecursion(of) ? collapseRecursion(of) : of;
+      return state.heavy ? leftHeavy(collapsed) : collapsed;
+    },
+    [state.collapse, state.heavy],
+  );
+  const whole = useMemo(() => shape(original), [shape, original]);
   const recursive = useMemo(() => hasRecursion(whole), [whole]);
-  const tree = useMemo(() => {
-    const collapsed = state.collapse && recursive ? collapseRecursion(whole) : whole;
-    return state.heavy ? leftHeavy(collapsed) : collapsed;
-  }, [whole, state.collapse, state.heavy, recursive]);
+  const tree = useMemo(() => arrange(whole), [arrange, whole]);
   const query = useDeferredValue(state.search);
   const found = useMemo(() => searchTree(tree, query), [tree, query]);
   const zoom = useMemo(() => (state.focus ? Math.max(0, findKey(tree, state.focus)) : 0), [tree, state.focus]);
   const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
   const flame = useRef<FlameHandle>(null);
+  const panes = [...PANES, ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
+  const pane = panes.some((each) => each.value === state.pane) ? state.pane : 'both';
+
+  const wasCut = useMemo(() => !isOrdered && isCut(original, state.nodes), [isOrdered, original, state.nodes]);
+  // The server knows nothing of frames that the web UI has hidden or grouped.
+  const source = isReshaped ? null : graph?.table ? graph.source : sides && wasCut ? sourceOfDiff(sides, original) : null;
+  const largerTree = useMemo(() => larger && arrange(shape(larger.tree)), [larger, arrange, shape]);
+  const listed = largerTree ?? tree;
+  const isFocused = pane !== 'sandwich' && zoom > 0;
+  const root = useMemo(() => (isFocused ? Math.max(0, findKey(listed, state.focus)) : 0), [isFocused, listed, state.focus]);
+  const { rows, missing, stale: rowsStale } = useRows({ tree: listed, root, isCut: larger ? isCut(larger.tree, larger.maxNodes) : wasCut, source, table: graph?.table ?? null, search: query });
+  const heaviest = useMemo(() => (pane === 'sandwich' ? (sortRows(rows, 'self', true)[0]?.label ?? '') : ''), [pane, rows]);
   const halves = [useRef<FlameHandle>(null), useRef<FlameHandle>(null)];
   const setZoom = useCallback((node: number) => update(isOrdered ? { focus: '', part: node > 0 ? formatSpan(spanOf(tree, node), spanOf(tree, 0)) : '' } : { focus: node > 0 ? nodeKey(tree, node) : '' }), [tree, update, isOrdered]);
   const sandwich = useCallback((name: string) => update({ pane: 'sandwich', func: name }), [update]);
@@ -102,9 +129,8 @@ export function Analysis({ tree: source, unit, theme, title, name, stale, second
   // A block that is a package has its own name's colour.
   const colorBy = state.frame === 'function' ? state.color : 'function';
   const problem = query.length > 2 && query.startsWith('/') && query.endsWith('/') ? regexProblem(query.slice(1, -1)) : null;
-  const panes = [...PANES, ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
   const split = useSetting('split');
-  const pane = panes.some((each) => each.value === state.pane) ? state.pane : 'both';
+  const types = graph?.types ?? [];
 
   const exports: ExportItem[] = [
     { text: 'PNG', note: 'what is shown', run: () => savePng([flame, ...halves].flatMap((each) => each.current?.canvas() ?? []), `${name}.png`) },
@@ -114,23 +140,27 @@ export function Analysis({ tree: source, unit, theme, title, name, stale, second
       run: () =>
         save(`${name}.svg`, svg(tree, { title, width: 1200, focus: zoom, span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined, orientation: state.orientation, theme, colorBy, hues, found: found?.names ?? null, describe: (node) => describeNode(tree, node, unit) }), 'image/svg+xml'),
     },
-    { text: 'Folded stacks', note: 'text', run: () => save(`${name}.folded`, folded(tree), 'text/plain') },
-    ...(pprof ? [{ text: 'pprof', note: 'gzipped', run: pprof }] : []),
+    { text: 'Folded stacks', note: 'text', run: () => save(`${name}.folded`, folded(tree, graph && foldedCount(graph)), 'text/plain') },
+    // A pprof file holds one stored type.
+    ...(pprof ? types.map((type) => ({ text: 'pprof', note: types.length > 1 ? type : 'gzipped', run: () => pprof(type) })) : []),
   ];
 
-  if (isEmpty(source)) return null;
-  const common = { tree, unit, theme, orientation: state.orientation, colorBy, found, onSandwich: sandwich, places, hues } as const;
+  if (isEmpty(original)) return null;
+  const common = { tree, unit, theme, orientation: state.orientation, colorBy, onSandwich: sandwich, places, hues } as const;
   const table = (
     <FunctionTable
-      tree={tree}
-      root={pane === 'sandwich' ? 0 : zoom}
+      tree={listed}
+      root={root}
+      all={rows}
+      stale={rowsStale}
+      isReading={graph !== undefined}
       places={places}
       unit={unit}
       search={query}
       sort={state.sort === 'p' ? 'change' : state.sort}
       ascending={state.ascending}
       setSort={(sort, ascending) => update({ sort, ascending }, 'replace')}
-      marked={marked}
+      marked={state.func}
       choose={(row) => update({ func: row.label === state.func && pane !== 'sandwich' ? '' : row.label }, 'replace')}
       open={(row) => sandwich(row.label)}
     />
@@ -163,7 +193,7 @@ export function Analysis({ tree: source, unit, theme, title, name, stale, second
             </span>
           ) : found ? (
             <span className="search-share" role="status">
-              {formatShare(found.value, tree.total[0])}
+              {wasCut ? shareInCut(found.value, tree.total[0], query, root === 0 && !missing ? rows : null) : formatShare(found.value, tree.total[0])}
               <span className="sr-only"> in {found.nodes === 1 ? 'one place' : `${formatCount(found.nodes)} places`}</span>
             </span>
           ) : (
@@ -182,22 +212,29 @@ export function Analysis({ tree: source, unit, theme, title, name, stale, second
         trend?.((label) => update({ ...focusOn(label), pane: 'both', search: '' }))
       ) : (
         <>
-          <Crumbs tree={tree} node={zoom} isPart={state.part !== ''} unit={unit} rate={rate} setZoom={setZoom} />
+          <Crumbs tree={tree} node={zoom} isPart={state.part !== ''} unit={unit} graph={graph} isWhole={!isReshaped} setZoom={setZoom} />
           <Rules />
           {isEmpty(tree) ? (
             <p className="nothing">The frame filters exclude every stack.</p>
           ) : (
           <div className={`panes show-${pane}`} style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}>
-            {pane !== 'flame' && <div className="pane">{pane === 'changes' ? changes?.((label) => update(focusOn(label))) : table}</div>}
+            {pane === 'changes' && <div className="pane">{changes?.((label) => update(focusOn(label)))}</div>}
+            {pane !== 'flame' && pane !== 'changes' && (
+              <div className="pane listing">
+                <div className="pane-table">{table}</div>
+                {missing && <p className="hint">{missing}</p>}
+              </div>
+            )}
             {pane === 'sandwich' ? (
-              <Sandwich {...common} func={state.func} handles={halves} />
+              <Sandwich {...common} tree={listed} search={query} func={state.func || heaviest} source={source} arrange={arrange} handles={halves} />
             ) : (
               pane !== 'table' && (
                 <div className="pane graph">
                   {pane === 'both' && <Edge />}
-                  {!tree.sides && colorBy === 'package' && <Packages tree={tree} hues={hues} theme={theme} />}
+                  {!tree.sides && colorBy === 'package' && <Packages tree={listed} exact={source && wasCut ? graph?.table?.rows : undefined} hues={hues} theme={theme} />}
                   <FlameGraph
                     {...common}
+                    found={found}
                     ref={flame}
                     label={title}
                     zoom={zoom}
@@ -223,6 +260,23 @@ export function Analysis({ tree: source, unit, theme, title, name, stale, second
   );
 }
 
+function sourceOfDiff(queries: Query[], { sides }: FlameTree): Source | null {
+  return sides && { queries, narrowed: {}, inSums: false, sides: { leftTicks: sides.leftTicks, rightTicks: sides.rightTicks, byShare: sides.byShare } };
+}
+
+/** Tools that read folded stacks expect amounts, so a rate is exported as its sum. The average of a state stays as it is. */
+function foldedCount({ tree, total }: Graph): (value: number) => number {
+  return (value) => (total.measure === 'average' ? Number(value.toFixed(3)) : Math.round((value * total.sum) / tree.total[0]));
+}
+
+/** A cut tree hides matches in its smallest blocks. The share of a single function is known from a complete table. */
+function shareInCut(inTree: number, whole: number, search: string, rows: FunctionRow[] | null): string {
+  const matches = matcher(search);
+  const found = matches && rows?.filter(({ label }) => matches(label));
+  if (found && found.length <= 1) return formatShare(found[0]?.total ?? 0, whole);
+  return `≥ ${formatShare((found ?? []).reduce((most, { total }) => Math.max(most, total), inTree), whole)}`;
+}
+
 /** What is left out of the stacks, each with a way back. */
 function Rules() {
   const { state, update } = usePage();
@@ -242,9 +296,9 @@ function Rules() {
 }
 
 /** Which colour is which package; one is searched for by a click. */
-function Packages({ tree, hues, theme }: { tree: FlameTree; hues: ReadonlyMap<string, number>; theme: Theme }) {
+function Packages({ tree, exact, hues, theme }: { tree: FlameTree; exact?: FunctionRow[]; hues: ReadonlyMap<string, number>; theme: Theme }) {
   const { state, update } = usePage();
-  const rows = useMemo(() => packages(tree).slice(0, LEGEND_MAX), [tree]);
+  const rows = useMemo(() => (exact ? packagesOfRows(exact) : packages(tree)).slice(0, LEGEND_MAX), [tree, exact]);
   const { fill } = palette(theme);
   return (
     <ul className="packages" aria-label="Packages">
@@ -401,7 +455,27 @@ export function DiffLegend() {
   );
 }
 
-function Crumbs({ tree, node, isPart, unit, rate, setZoom }: { tree: FlameTree; node: number; isPart: boolean; unit: string; rate?: (value: number) => string; setZoom: (node: number) => void }) {
+/** What the value of the whole graph was computed from. */
+function basisOf({ total, source, sumUnit }: Graph): string {
+  const profiles = total.profiles > 1 ? `${formatCount(total.profiles)} profiles` : 'one profile';
+  if (total.measure === 'average') return total.profiles > 1 ? `mean of ${profiles}` : profiles;
+  if (source.narrowed.spans?.length || source.narrowed.traces?.length) return '';
+  return total.measure === 'rate' ? `${formatValue(total.sum, sumUnit)} in ${profiles}` : total.profiles > 1 ? `sum of ${profiles}` : profiles;
+}
+
+interface CrumbsProps {
+  tree: FlameTree;
+  node: number;
+  isPart: boolean;
+  unit: string;
+  graph?: Graph;
+  /** Whether the tree still has all stacks of the graph. */
+  isWhole: boolean;
+  setZoom: (node: number) => void;
+}
+
+function Crumbs({ tree, node, isPart, unit, graph, isWhole, setZoom }: CrumbsProps) {
+  const beside = node > 0 ? formatShare(tree.total[node], tree.total[0]) : graph && isWhole ? basisOf(graph) : '';
   const path = pathOf(tree, node);
   const shown = path.length > 4 ? [path[0], ...path.slice(-3)] : path;
   return (
@@ -417,7 +491,7 @@ function Crumbs({ tree, node, isPart, unit, rate, setZoom }: { tree: FlameTree; 
       <span className="crumb-value">
         {tree.sides
           ? `${formatValue(tree.sides.leftTotal[node], unit)} → ${formatValue(tree.sides.rightTotal[node], unit)}`
-          : `${formatValue(tree.total[node], unit)}${rate ? ` · ${rate(tree.total[node])}` : ''}${node > 0 ? ` · ${formatShare(tree.total[node], tree.total[0])}` : ''}`}
+          : `${formatValue(tree.total[node], unit)}${beside && ` · ${beside}`}`}
       </span>
       {(node > 0 || isPart) && (
         <button type="button" className="reset" onClick={() => setZoom(0)}>
@@ -425,37 +499,5 @@ function Crumbs({ tree, node, isPart, unit, rate, setZoom }: { tree: FlameTree; 
         </button>
       )}
     </nav>
-  );
-}
-
-type HalfProps = Omit<Parameters<typeof FlameGraph>[0], 'zoom' | 'setZoom' | 'marked' | 'label'>;
-type SandwichProps = Omit<HalfProps, 'ref'> & { func: string; handles: Ref<FlameHandle>[] };
-
-function Sandwich({ func, tree, handles, ...rest }: SandwichProps) {
-  const heaviest = useMemo(() => sortRows(functions(tree), 'self', true)[0]?.name ?? -1, [tree]);
-  const at = func ? tree.names.indexOf(func) : heaviest;
-  const above = useMemo(() => (at >= 0 ? callers(tree, at) : null), [tree, at]);
-  const below = useMemo(() => (at >= 0 ? callees(tree, at) : null), [tree, at]);
-  if (!above || !below) return <p className="nothing">{func} is not in these data. Choose a function in the table.</p>;
-  return (
-    <div className="pane sandwich">
-      <Half title="Callers" of={tree.names[at]} tree={above} {...rest} orientation="flame" focus="above" ref={handles[0]} />
-      <Half title="Callees" of={tree.names[at]} tree={below} {...rest} orientation="icicle" focus="below" ref={handles[1]} />
-    </div>
-  );
-}
-
-function Half({ title, of, tree, focus, ...rest }: HalfProps & { title: string; of: string; focus: 'above' | 'below' }) {
-  const { state, update } = usePage();
-  const key = state[focus];
-  const zoom = useMemo(() => (key ? Math.max(0, findKey(tree, key)) : 0), [tree, key]);
-  const setZoom = useCallback((node: number) => update({ [focus]: node > 0 ? nodeKey(tree, node) : '' }), [tree, focus, update]);
-  return (
-    <div className="half">
-      <p className="half-title">
-        {title} of <b>{of}</b>
-      </p>
-      <FlameGraph {...rest} tree={tree} label={`${title} of ${of}`} zoom={zoom} setZoom={setZoom} marked={-1} />
-    </div>
   );
 }

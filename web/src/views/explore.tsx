@@ -1,23 +1,23 @@
-// One service, one type: its series, its flame graph and table.
+// One service or all of them, and one kind of measurement: its series, its flame graph and table.
 
 import { useMemo, useState } from 'react';
 import { labelNames, type Query, type Stacks } from '../data/api';
-import { costOf, graphOf, isSum, meanPprof, type Graph } from '../data/graph';
-import { chartOf, mean } from '../data/lines';
-import { selector, withMatcher, withoutLabel } from '../data/selector';
+import { averagePprof, graphOf } from '../data/graph';
+import { chartOf, type Chart } from '../data/lines';
+import { useSelection } from '../data/selection';
+import { ALL, selector, serviceLabel, withMatcher, withoutLabel } from '../data/selector';
 import { copy, fileName, save, zip } from '../data/share';
 import { usePlaces } from '../data/sources';
 import { usePage, zoomedIn, zoomedOut, type Update } from '../data/state';
-import { dateTime, describeRange, resolve, zoomRange } from '../data/time';
-import { total, type Total } from '../data/totals';
-import { isGauge, parseType, seriesValue, typeLabel } from '../data/types';
-import { useQuery } from '../data/use-query';
-import { formatCount, formatValue } from '../data/units';
+import { dateTime, describeRange, zoomRange } from '../data/time';
+import { useQuery, type QueryState } from '../data/use-query';
+import { formatCount, formatValue, partTimeText, processesText, readingText } from '../data/units';
 import type { Side, State } from '../data/url';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
 import { lineColor, TimeChart, type Line } from '../ui/time-chart';
@@ -30,46 +30,51 @@ const LINES_MAX = 20;
 
 export function Explore({ theme }: { theme: Theme }) {
   const { state, update, now } = usePage();
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
-  const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
-  const query: Query = { ...range, type: state.type, selector: selector(state.service, state.filter) };
-  const base = [state.tenant, query.type, query.selector, query.start, query.end].join('|');
+  const { query, key, label } = useSelection();
   const narrowed = narrowedBy(state);
   const isNarrowed = Object.values(narrowed).some((ids) => ids.length > 0);
-  const ready = state.type !== '';
-  const graph = useQuery('the flame graph', ready ? `graph|${base}|${state.nodes}|${state.profile}|${state.span}|${state.trace}` : null, (signal, progress) =>
+  const graph = useQuery('the flame graph', key && `graph|${key}|${state.nodes}|${state.profile}|${state.span}|${state.trace}`, (signal, progress) =>
     graphOf(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
   );
-  const places = usePlaces(query, graph.data?.total?.last || query.end, state.tenant, graph.data !== undefined && !graph.stale && !isEmpty(graph.data.tree));
-  const title = `${state.service || 'All services'} · ${typeLabel(state.type)} · ${describeRange(state, now)}`;
-  const name = fileName(state.service, typeLabel(state.type));
+  const series = useQuery('the time series', key && `series|${key}|${state.group}`, (signal, progress) =>
+    chartOf(query, POINTS, { ...linesBy(state.group), limit: LINES_MAX }, now, { tenant: state.tenant, signal, progress }),
+  );
+  // The profiles of all services are too large to download for their file names.
+  const places = usePlaces(query, graph.data?.total.last_ms || query.end, state.tenant, state.service !== ALL && graph.data !== undefined && !graph.stale && !isEmpty(graph.data.tree));
+  const service = serviceLabel(state.service);
+  const title = `${service} · ${label} · ${describeRange(state, now)}`;
+  const name = fileName(service, label);
+  // That a single profile covers little of the range goes without saying.
+  const notes = [...(series.data?.notes ?? []), ...(graph.data?.notes ?? []).filter(({ kind }) => !isNarrowed || kind !== 'partial_coverage')];
   return (
     <>
-      <SeriesCard theme={theme} query={query} base={ready ? base : null} />
+      <SeriesCard theme={theme} query={query} label={label} answer={series} />
+      <Notes notes={notes} />
       <Selection />
       <GraphState query={graph}>
         {graph.data && (
           <>
             {graph.data.nameless && <Nameless />}
             <Analysis
-              tree={graph.data.tree}
-              unit={graph.data.unit}
+              graph={graph.data}
               theme={theme}
               title={title}
               name={name}
               stale={graph.stale}
-              rate={rateOf(graph.data)}
               places={places}
-              pprof={() => savePprof(name, query, narrowed, state.tenant)}
+              pprof={(type) => savePprof(name, { ...query, type }, narrowed, state.tenant)}
               onCallSite={(path) => update({ group: `stack:${JSON.stringify(path)}` })}
-              trend={isNarrowed ? undefined : (open) => <Trend theme={theme} query={query} base={base} total={graph.data?.total ?? null} open={open} />}
+              trend={isNarrowed ? undefined : (open) => <Trend theme={theme} open={open} />}
             />
           </>
         )}
       </GraphState>
-      {graph.data && !graph.loading && isEmpty(graph.data.tree) && (
-        <Notice title="No profiles here" action={state.filter || state.profile || state.span || state.trace ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) } : lastDay(state, update)}>
-          {state.service || 'No service'} has no {typeLabel(state.type)} profiles in this range{state.filter ? ' with these labels' : ''}.
+      {graph.data && !graph.loading && isEmpty(graph.data.tree) && graph.data.total.profiles > 0 && !isNarrowed && (
+        <Notice title="The profiles are empty">The profiles in this range have no samples, so the value is 0.</Notice>
+      )}
+      {graph.data && !graph.loading && isEmpty(graph.data.tree) && (graph.data.total.profiles === 0 || isNarrowed) && (
+        <Notice title="No profiles here" action={state.filter || isNarrowed ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) } : lastDay(state, update)}>
+          {state.service === ALL ? 'No service has' : `${state.service} has no`} {label} profiles in this range{state.filter ? ' with these labels' : ''}.
         </Notice>
       )}
     </>
@@ -80,17 +85,6 @@ export function Explore({ theme }: { theme: Theme }) {
 export function lastDay(state: State, update: Update): { text: string; run: () => void } | undefined {
   const day = { from: 'now-24h', until: 'now' };
   return state.from === day.from && state.until === day.until ? undefined : { text: 'Last 24 hours', run: () => update(day) };
-}
-
-/** Beside a sum what it is a second; beside a state of how many profiles it is the mean. */
-export function rateOf({ total, type }: Graph): ((value: number) => string) | undefined {
-  if (!total) return undefined;
-  if (isGauge(parseType(type))) return () => (total.profiles > 1 ? `mean of ${formatCount(total.profiles)} profiles` : 'one profile');
-  if (isSum(type, total)) return undefined;
-  return (value) => {
-    const cost = costOf(type, { ...total, sum: value });
-    return formatValue(cost.value, cost.unit);
-  };
 }
 
 /** Where only addresses are known. */
@@ -112,7 +106,7 @@ export function narrowedBy(state: State): Required<Omit<Stacks, 'maxNodes'>> {
 
 /** The pprof of what is shown, as a file. */
 export async function savePprof(name: string, query: Query, narrowed: Omit<Stacks, 'maxNodes'>, tenant: string): Promise<void> {
-  const bytes = await meanPprof(query, narrowed, { tenant });
+  const bytes = await averagePprof(query, narrowed, { tenant });
   save(`${name}.pb.gz`, await zip(bytes), 'application/gzip');
 }
 
@@ -151,6 +145,12 @@ export function Selection() {
   );
 }
 
+/** The lines of the chart: one per value of a label, or one for a call path. */
+function linesBy(group: string): { groupBy: string[]; callSite: string[] } {
+  const callSite = callSiteOf(group);
+  return { groupBy: group && !callSite.length ? [group] : [], callSite };
+}
+
 function callSiteOf(group: string): string[] {
   if (!group.startsWith('stack:')) return [];
   try {
@@ -167,45 +167,32 @@ export function sidesBy(left: string, right: string): Pick<State, 'left' | 'righ
   return { left: side(left), right: side(right) };
 }
 
-/** `mean 0.42 cores`; the sum where nobody knows how long the profiles took. */
-export function meanText(type: string, total: Total): string {
-  const { value, unit } = costOf(type, total);
-  return `${isSum(type, total) ? 'sum' : 'mean'} ${formatValue(value, unit)}`;
-}
-
-function SeriesCard({ theme, query, base }: { theme: Theme; query: Query; base: string | null }) {
+function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Query; label: string; answer: QueryState<Chart> }) {
   const { state, update, now } = usePage();
-  const callSite = callSiteOf(state.group);
-  const groupBy = state.group && !callSite.length ? [state.group] : [];
+  const { groupBy, callSite } = linesBy(state.group);
   const [over, setOver] = useState(-1);
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
-  const answer = useQuery('the time series', base && `series|${base}|${state.group}`, (signal, progress) =>
-    chartOf(query, POINTS, { groupBy, limit: LINES_MAX, callSite }, now, { tenant: state.tenant, signal, progress }),
-  );
   const names = useQuery('labels', state.service ? `groups|${state.tenant}|${state.service}|${Math.floor(query.start / 6e4)}|${Math.floor(query.end / 6e4)}` : null, (signal) =>
     labelNames([selector(state.service, '')], query, { tenant: state.tenant, signal }),
   );
-  // The same total as that of the flame graph and of comparisons, so that all say one number.
-  const sum = useQuery('the total', base && !callSite.length ? `total|${base}` : null, (signal) => total(query, isGauge(parseType(query.type)), { tenant: state.tenant, signal }));
   const chart = answer.data;
-  const unit = chart?.unit ?? seriesValue(parseType(state.type), 0, 1).unit;
+  const unit = chart?.unit ?? '';
   const lines: Line[] = useMemo(
-    () => (chart?.lines ?? []).map(({ labels, ...each }) => ({ ...each, label: groupBy.length ? labels[groupBy[0]] || '(none)' : callSite.length ? callSite[callSite.length - 1] : typeLabel(state.type) })),
+    () => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: groupBy.length ? labels[groupBy[0]] || '(none)' : callSite.length ? callSite[callSite.length - 1] : label })),
     // eslint-disable-next-line react-hooks/exhaustive-deps -- an answer belongs to the group and type that were asked for
     [chart],
   );
   const here = { from: state.from, until: state.until };
   const brush = ({ start, end }: { start: number; end: number }) => update(zoomedIn(state, { from: String(Math.round(start)), until: String(Math.round(end)) }));
   const zoomOut = () => update(zoomedOut(state) ?? zoomRange(query, 2, now));
-  const options = ['', ...(names.data ?? []).filter((name) => name !== 'service_name')];
+  const options = ['', ...(names.data ?? []).filter((name) => name !== 'service_name' || state.service === ALL)];
   const isZoomed = state.zoomed !== '' && !state.until.startsWith('now');
   return (
     <section className={answer.stale ? 'card series stale' : 'card series'} aria-label="Time series">
       <div className="card-head">
-        <h2>{typeLabel(state.type) || 'Series'}</h2>
+        <h2>{label || 'Series'}</h2>
         <span className="muted">
-          {sum.data && !sum.stale && sum.data.sum > 0 ? meanText(query.type, sum.data) : unit}
-          {lines.length >= LINES_MAX ? ` · top ${LINES_MAX}` : ''}
+          {chart && !answer.stale && chart.total.profiles > 0 && [readingText(chart.total), processesText(chart.total), chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`].filter(Boolean).join(' · ')}
         </span>
         <span className="spacer" />
         {isZoomed && (
@@ -228,18 +215,19 @@ function SeriesCard({ theme, query, base }: { theme: Theme; query: Query; base: 
       </div>
       {answer.error && <Notice tone="error" title="The series could not be read" line action={{ text: 'Try again', run: answer.retry }}>{answer.error}</Notice>}
       {(chart || !answer.error) && (
-        <TimeChart lines={lines} unit={unit} range={query} step={chart?.grid.step ?? 60} theme={theme} label={`${typeLabel(state.type)} over time`} height={124} brush={brush} lit={lit} unfinished={chart?.unfinished} zoomOut={zoomOut} />
+        <TimeChart lines={lines} unit={unit} range={query} step={chart?.step ?? 60} theme={theme} label={`${label} over time`} height={124} brush={brush} lit={lit} unfinished={chart?.unfinished} zoomOut={zoomOut} />
       )}
-      {groupBy.length > 0 && (
+      {chart && groupBy.length > 0 && (
         <ul className="legend" aria-label={`Series by ${groupBy[0]}`}>
           {lines.slice(0, LINES_MAX).map((line, i) => {
             const value = line.label === '(none)' ? '' : line.label;
+            const { reading } = chart.lines[i];
             return (
               <li key={line.label} onPointerEnter={() => setOver(i)} onPointerLeave={() => setOver(-1)}>
-                <button type="button" title="Show only this" onFocus={() => setOver(i)} onBlur={() => setOver(-1)} onClick={() => update({ filter: withMatcher(state.filter, { name: groupBy[0], op: '=', value }) })}>
+                <button type="button" title="Show only this" onFocus={() => setOver(i)} onBlur={() => setOver(-1)} onClick={() => update(groupBy[0] === 'service_name' && value ? { service: value, group: '', focus: '' } : { filter: withMatcher(state.filter, { name: groupBy[0], op: '=', value }) })}>
                   <i style={{ background: lineColor(i, lines.length, theme) }} />
                   {line.label}
-                  <span className="muted">{formatValue(mean(line.values), unit)}</span>
+                  <span className="muted">{[formatValue(reading.value, reading.value_unit), partTimeText(reading, chart.total)].filter(Boolean).join(', ')}</span>
                 </button>
                 {lines.length > 1 && (
                   <button
@@ -249,7 +237,7 @@ function SeriesCard({ theme, query, base }: { theme: Theme; query: Query; base: 
                     title="Compare with the others"
                     onClick={() => {
                       const matcher = (op: '=' | '!=') => withMatcher('', { name: groupBy[0], op, value });
-                      update({ view: 'compare', filter: withoutLabel(state.filter, groupBy[0]), ...sidesBy(matcher('!='), matcher('=')), scale: 'share', focus: '' });
+                      update({ view: 'compare', filter: withoutLabel(state.filter, groupBy[0]), ...sidesBy(matcher('!='), matcher('=')), focus: '' });
                     }}
                   >
                     <Icon name="swap" />

@@ -6,10 +6,11 @@ import { fileName } from '../data/share';
 import { usePage } from '../data/state';
 import { dateTime } from '../data/time';
 import { timelines } from '../data/timeline';
+import { NODES } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { formatChange, formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
-import { isEmpty } from '../flame/tree';
+import { isCut, isEmpty } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
@@ -17,6 +18,7 @@ import { Picker } from '../ui/picker';
 import { Analysis, DiffLegend } from './analysis';
 
 const NONE: string[] = [];
+const NODES_MAX = Math.max(...NODES);
 
 interface Props {
   theme: Theme;
@@ -37,6 +39,12 @@ export function Files({ theme, upload, barred }: Props) {
   );
   const shown = state.against ? both : one;
   const data = shown.data;
+  // The table must not depend on the number of nodes that the graph shows.
+  const needsLarger = data !== undefined && !shown.stale && state.nodes < NODES_MAX && isCut(data.tree, state.nodes);
+  const larger = useQuery('the table of functions', needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}` : null, async (signal, progress) => {
+    const { tree } = await (state.against ? fileDiff(state.file, state.against, state.kind, NODES_MAX, { ...call, signal, progress }) : file(state.file, state.kind, NODES_MAX, { ...call, signal, progress }));
+    return { tree, maxNodes: NODES_MAX };
+  });
   // A kind of the file before, which this one has not: the server then says so; the page asks without.
   useEffect(() => {
     if (shown.code === 'invalid_argument' && state.kind) update({ kind: '' }, 'replace');
@@ -104,7 +112,7 @@ export function Files({ theme, upload, barred }: Props) {
                   {isComing ? null : thread ? (
                     <Analysis key={state.thread} tree={thread.tree} unit={thread.unit} theme={theme} title={`${title} · ${thread.name}`} name={fileName(title, thread.name)} stale={false} isOrdered />
                   ) : (
-                    <Analysis tree={data.tree} unit={data.unit} theme={theme} title={title} name={fileName(title, kind)} stale={shown.stale} />
+                    <Analysis tree={data.tree} unit={data.unit} larger={larger.stale ? undefined : larger.data} theme={theme} title={title} name={fileName(title, kind)} stale={shown.stale} />
                   )}
                 </>
               ))}

@@ -1,22 +1,26 @@
-// A function, and which services run it: the way from a name in a stack trace or a review to its costs.
+// Functions across all services: the costliest ones, and the way from a name in a stack trace or a review to the services that run it.
 
-import { useDeferredValue, useEffect, useMemo, useRef } from 'react';
-import { functionIndex, functionShares, type FunctionPlace, type IndexedFunction } from '../data/api';
+import { useDeferredValue, useMemo } from 'react';
+import { functionIndex } from '../data/api';
+import { chosenKind, NO_KINDS, typeFields } from '../data/kinds';
+import { readings } from '../data/readings';
+import { queryKey } from '../data/selection';
+import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
-import { dateTime, type Instants } from '../data/time';
-import { preferredType, typeLabel } from '../data/types';
+import { describeRange, type Instants } from '../data/time';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
-import { formatCount, formatShare } from '../data/units';
-import { packageOf } from '../flame/color';
-import { shortName } from '../flame/draw';
+import { formatCount, readingText } from '../data/units';
 import { asRegex, quoteRegex } from '../flame/search';
+import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { KindPicker } from '../ui/kind-picker';
+import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { Segmented } from '../ui/segmented';
+import { Cost, FunctionItem } from './function-item';
 
 const LIMIT = 200;
-/** Services beside a function before the rest is a number. */
-const SERVICES_SHOWN = 12;
 /** Shorter questions match half of all code. */
 const LETTERS_MIN = 2;
 
@@ -32,6 +36,7 @@ export function FunctionSearch() {
         aria-label="Find a function in all services"
         aria-keyshortcuts="/"
         placeholder="Find a function in all services"
+        title='Type a part of its name, a "whole name" or a /regular expression/'
         spellCheck={false}
         autoCapitalize="off"
         value={state.find}
@@ -55,146 +60,103 @@ function pattern(text: string): string {
 }
 
 export function Functions({ range }: { range: Instants }) {
-  const { state, update } = usePage();
-  const wanted = useDeferredValue(state.find.trim());
-  const asks = wanted.length >= LETTERS_MIN;
-  const answer = useQuery('functions', asks ? `index|${state.tenant}|${range.start}|${range.end}|${wanted}` : null, (signal, progress) => functionIndex(pattern(wanted), range, LIMIT, { tenant: state.tenant, signal, progress }));
-  const open = (service: string, name: string) => update({ ...OF_SERVICE, view: 'explore', service, pane: 'both', func: name, search: `"${name}"` });
-  if (!asks)
+  const { state, update, now, kinds: knownKinds } = usePage();
+  const kinds = knownKinds ?? NO_KINDS;
+  const kind = chosenKind(kinds, state.type);
+  const query = { ...range, ...typeFields(kinds, kind?.id ?? ''), selector: '{}' };
+  const typed = useDeferredValue(state.find.trim());
+  const wanted = typed.length >= LETTERS_MIN ? typed : '';
+  const rank = wanted ? 'functions' : state.rank;
+  const { by } = state;
+  const costs = useQuery('the costs of functions', kind ? `ranking|${queryKey(state.tenant, query)}|${rank}|${by}|${wanted}` : null, async (signal, progress) => ({
+    by,
+    report: await readings(query, { include: [rank], limit: LIMIT, by, ...asRegex(wanted) }, { tenant: state.tenant, signal, progress }),
+  }));
+  // The index also finds functions that appear only in profiles of other kinds.
+  const index = useQuery('functions', wanted ? `index|${state.tenant}|${range.start}|${range.end}|${wanted}` : null, (signal, progress) => functionIndex(pattern(wanted), range, LIMIT, { tenant: state.tenant, signal, progress }));
+  const report = costs.data?.report;
+  const items = useMemo(() => {
+    const ranked = new Map(report?.functions.map((row) => [row.function, row]));
+    const indexed = new Map(index.data?.functions.map(({ name, services }) => [name, services]));
+    return [...new Set([...ranked.keys(), ...indexed.keys()])].map((name) => ({ name, row: ranked.get(name), places: indexed.get(name) }));
+  }, [report, index.data]);
+  if (['404', 'not_found', 'unimplemented'].includes(index.code)) return <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>;
+  if (index.error)
     return (
-      <Notice title="Which services run a function?">
-        Type a part of its name: <code>Marshal</code>, <code>regexp.</code> or <code>HashMap.put</code>; <code>"…"</code> is a whole name, <code>/…/</code> a regular expression. A service opens its flame graph with the function found.
+      <Notice tone="error" title="The functions could not be found" action={{ text: 'Try again', run: index.retry }}>
+        {index.error}
       </Notice>
     );
-  if (['404', 'not_found', 'unimplemented'].includes(answer.code)) return <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>;
-  if (answer.error)
-    return (
-      <Notice tone="error" title="The functions could not be found" action={{ text: 'Try again', run: answer.retry }}>
-        {answer.error}
-      </Notice>
-    );
-  if (!answer.data) return <p className="nothing">{answer.cancelled ? 'Cancelled' : 'Searching…'}</p>;
-  if (!answer.data.functions.length) return <Notice title="No function name matches">Nothing with “{wanted}” ran in this range. Names are those of the profiles: case does not matter.</Notice>;
+  const packages = report?.packages ?? [];
+  const shown = items.length + packages.length;
+  const found = Math.max(report?.functions_found ?? 0, report?.packages_found ?? 0);
+  const isDone = knownKinds !== null && !costs.stale && !index.stale;
+  const unit = report?.total.value_unit ?? '';
+  const summary = [
+    shown > 0 && (found > shown ? `top ${formatCount(shown)} of ${formatCount(found)}` : `${formatCount(shown)}${index.data?.more ? ' and more' : ''}`),
+    describeRange(state, now).toLowerCase(),
+    report && report.total.profiles > 0 && `all services: ${readingText(report.total)}`,
+  ];
   return (
-    <section className={answer.stale ? 'card functions stale' : 'card functions'} aria-label="Functions">
-      <div className="card-head">
-        <h2>Functions</h2>
-        <span className="muted" role="status">
-          {formatCount(answer.data.functions.length)}
-          {answer.data.more && ' and more: type more of the name to see them'}
-        </span>
+    <section className={costs.stale || index.stale ? 'card functions stale' : 'card functions'} aria-label="Functions">
+      <div className="card-head ranking-head">
+        <h1>{rank === 'packages' ? 'Packages' : 'Functions'}</h1>
+        <span className="muted" role="status">{summary.filter(Boolean).join(' · ')}</span>
+        <span className="spacer" />
+        {rank === 'functions' && (
+          <Segmented
+            label="Value"
+            value={by}
+            options={[
+              { value: 'self', text: 'Self', title: 'In the function itself' },
+              { value: 'total', text: 'Total', title: 'Including the functions that it calls' },
+            ]}
+            choose={(value) => update({ by: value }, 'replace')}
+          />
+        )}
+        {!wanted && (
+          <Segmented
+            label="Rank"
+            value={rank}
+            options={[
+              { value: 'functions', text: 'By function' },
+              { value: 'packages', text: 'By package' },
+            ]}
+            choose={(value) => update({ rank: value, func: '' })}
+          />
+        )}
+        <KindPicker label="Cost" align="right" kinds={kinds} value={kind?.id ?? ''} choose={(id) => update({ type: id }, 'replace')} />
       </div>
-      <ul className="function-list" aria-label="Functions found">
-        {answer.data.functions.map((each) => (
-          <Found key={each.name} of={each} range={range} open={open} />
-        ))}
-      </ul>
+      <Notes notes={report?.notes} />
+      <GraphState query={costs}>
+        {shown > 0 && (
+          <ul className="function-list" aria-label={wanted ? 'Functions found' : `Costliest ${rank}`}>
+            {items.map((item) => (
+              <FunctionItem key={item.name} {...item} by={costs.data?.by ?? by} unit={unit} kind={kind} query={query} />
+            ))}
+            {packages.map((row) => (
+              <li key={row.package} className="ranked">
+                <div className="function-name">
+                  <p>
+                    <b>{row.package || '(no package)'}</b>
+                  </p>
+                  <Cost amount={row.self} unit={unit} services={row.services} />
+                  <button type="button" className="button quiet" disabled={!row.package} aria-label={`Graph of ${row.package}`} title="Find its functions in the flame graph of all services" onClick={() => update({ ...OF_SERVICE, view: 'explore', service: ALL, type: query.type, pane: 'both', search: `package:${row.package}` })}>
+                    <span>Graph</span>
+                  </button>
+                </div>
+              </li>
+            ))}
+          </ul>
+        )}
+        {shown === 0 && index.cancelled && <p className="nothing">Cancelled</p>}
+        {shown === 0 && isDone && wanted && (
+          <Notice title="No function name matches">
+            Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or a <code>/regular expression/</code>.
+          </Notice>
+        )}
+        {shown === 0 && isDone && !wanted && <Notice title="No functions here">There are no profiles with function names in this range.</Notice>}
+      </GraphState>
     </section>
   );
-}
-
-interface FoundProps {
-  of: IndexedFunction;
-  range: Instants;
-  open: (service: string, name: string) => void;
-}
-
-function Found({ of, range, open }: FoundProps) {
-  const { state, update } = usePage();
-  const { name, services } = of;
-  const expanded = state.func === name;
-  const row = useRef<HTMLLIElement>(null);
-  // A link leads to what it is about.
-  useEffect(() => {
-    if (expanded) row.current?.scrollIntoView({ block: 'nearest' });
-  }, [expanded]);
-  const files = [...new Set(services.flatMap((each) => each.files))];
-  return (
-    <li ref={row}>
-      <div className="function-name">
-        <p title={name}>
-          <b>{shortName(name)}</b> <span className="muted">{packageOf(name)}</span>
-          {files[0] && (
-            <span className="muted file" title={files.join('\n')}>
-              {files[0].split('/').slice(-2).join('/')}
-            </span>
-          )}
-        </p>
-        <button type="button" className="button quiet" aria-expanded={expanded} onClick={() => update({ func: expanded ? '' : name }, 'replace')}>
-          <span>Shares</span> <Icon name="chevron" />
-        </button>
-      </div>
-      {expanded ? (
-        <Shares of={of} range={range} open={open} />
-      ) : (
-        <p className="function-services">
-          {services.slice(0, SERVICES_SHOWN).map((each) => (
-            <button type="button" key={each.service} className="chip" title={`${each.types.map(typeLabel).join(', ')}; last seen ${when(each.last)}`} onClick={() => open(each.service, name)}>
-              {each.service}
-            </button>
-          ))}
-          {services.length > SERVICES_SHOWN && <span className="muted">and {formatCount(services.length - SERVICES_SHOWN)} more services</span>}
-        </p>
-      )}
-    </li>
-  );
-}
-
-const when = dateTime;
-
-/** Which part of each service's cost the function is, the largest first. */
-function Shares({ of, range, open }: FoundProps) {
-  const { state } = usePage();
-  const types = useMemo(() => [...new Set(of.services.flatMap((each) => each.types))], [of]);
-  const type = types.includes(state.type) ? state.type : preferredType(types);
-  const answer = useQuery('shares of a function', type ? `shares|${state.tenant}|${range.start}|${range.end}|${of.name}|${type}` : null, (signal) => functionShares(of.name, type, range, { tenant: state.tenant, signal }));
-  const rows = useMemo(() => bySize(answer.data ?? of.services), [answer.data, of]);
-  const most = Math.max(1e-9, ...rows.map((each) => each.total ?? 0));
-  return (
-    <>
-      {answer.error && (
-        <p className="problem" role="alert">
-          {answer.error}
-        </p>
-      )}
-      <div className="scroll-x" tabIndex={0} role="region" aria-label={`Services of ${of.name}, scrolls sideways`}>
-        <table className="exemplars">
-          <thead>
-            <tr>
-              <th scope="col">Service</th>
-              <th scope="col" className="number">Self</th>
-              <th scope="col" className="number">Total of {typeLabel(type)}</th>
-              <th scope="col">Last seen</th>
-              <th scope="col">Types</th>
-            </tr>
-          </thead>
-          <tbody>
-            {rows.map((each) => (
-              <tr key={each.service} onClick={() => open(each.service, of.name)}>
-                <td>
-                  <button type="button" className="link plain" onClick={() => open(each.service, of.name)}>
-                    {each.service}
-                  </button>
-                </td>
-                <td className="number">{share(each.self)}</td>
-                <td className="number bar-cell">
-                  <span className="share-bar" style={{ transform: `scaleX(${(each.total ?? 0) / most})` }} aria-hidden="true" />
-                  <span className="value">{share(each.total)}</span>
-                </td>
-                <td>{when(each.last)}</td>
-                <td className="labels muted">{each.types.map(typeLabel).join(', ')}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
-    </>
-  );
-}
-
-const share = (value: number | null) => (value === null ? '' : formatShare(value, 1));
-
-/** The service that spends most in it first, then by name. */
-export function bySize(places: FunctionPlace[]): FunctionPlace[] {
-  return [...places].sort((a, b) => (b.total ?? -1) - (a.total ?? -1) || (a.service < b.service ? -1 : 1));
 }

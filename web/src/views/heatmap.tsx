@@ -2,15 +2,18 @@
 
 import { useCallback, useMemo } from 'react';
 import { heatmap, type Exemplar, type HeatSlot, type Query } from '../data/api';
-import { selector } from '../data/selector';
+import { kindOf } from '../data/kinds';
+import { readings } from '../data/readings';
+import { useSelection } from '../data/selection';
 import { usePage } from '../data/state';
-import { localTime, resolve, step } from '../data/time';
-import { parseType, typeLabel } from '../data/types';
+import { dateTime, localDate, localTime, step, type Instants } from '../data/time';
+import { parseType } from '../data/types';
 import { useQuery, type QueryState } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
 import { GraphState } from '../ui/graph-state';
 import { exemplarsOf, findCell, HeatGrid, type Cell } from '../ui/heat-grid';
+import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { about } from './explore';
 
@@ -21,6 +24,8 @@ const HEIGHT = 264;
 export interface Heat {
   answer: QueryState<HeatSlot[]>;
   query: Query;
+  /** The name of the kind of measurement. */
+  label: string;
   every: number;
   slots: HeatSlot[];
   cell: Cell | null;
@@ -31,11 +36,9 @@ export interface Heat {
 
 /** The heatmap of what is looked at. */
 export function useHeat(spans: boolean): Heat {
-  const { state, update, now } = usePage();
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
-  const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
-  const query: Query = { ...range, type: state.type, selector: selector(state.service, state.filter) };
-  const every = step(range, COLUMNS);
+  const { state, update } = usePage();
+  const { query, label } = useSelection();
+  const every = step(query, COLUMNS);
   const answer = useQuery('the heatmap', state.type ? `heat|${state.tenant}|${query.type}|${query.selector}|${query.start}|${query.end}|${every}|${spans}` : null, (signal, progress) =>
     heatmap(query, every, spans, { tenant: state.tenant, signal, progress }),
   );
@@ -43,19 +46,19 @@ export function useHeat(spans: boolean): Heat {
   const cell = useMemo(() => findCell(slots, state.cell), [slots, state.cell]);
   const setCell = useCallback((next: Cell | null) => update({ cell: next ? `${slots[next.slot].time}.${next.row}` : '' }, 'replace'), [slots, update]);
   const exemplars = useMemo(() => exemplarsOf(slots, cell), [slots, cell]);
-  return { answer, query, every, slots, cell, setCell, exemplars };
+  return { answer, query, label, every, slots, cell, setCell, exemplars };
 }
 
 export function Heatmap({ theme }: { theme: Theme }) {
   const { state, update } = usePage();
-  const { answer, query, every, slots, cell, setCell, exemplars } = useHeat(false);
+  const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(false);
   const { unit } = parseType(state.type);
   const open = (each: Exemplar) => update({ view: 'explore', profile: each.profileId, about: about(each.time, each.labels), span: '', trace: '', focus: '', group: '' });
   return (
     <>
       <section className={answer.stale ? 'card heat stale' : 'card heat'} aria-label="Heatmap">
         <div className="card-head">
-          <h2>Profiles by {typeLabel(state.type)}</h2>
+          <h2>Profiles by {label}</h2>
           <span className="muted">{slots.length ? `${formatCount(dots(slots))} profiles` : ''}</span>
         </div>
         <GraphState query={answer}>
@@ -66,6 +69,7 @@ export function Heatmap({ theme }: { theme: Theme }) {
           )}
         </GraphState>
       </section>
+      <HeatNotes />
       {exemplars.length > 0 && (
         <section className="card" aria-label="Exemplars">
           <div className="card-head">
@@ -91,7 +95,7 @@ export function Heatmap({ theme }: { theme: Theme }) {
               <tbody>
                 {exemplars.slice(0, EXEMPLARS).map((each) => (
                   <tr key={`${each.profileId}${each.time}`} onClick={() => open(each)}>
-                    <td>{localTime(each.time)}</td>
+                    <td>{timeWithin(each.time, query)}</td>
                     <td className="number">{formatValue(each.value, unit)}</td>
                     <td>
                       <button type="button" className="link" onClick={() => open(each)}>
@@ -107,6 +111,33 @@ export function Heatmap({ theme }: { theme: Theme }) {
             </table>
           </div>
         </section>
+      )}
+    </>
+  );
+}
+
+/** A time of a range, with its date if the range has several days. */
+export const timeWithin = (time: number, { start, end }: Instants): string => (localDate(start) === localDate(end) ? localTime(time) : dateTime(time));
+
+/** What a heatmap leaves out. It shows the profiles of one stored type, because the values of others may have other buckets. */
+export function HeatNotes() {
+  const { state, update, kinds } = usePage();
+  const { query, key } = useSelection();
+  const answer = useQuery('', key && `notes|${key}`, (signal) => readings(query, {}, { tenant: state.tenant, signal }));
+  const others = kindOf(kinds ?? [], state.type)?.types.filter((id) => id !== state.type) ?? [];
+  return (
+    <>
+      {/* The other notes are about rates, which a heatmap does not show. */}
+      <Notes notes={answer.stale ? [] : answer.data?.notes.filter(({ kind }) => kind === 'range_cut' || kind === 'data_left_out')} />
+      {others.length > 0 && (
+        <p className="selection quiet">
+          The heatmap shows profiles of the type {state.type}. Show instead:
+          {others.map((id) => (
+            <button type="button" key={id} className="chip" onClick={() => update({ type: id })}>
+              {id}
+            </button>
+          ))}
+        </p>
       )}
     </>
   );

@@ -1,68 +1,54 @@
 // All services: what each costs, how that went, and whether it is more than a day before. The way in for who does not know yet where to look.
 
 import { useDeferredValue, useMemo, useRef } from 'react';
-import { inventory, series, type Series } from '../data/api';
-import { costOf, isSum } from '../data/graph';
-import { asked, gridOf, states, type Grid } from '../data/grid';
+import { inventory } from '../data/api';
 import { filterNames } from '../data/filter';
-import type { Rhythm } from '../data/interval';
+import { chosenKind, kindLabel, NO_KINDS, typeFields, type Kind } from '../data/kinds';
+import { stepsOf, unfinished, type Steps } from '../data/lines';
+import { readings, ROWS_MAX, type GroupRow, type Reading, type Report } from '../data/readings';
+import { queryKey } from '../data/selection';
+import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
-import { describeRange, resolve, type Instants } from '../data/time';
-import { totals } from '../data/totals';
-import { isGauge, parseType, preferredType, seriesValue, sortTypes, typeLabel } from '../data/types';
+import { daysBefore, describeRange, resolve, step, type Instants } from '../data/time';
+import { preferredType, sortTypes } from '../data/types';
 import { OF_SERVICE, type State } from '../data/url';
 import { useQuery } from '../data/use-query';
-import { columnFormat, formatCount, formatShare } from '../data/units';
+import { formatCount, formatShare, formatValue, partTimeText } from '../data/units';
 import { formatRelative } from '../ui/change-table';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { KindPicker } from '../ui/kind-picker';
+import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
-import { Picker } from '../ui/picker';
 import { useWindow } from '../ui/virtual-list';
 
-const DAY_MS = 8.64e7;
 /** Points of the small charts, of all of them together, and the fewest. */
 const POINTS = 40;
 const POINTS_ALL = 60_000;
 const POINTS_FEW = 8;
-/** Most services send at least so often. */
-const USUAL: Rhythm = { seconds: 30, steady: true };
 const ROW = 34;
-/** Services that a server is asked for at most. */
-const MANY = 20_000;
 /** Changes below it are told in grey. */
 const NOISE = 0.1;
 
 export interface ServiceRow {
   name: string;
   types: string[];
-  /** What a second costs, or a profile of a state; null where there is none of the type. */
+  /** The server's value; null where there are no profiles of the kind. */
   cost: number | null;
   /** The same a day before. */
   before: number | null;
   times: number[];
   values: number[];
+  group?: GroupRow;
 }
 
-/** Types that mean the same to people: profilers write them in several ways. */
-export function typesByLabel(inventory: ReadonlyMap<string, readonly string[]>): Map<string, string[]> {
-  const found = new Map<string, string[]>();
-  for (const id of new Set([...inventory.values()].flat())) found.set(typeLabel(id), [...(found.get(typeLabel(id)) ?? []), id]);
-  return found;
+/** The small chart of a service. A step that can still change would look like a fall, so it is left out. */
+export function sparkOf(report: Pick<Report, 'total' | 'timestamps' | 'step_ms' | 'until_ms'>, { series = [] }: Pick<GroupRow, 'series'>, now: number): Steps {
+  const end = unfinished(report, now) ?? Number.POSITIVE_INFINITY;
+  return stepsOf(report, series.map((value, i) => (report.timestamps[i] < end ? value : null)));
 }
 
-/** The small chart of each service. It may have several types of one label: the first one is drawn. */
-export function lines(grid: Grid, answers: Series[][]): Map<string, Pick<ServiceRow, 'times' | 'values'>> {
-  const found = new Map<string, Pick<ServiceRow, 'times' | 'values'>>();
-  for (const { labels, times, values } of answers.flat()) {
-    const steps = states(grid, times, values);
-    if (!steps.values.length || found.has(labels.service_name)) continue;
-    // The last step is not over: as a point of a line it would look like a fall.
-    const isWhole = (time: number) => time + grid.step * 500 <= grid.known;
-    found.set(labels.service_name, { times: steps.times.filter(isWhole), values: steps.values.filter((_, i) => isWhole(steps.times[i])) });
-  }
-  return found;
-}
+const byService = (report: Report | undefined) => new Map(report?.groups.map((group) => [group.labels.service_name, group]));
 
 const change = ({ cost, before }: ServiceRow) => (cost !== null && before ? cost / before - 1 : null);
 
@@ -111,65 +97,64 @@ export function ServiceSearch() {
 }
 
 export function Services() {
-  const { state, update, now } = usePage();
+  const { state, update, now, kinds: knownKinds } = usePage();
+  const kinds = knownKinds ?? NO_KINDS;
   // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
   const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
   const span = `${state.tenant}|${range.start}|${range.end}`;
   const known = useQuery('the services', `inventory|${span}`, (signal) => inventory(range, { tenant: state.tenant, signal }));
-  const labels = useMemo(() => typesByLabel(known.data ?? new Map()), [known.data]);
-  const all = useMemo(() => [...labels.values()].flat(), [labels]);
-  const type = all.includes(state.type) ? state.type : preferredType(all);
-  const ids = labels.get(typeLabel(type)) ?? [];
-  const asks = (which: string) => (ids.length ? `services|${which}|${span}|${ids.join(',')}` : null);
+  const kind = chosenKind(kinds, state.type);
+  const query = { ...range, ...typeFields(kinds, kind?.id ?? ''), selector: '{}' };
+  const key = kind && known.data ? queryKey(state.tenant, query) : null;
   const points = Math.max(POINTS_FEW, Math.min(POINTS, Math.floor(POINTS_ALL / Math.max(1, known.data?.size ?? 1))));
-  /** As the flame graph of each service has it; types of one label add up. */
-  const costs = async (of: Instants, signal: AbortSignal) => {
-    const found = new Map<string, number>();
-    const count = known.data?.size ?? 1;
-    const answers = await Promise.all(ids.map((id) => totals({ ...of, type: id, selector: '{}' }, 'service_name', isGauge(parseType(id)), MANY, count, { tenant: state.tenant, signal })));
-    answers.forEach((totals, i) => totals.forEach((total, name) => total.sum && !isSum(ids[i], total) && found.set(name, (found.get(name) ?? 0) + costOf(ids[i], total).value)));
-    return found;
-  };
-  const charts = async (signal: AbortSignal) => {
-    const grid = gridOf(range, points, USUAL, now, 1);
-    const options = (id: string) => ({ step: grid.step, groupBy: ['service_name'], average: isGauge(parseType(id)), limit: MANY });
-    return lines(grid, await Promise.all(ids.map((id) => series({ ...asked(grid), type: id, selector: '{}' }, options(id), { tenant: state.tenant, signal }))));
-  };
+  const byName = { groupBy: ['service_name'], limit: ROWS_MAX };
   // Names are there at once; of thousands of services the costs take the server a while, and nobody has to wait for them.
-  const current = useQuery('', asks('now'), (signal) => costs(range, signal));
-  const chart = useQuery('', asks('charts'), charts);
-  const past = useQuery('', current.data && !current.stale ? asks('before') : null, (signal) => costs({ start: range.start - DAY_MS, end: range.end - DAY_MS }, signal));
-  const rows = useMemo<ServiceRow[]>(
-    () => [...(known.data ?? [])].map(([name, types]) => ({ name, types, times: [], values: [], ...chart.data?.get(name), cost: current.data?.get(name) ?? null, before: past.data?.get(name) ?? null })),
-    [known.data, current.data, chart.data, past.data],
+  const current = useQuery('', key && `services|now|${key}`, (signal) => readings(query, { ...byName, include: ['series'], step: step(range, points) }, { tenant: state.tenant, signal }));
+  const past = useQuery('', key && current.data && !current.stale ? `services|before|${key}` : null, (signal) =>
+    readings({ ...query, start: daysBefore(range.start, 1), end: daysBefore(range.end, 1) }, byName, { tenant: state.tenant, signal }),
   );
+  const rows = useMemo(() => {
+    const [today, yesterday] = [byService(current.data), byService(past.data)];
+    return [...(known.data ?? [])].map(([name, types]): ServiceRow => {
+      const [group, before] = [today.get(name), yesterday.get(name)];
+      if (!current.data || !group) return { name, types, cost: null, before: null, times: [], values: [] };
+      // A sum grows with the number of profiles, so it does not compare with another day.
+      const compares = before !== undefined && before.measure === group.measure && group.measure !== 'sum';
+      return { name, types, group, cost: group.measure === current.data.total.measure ? group.value : 0, before: compares ? before.value : null, ...sparkOf(current.data, group, now) };
+    });
+  }, [known.data, current.data, past.data, now]);
   const search = useDeferredValue(state.find.trim());
   const shown = useMemo(() => {
     const names = search ? new Set(filterNames(rows.map(({ name }) => name), search)) : null;
     return sortServices(names ? rows.filter(({ name }) => names.has(name)) : rows, state.order, state.ascending);
   }, [rows, search, state.order, state.ascending]);
   const open = (row: ServiceRow) => {
-    const own = ids.find((id) => row.types.includes(id)) ?? preferredType(row.types);
+    const own = kind?.types.find((id) => row.types.includes(id)) ?? preferredType(row.types);
     update({ ...OF_SERVICE, view: state.view === 'services' ? 'explore' : state.view, service: row.name, type: own, find: '' });
   };
-  const whole = rows.reduce((sum, { cost }) => sum + (cost ?? 0), 0);
-  const unit = seriesValue(parseType(type), 0, 1).unit;
+  const total = current.data?.total;
+  const openAll = () => update({ ...OF_SERVICE, view: state.view === 'services' ? 'explore' : state.view, service: ALL, type: kind?.id ?? '', group: 'service_name', find: '' });
   return (
     <section className={current.stale ? 'card services stale' : 'card services'} aria-label="Services">
       <div className="card-head services-head">
         <h1>Services</h1>
         <span className="muted" role="status">
           {search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length)} · {describeRange(state, now).toLowerCase()}
+          {total && total.profiles > 0 && !current.stale && ` · ${formatValue(total.measure === 'average' ? total.together : total.value, total.value_unit)} together`}
           {current.loading && ' · loading costs…'}
         </span>
         <span className="spacer" />
-        <Picker id="type" label="Cost" shortcut="t" align="right" placeholder="choose" value={type} options={sortTypes([...labels.values()].map(([id]) => id))} text={typeLabel} choose={(id) => update({ type: id }, 'replace')} />
+        <button type="button" className="button quiet" title="One flame graph of all services" onClick={openAll}>
+          All services
+        </button>
+        <KindPicker label="Cost" align="right" kinds={kinds} value={kind?.id ?? ''} choose={(id) => update({ type: id }, 'replace')} />
       </div>
+      <Notes notes={current.data?.notes} />
       <GraphState query={known}>
         {known.data && (
           <>
             {current.error && <Notice tone="error" title="The costs could not be loaded" line action={{ text: 'Try again', run: current.retry }}>{current.error}</Notice>}
-            {shown.length ? <Table rows={shown} whole={whole} unit={unit} type={type} range={range} open={open} /> : <p className="nothing">{search ? `No service name contains “${search}”` : 'None'}</p>}
+            {shown.length ? <Table rows={shown} total={total} kinds={kinds} label={kind?.label ?? ''} range={range} open={open} /> : <p className="nothing">{search ? `No service name contains “${search}”` : 'None'}</p>}
           </>
         )}
       </GraphState>
@@ -179,20 +164,20 @@ export function Services() {
 
 interface TableProps {
   rows: ServiceRow[];
-  whole: number;
-  unit: string;
-  type: string;
+  total: Reading | undefined;
+  kinds: readonly Kind[];
+  /** The name of the kind whose costs are shown. */
+  label: string;
   range: Instants;
   open: (row: ServiceRow) => void;
 }
 
-function Table({ rows, whole, unit, type, range, open }: TableProps) {
+function Table({ rows, total, kinds, label, range, open }: TableProps) {
   const { state, update } = usePage();
   const scroller = useRef<HTMLDivElement>(null);
   const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
-  const most = Math.max(1e-12, ...rows.map(({ cost }) => cost ?? 0));
-  const format = columnFormat(most, unit);
-  const isState = isGauge(parseType(type));
+  const most = rows.reduce((largest, { cost }) => Math.max(largest, cost ?? 0), Number.MIN_VALUE);
+  const isState = total?.measure === 'average';
   const head = (order: State['order'], text: string, title: string) => (
     <div role="columnheader" className={`cell ${order}`} aria-sort={state.order === order ? (state.ascending ? 'ascending' : 'descending') : 'none'}>
       <button type="button" title={title} onClick={() => update({ order, ascending: state.order === order && !state.ascending }, 'replace')}>
@@ -222,7 +207,7 @@ function Table({ rows, whole, unit, type, range, open }: TableProps) {
     >
       <div className="service-head" role="row" aria-rowindex={1}>
         {head('name', 'Service', 'Sort by name')}
-        {head('cost', typeLabel(type), isState ? 'Mean per profile' : 'Rate over the range')}
+        {head('cost', isState ? `${label} per process` : label, isState ? 'Average over the profiles of a process' : 'Rate over the time that has profiles')}
         <div role="columnheader" className="cell line">Over time</div>
         {head('change', 'vs. yesterday', 'Compared with the same time yesterday. Sorts by the increase in cost')}
         <div role="columnheader" className="cell types">Profiles</div>
@@ -231,19 +216,23 @@ function Table({ rows, whole, unit, type, range, open }: TableProps) {
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
           {rows.slice(first, last).map((row, i) => {
             const by = change(row);
+            const { group } = row;
+            const partTime = group && total && partTimeText(group, total);
+            const labels = [...new Set(sortTypes(row.types).map((id) => kindLabel(kinds, id)))].join(', ');
             return (
               <div key={row.name} role="row" aria-rowindex={first + i + 2} className="service-row" onClick={() => open(row)}>
                 <div role="cell" className="cell name">
                   <button type="button" className="link plain" title={row.name} onClick={(event) => { event.stopPropagation(); open(row); }}>
                     {row.name}
                   </button>
+                  {partTime && <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">{partTime}</span>}
                 </div>
                 <div role="cell" className="cell cost">
-                  {row.cost !== null && (
+                  {group && (
                     <>
-                      <span className="share-bar" style={{ transform: `scaleX(${row.cost / most})` }} aria-hidden="true" />
-                      <span className="value">{format(row.cost)}</span>
-                      {!isState && <span className="share">{formatShare(row.cost, whole)}</span>}
+                      <span className="share-bar" style={{ transform: `scaleX(${(row.cost ?? 0) / most})` }} aria-hidden="true" />
+                      <span className="value">{formatValue(group.value, group.value_unit)}</span>
+                      {!isState && <span className="share">{group.measure === total?.measure && formatShare(group.share, 1)}</span>}
                     </>
                   )}
                 </div>
@@ -251,8 +240,8 @@ function Table({ rows, whole, unit, type, range, open }: TableProps) {
                   <Spark times={row.times} values={row.values} range={range} />
                 </div>
                 <div role="cell" className={`cell change ${by === null || Math.abs(by) < NOISE ? 'muted' : by > 0 ? 'more' : 'less'}`}>{by === null ? (row.cost !== null ? '–' : '') : formatRelative(by)}</div>
-                <div role="cell" className="cell types muted" title={row.types.map(typeLabel).join(', ')}>
-                  {[...new Set(sortTypes(row.types).map(typeLabel))].join(', ')}
+                <div role="cell" className="cell types muted" title={labels}>
+                  {labels}
                 </div>
               </div>
             );

@@ -1,12 +1,13 @@
 // Spans of traces: how costly they are, the costliest ones, and the flame graph of those that are chosen.
 
 import { useMemo, useState } from 'react';
-import { type Exemplar, type Query } from '../data/api';
+import type { Exemplar } from '../data/api';
 import { graphOf } from '../data/graph';
+import { useSelection } from '../data/selection';
+import { serviceLabel } from '../data/selector';
 import { fileName } from '../data/share';
 import { usePage } from '../data/state';
-import { localTime } from '../data/time';
-import { parseType, typeLabel } from '../data/types';
+import { parseType } from '../data/types';
 import { useQuery } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
@@ -16,7 +17,7 @@ import { HeatGrid } from '../ui/heat-grid';
 import { Notice } from '../ui/notice';
 import { Analysis } from './analysis';
 import { narrowedBy, savePprof, Selection } from './explore';
-import { dots, Labels, useHeat } from './heatmap';
+import { dots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
 
 const SPANS = 200;
 /** So many may be chosen: their ids stand in the address. */
@@ -27,7 +28,7 @@ const UNCHOSEN = 20;
 
 export function Spans({ theme }: { theme: Theme }) {
   const { state, update, notify } = usePage();
-  const { answer, query, every, slots, cell, setCell, exemplars } = useHeat(true);
+  const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(true);
   const { unit } = parseType(state.type);
   const spans = useMemo(() => distinct(exemplars).slice(0, SPANS), [exemplars]);
   const narrowed = narrowedBy({ ...state, profile: '' });
@@ -43,7 +44,7 @@ export function Spans({ theme }: { theme: Theme }) {
       <div className="span-panels">
         <section className={answer.stale ? 'card heat stale' : 'card heat'} aria-label="Heatmap of spans">
           <div className="card-head">
-            <h2>Spans by {typeLabel(state.type)}</h2>
+            <h2>Spans by {label}</h2>
             <span className="muted">{slots.length ? `${formatCount(dots(slots))} in profiles` : ''}</span>
           </div>
           <GraphState query={answer}>
@@ -96,7 +97,7 @@ export function Spans({ theme }: { theme: Theme }) {
                       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }} aria-hidden="true" />
                       <span className="value">{formatValue(each.value, unit)}</span>
                     </td>
-                    <td>{localTime(each.time)}</td>
+                    <td>{timeWithin(each.time, query)}</td>
                     <td>
                       {each.traceId && (
                         <button
@@ -123,7 +124,8 @@ export function Spans({ theme }: { theme: Theme }) {
           </div>
         </section>
       </div>
-      <Chosen theme={theme} base={[state.tenant, query.type, query.selector, query.start, query.end].join('|')} query={query} costliest={spans.slice(0, UNCHOSEN).map((each) => each.spanId)} />
+      <HeatNotes />
+      <Chosen theme={theme} costliest={spans.slice(0, UNCHOSEN).map((each) => each.spanId)} />
     </>
   );
 }
@@ -152,16 +154,18 @@ function Ids() {
   );
 }
 
-function Chosen({ theme, base, query, costliest }: { theme: Theme; base: string; query: Query; costliest: string[] }) {
+function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
   const { state } = usePage();
+  const { query, key, label } = useSelection();
+  const service = serviceLabel(state.service);
   const chosen = narrowedBy({ ...state, profile: '' });
   const isChosen = chosen.spans.length + chosen.traces.length > 0;
   const narrowed = isChosen ? chosen : { ...chosen, spans: costliest };
   const any = isChosen || costliest.length > 0;
-  const graph = useQuery('the flame graph of spans', any && state.type ? `graph|${base}|${state.nodes}||${narrowed.spans.join(',')}|${narrowed.traces.join(',')}` : null, (signal, progress) =>
+  const graph = useQuery('the flame graph of spans', any && key ? `graph|${key}|${state.nodes}||${narrowed.spans.join(',')}|${narrowed.traces.join(',')}` : null, (signal, progress) =>
     graphOf(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
   );
-  const name = fileName(state.service, typeLabel(state.type), narrowed.spans.length ? 'spans' : 'trace');
+  const name = fileName(service, label, narrowed.spans.length ? 'spans' : 'trace');
   if (!any) return null;
   return (
     <>
@@ -176,7 +180,7 @@ function Chosen({ theme, base, query, costliest }: { theme: Theme; base: string;
           (isEmpty(graph.data.tree) ? (
             <Notice title="No matching samples">No sample in this selection has any of these ids.</Notice>
           ) : (
-            <Analysis tree={graph.data.tree} unit={graph.data.unit} theme={theme} title={`${state.service} · ${narrowed.spans.length ? 'spans' : 'trace'}`} name={name} stale={graph.stale} pprof={() => savePprof(name, query, narrowed, state.tenant)} />
+            <Analysis graph={graph.data} theme={theme} title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`} name={name} stale={graph.stale} pprof={(type) => savePprof(name, { ...query, type }, narrowed, state.tenant)} />
           ))}
       </GraphState>
     </>

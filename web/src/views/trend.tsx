@@ -1,14 +1,11 @@
 // Top functions over time, as the server counts them: areas one on the other, or lines; a function opens in the flame graph.
 
 import { useDeferredValue, useMemo, useState } from 'react';
-import { functionSeries, type FunctionSeries, type Query } from '../data/api';
-import { costOf } from '../data/graph';
-import { asked, gridOf, type Steps } from '../data/grid';
-import { rhythm } from '../data/interval';
-import { chartOf, mean } from '../data/lines';
+import { stepsOf, unfinished } from '../data/lines';
+import { readings, type Report } from '../data/readings';
+import { useSelection } from '../data/selection';
 import { usePage } from '../data/state';
-import type { Total } from '../data/totals';
-import { parseType, seriesValue } from '../data/types';
+import { step } from '../data/time';
 import { useQuery } from '../data/use-query';
 import { formatCount, formatShare, formatValue } from '../data/units';
 import { TOPS } from '../data/url';
@@ -23,40 +20,30 @@ import { lineColor, LINES_MAX, TimeChart, type Line } from '../ui/time-chart';
 const POINTS = 160;
 const REST = 'everything else';
 
-interface Props {
-  theme: Theme;
-  query: Query;
-  base: string;
-  /** Of the flame graph; null if it is not known. */
-  total: Total | null;
-  open: (name: string) => void;
+/** Functions over time. All lists of values are as long as `times`. */
+export interface FunctionSteps {
+  times: number[];
+  /** Of all functions together. */
+  totals: number[];
+  functions: { name: string; values: number[] }[];
 }
 
-export function Trend({ theme, query, base, total, open }: Props) {
+export function Trend({ theme, open }: { theme: Theme; open: (name: string) => void }) {
+  const { query, key } = useSelection();
   const { state, update, now } = usePage();
   const [over, setOver] = useState(-1);
   const { by, top } = state;
   const search = useDeferredValue(state.search.trim());
-  const answer = useQuery('functions over time', `functions|${base}|${top}|${by}|${search}`, async (signal, progress) => {
-    const call = { tenant: state.tenant, signal, progress };
-    const grid = gridOf(query, POINTS, await rhythm(query, call), now, 1);
-    const { start, end, step } = asked(grid);
-    const options = { step, limit: top, by, ...asRegex(search) };
-    // What a step costs is what the chart above says: it knows steps that have profiles for a part of their time.
-    const [found, chart] = await Promise.all([functionSeries({ ...query, start, end }, options, call), chartOf(query, POINTS, { groupBy: [], limit: 1 }, now, call)]);
-    return { ...costsOf(found, chart.lines[0] ?? { times: [], values: [] }), shares: sharesOf(found), unit: chart.unit };
+  const answer = useQuery('functions over time', key && `functions|${key}|${top}|${by}|${search}`, async (signal, progress) => {
+    const report = await readings(query, { include: ['series', 'functions', 'function_series'], step: step(query, POINTS), limit: top, by, ...asRegex(search) }, { tenant: state.tenant, signal, progress });
+    return { report, steps: functionSteps(report, by), amounts: report.functions.map((row) => row[by]) };
   });
-  const found = answer.data;
-  const unit = found?.unit ?? seriesValue(parseType(state.type), 0, 1).unit;
+  const { report, steps, amounts = [] } = answer.data ?? {};
+  const unit = report?.total.value_unit ?? '';
   // Totals of functions that call each other lie within each other: a stack of them would count twice.
   const stacked = by === 'self' && state.shape === 'area';
-  const lines = useMemo(() => (found ? linesOf(found, theme, stacked) : []), [found, theme, stacked]);
+  const lines = useMemo(() => (steps ? linesOf(steps, theme, stacked) : []), [steps, theme, stacked]);
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
-  /** As the table has it. */
-  const cost = (line: Line, share: number) => {
-    const { value, unit: own } = total ? costOf(query.type, { ...total, sum: total.sum * share }) : { value: mean(line.values), unit };
-    return formatValue(value, own);
-  };
   if (answer.code === '404' || answer.code === 'not_found' || answer.code === 'unimplemented')
     return <Notice title="This server does not support this view yet">The flame graph and the table show the whole range.</Notice>;
   return (
@@ -65,8 +52,7 @@ export function Trend({ theme, query, base, total, open }: Props) {
         <div className="card-head">
           <h2>Top functions by {by === 'self' ? 'own' : 'total'} value</h2>
           <span className="muted">
-            {unit}
-            {answer.data && answer.data.found > answer.data.functions.length && ` · ${formatCount(answer.data.functions.length)} of ${formatCount(answer.data.found)}`}
+            {report && report.functions_found > amounts.length && `${formatCount(amounts.length)} of ${formatCount(report.functions_found)}`}
           </span>
           <span className="spacer" />
           <Segmented
@@ -100,11 +86,11 @@ export function Trend({ theme, query, base, total, open }: Props) {
         {answer.data && lines.length === 0 ? (
           <Notice title="No functions here">{search ? 'No function name matches.' : 'There are no samples in this range.'}</Notice>
         ) : (
-          <TimeChart lines={lines} unit={unit} range={query} step={found?.step ?? 60} theme={theme} label="Top functions over time" height={300} lit={lit} stacked={stacked} brush={({ start, end }) => update({ from: String(start), until: String(end) })} />
+          <TimeChart lines={lines} unit={unit} range={query} step={report ? report.step_ms / 1000 : 60} unfinished={report && unfinished(report, now)} theme={theme} label="Top functions over time" height={300} lit={lit} stacked={stacked} brush={({ start, end }) => update({ from: String(start), until: String(end) })} />
         )}
         <ol className="legend column" aria-label="Top functions">
           {lines.map((line, i) =>
-            line.label === REST ? null : (
+            i >= amounts.length ? null : (
               <li key={line.label}>
                 <button
                   type="button"
@@ -118,8 +104,8 @@ export function Trend({ theme, query, base, total, open }: Props) {
                 >
                   <i style={{ background: line.color }} />
                   <span className="legend-text">{shortName(line.label)}</span>
-                  <span className="figure">{cost(line, found?.shares[i] ?? 0)}</span>
-                  <span className="muted">{formatShare(found?.shares[i] ?? 0, 1)}</span>
+                  <span className="figure">{formatValue(amounts[i].value, unit)}</span>
+                  <span className="muted">{formatShare(amounts[i].share, 1)}</span>
                 </button>
               </li>
             ),
@@ -130,26 +116,19 @@ export function Trend({ theme, query, base, total, open }: Props) {
   );
 }
 
-/** Each function's part of what a step costs, in the middle of the step. Where there are no profiles, nothing is known: that is no zero. */
-export function costsOf(found: FunctionSeries, { times, values }: Steps): FunctionSeries {
-  const costs = new Map(times.map((time, i) => [time, values[i]]));
-  const middle = (i: number) => found.times[i] - found.step * 500;
-  const at = found.times.flatMap((_, i) => (found.totals[i] > 0 && costs.has(middle(i)) ? [i] : []));
-  const pick = (values: number[]) => at.map((i) => (values[i] * costs.get(middle(i))!) / found.totals[i]);
-  return { ...found, times: at.map(middle), totals: pick(found.totals), functions: found.functions.map((each) => ({ ...each, values: pick(each.values) })) };
-}
-
-/** The share of each function in all steps together. */
-export function sharesOf({ totals, functions }: FunctionSeries): number[] {
-  const sum = (values: number[]) => values.reduce((all, value) => all + value, 0);
-  return functions.map(({ values }) => sum(values) / Math.max(sum(totals), Number.MIN_VALUE));
+/** The steps that have profiles. In these, a function without a value costs nothing. */
+export function functionSteps(report: Pick<Report, 'timestamps' | 'step_ms' | 'series' | 'functions'>, by: 'self' | 'total'): FunctionSteps {
+  const { times, values: totals } = stepsOf(report, report.series);
+  const functions = report.functions.map((row) => ({ name: row.function, values: report.series.flatMap((total, i) => (total === null ? [] : [row[`${by}_series`]?.[i] ?? 0])) }));
+  return { times, totals, functions };
 }
 
 /** A line for each function; in a stack, what is left of the whole lies on top. */
-export function linesOf(found: FunctionSeries, theme: Theme, withRest: boolean): Line[] {
+export function linesOf(found: FunctionSteps, theme: Theme, withRest: boolean): Line[] {
   const count = Math.max(2, found.functions.length);
   const lines: Line[] = found.functions.map((each, i) => ({ label: each.name, times: found.times, values: each.values, color: lineColor(i, count, theme) }));
   if (!withRest || lines.length === 0 || lines.length >= LINES_MAX) return lines;
   const rest = found.totals.map((total, i) => Math.max(0, total - lines.reduce((sum, line) => sum + (line.values[i] ?? 0), 0)));
-  return rest.some((value) => value > 0) ? [...lines, { label: REST, times: found.times, values: rest, color: theme === 'light' ? '#c9cad1' : '#4b4d55' }] : lines;
+  // Rates do not add up to the last digit.
+  return rest.some((value, i) => value > found.totals[i] * 1e-9) ? [...lines, { label: REST, times: found.times, values: rest, color: theme === 'light' ? '#c9cad1' : '#4b4d55' }] : lines;
 }

@@ -1,0 +1,20 @@
+// The profiles that the address selects, as a query.
+
+import { useMemo } from 'react';
+import type { Query } from './api';
+import { kindLabel, typeFields } from './kinds';
+import { selector } from './selector';
+import { usePage } from './state';
+import { resolve } from './time';
+
+/** The same text means the same query. */
+export const queryKey = (tenant: string, { type, kind, selector, start, end }: Query): string => [tenant, type, kind, selector, start, end].join('|');
+
+/** `key` is null until the type and its kind are known. `label` names the kind. */
+export function useSelection(): { query: Query; key: string | null; label: string } {
+  const { state, now, kinds } = usePage();
+  // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
+  const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
+  const query = { ...range, ...typeFields(kinds ?? [], state.type), selector: selector(state.service, state.filter) };
+  return { query, key: state.type && kinds ? queryKey(state.tenant, query) : null, label: kindLabel(kinds ?? [], state.type) };
+}

@@ -1,0 +1,22 @@
+// The server's notes on a result: what a person must know to read its numbers correctly.
+
+import type { Note } from '../data/readings';
+
+/** Each list says by itself how many rows it leaves out. */
+const OF_LISTS = 'rows_left_out';
+/** These notes explain a complete result. All others mean that data is missing. */
+const HARMLESS = ['partial_coverage', 'no_duration'];
+
+export function Notes({ notes }: { notes: readonly Note[] | undefined }) {
+  const shown = new Map((notes ?? []).filter(({ kind }) => kind !== OF_LISTS).map(({ kind, text }) => [text, kind]));
+  if (!shown.size) return null;
+  return (
+    <ul className="notes" aria-label="Notes on these numbers">
+      {[...shown].map(([text, kind]) => (
+        <li key={text} className={HARMLESS.includes(kind) ? undefined : 'warning'}>
+          {text}
+        </li>
+      ))}
+    </ul>
+  );
+}

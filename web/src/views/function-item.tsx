@@ -1,0 +1,175 @@
+// One function in the list of all services' functions: what it costs, and in which services.
+
+import { useEffect, useRef, useState } from 'react';
+import { functionShares, type FunctionPlace, type Query } from '../data/api';
+import type { Kind } from '../data/kinds';
+import { readings, type Amount, type FunctionAmounts } from '../data/readings';
+import { queryKey } from '../data/selection';
+import { selector } from '../data/selector';
+import { usePage } from '../data/state';
+import { dateTime } from '../data/time';
+import { preferredType, typeLabel } from '../data/types';
+import { OF_SERVICE } from '../data/url';
+import { useQuery } from '../data/use-query';
+import { formatCount, formatShare, formatValue } from '../data/units';
+import { packageOf } from '../flame/color';
+import { shortName } from '../flame/draw';
+import { Icon } from '../ui/icons';
+
+/** Services beside a function before the rest is a number. */
+const SERVICES_SHOWN = 12;
+/** Each service in the table is a query, so this many are added at a time. */
+const SERVICES_READ = 25;
+/** How many of these queries run at once. */
+const AT_ONCE = 4;
+
+/** `0.630 cores in 21 services`, with its share of all services. */
+export function Cost({ amount, unit, services = 0 }: { amount: Amount; unit: string; services?: number }) {
+  return (
+    <p className="ranked-cost">
+      <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, amount.share)})` }} aria-hidden="true" />
+      <span className="value">{formatValue(amount.value, unit)}</span> <span className="muted in-services">in {services === 1 ? '1 service' : `${formatCount(services)} services`}</span>{' '}
+      <span className="muted share">{formatShare(amount.share, 1)}</span>
+    </p>
+  );
+}
+
+interface Props {
+  name: string;
+  /** Its costs in the chosen kind, if it has any. */
+  row?: FunctionAmounts;
+  /** The services that ran it, if it was searched for. */
+  places?: FunctionPlace[];
+  by: 'self' | 'total';
+  unit: string;
+  kind?: Kind;
+  /** Selects the chosen kind in all services. */
+  query: Query;
+}
+
+export function FunctionItem({ name, row, places, by, unit, kind, query }: Props) {
+  const { state, update } = usePage();
+  const expanded = state.func === name;
+  const item = useRef<HTMLLIElement>(null);
+  // A link leads to what it is about.
+  useEffect(() => {
+    if (expanded) item.current?.scrollIntoView({ block: 'nearest' });
+  }, [expanded]);
+  const files = [...new Set(places?.flatMap((each) => each.files))];
+  const typeIn = (types: string[]) => kind?.types.find((id) => types.includes(id)) ?? preferredType(types);
+  const open = ({ service, types }: FunctionPlace) => update({ ...OF_SERVICE, view: 'explore', service, type: typeIn(types), pane: 'both', func: name, search: `"${name}"` });
+  // A function that is not in the chosen kind shows its shares of another type.
+  const otherType = row || !places ? '' : typeIn(places.flatMap((each) => each.types));
+  const isOther = otherType !== '' && !kind?.types.includes(otherType);
+  return (
+    <li ref={item} className={places || expanded ? undefined : 'ranked'}>
+      <div className="function-name">
+        <p title={name}>
+          <b>{shortName(name)}</b> {!shortName(name).startsWith(packageOf(name)) && <span className="muted">{packageOf(name)}</span>}
+          {files[0] && (
+            <span className="muted file" title={files.join('\n')}>
+              {files[0].split('/').slice(-2).join('/')}
+            </span>
+          )}
+        </p>
+        {row && <Cost amount={row[by]} unit={unit} services={row.services} />}
+        <button type="button" className="button quiet" aria-expanded={expanded} onClick={() => update({ func: expanded ? '' : name }, 'replace')}>
+          <span>Shares</span> <Icon name="chevron" />
+        </button>
+      </div>
+      {expanded && (isOther ? <Shares name={name} query={{ ...query, type: otherType, kind: undefined }} types={[otherType]} label={typeLabel(otherType)} open={open} /> : kind && <Shares name={name} query={query} types={kind.types} label={kind.label} open={open} />)}
+      {!expanded && places && (
+        <p className="function-services">
+          {places.slice(0, SERVICES_SHOWN).map((each) => (
+            <button type="button" key={each.service} className="chip" title={`${each.types.map(typeLabel).join(', ')}; last seen ${dateTime(each.last)}`} onClick={() => open(each)}>
+              {each.service}
+            </button>
+          ))}
+          {places.length > SERVICES_SHOWN && <span className="muted">and {formatCount(places.length - SERVICES_SHOWN)} more services</span>}
+        </p>
+      )}
+    </li>
+  );
+}
+
+interface SharesProps {
+  name: string;
+  query: Query;
+  /** The stored types that the query reads, and their name. */
+  types: string[];
+  label: string;
+  open: (place: FunctionPlace) => void;
+}
+
+/** What the function costs in each service, as that service's own table shows it. */
+function Shares({ name, query, types, label, open }: SharesProps) {
+  const { state } = usePage();
+  const [count, setCount] = useState(SERVICES_READ);
+  const answer = useQuery('shares of a function', `shares|${queryKey(state.tenant, query)}|${name}|${count}`, async (signal) => {
+    const call = { tenant: state.tenant, signal };
+    const found = (await Promise.all(types.map((type) => functionShares(name, type, query, call)))).flat();
+    const places = [...new Map(bySize(found.filter(({ total }) => total !== null)).map((place) => [place.service, place])).values()];
+    const waiting = places.slice(0, count);
+    const rows: { place: FunctionPlace; amounts: FunctionAmounts; unit: string }[] = [];
+    const read = async () => {
+      for (let place = waiting.shift(); place; place = waiting.shift()) {
+        const { functions, total } = await readings({ ...query, selector: selector(place.service, '') }, { include: ['functions'], function: name }, call);
+        if (functions[0]) rows.push({ place, amounts: functions[0], unit: total.value_unit });
+      }
+    };
+    await Promise.all(Array.from({ length: AT_ONCE }, read));
+    rows.sort((a, b) => b.amounts.total.value - a.amounts.total.value || (a.place.service < b.place.service ? -1 : 1));
+    return { rows, more: Math.max(0, places.length - count) };
+  });
+  const { rows = [], more = 0 } = answer.data ?? {};
+  return (
+    <>
+      {answer.error && (
+        <p className="problem" role="alert">
+          {answer.error}
+        </p>
+      )}
+      <div className="scroll-x" tabIndex={0} role="region" aria-label={`Services of ${name}, scrolls sideways`}>
+        <table className="exemplars">
+          <thead>
+            <tr>
+              <th scope="col">Service</th>
+              <th scope="col" className="number">Self</th>
+              <th scope="col" className="number">Total</th>
+              <th scope="col" className="number">Share of its {label}</th>
+              <th scope="col">Last seen</th>
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ place, amounts: { self, total }, unit }) => (
+              <tr key={place.service} onClick={() => open(place)}>
+                <td>
+                  <button type="button" className="link plain" onClick={(event) => { event.stopPropagation(); open(place); }}>
+                    {place.service}
+                  </button>
+                </td>
+                <td className="number">{formatValue(self.value, unit)}</td>
+                <td className="number">{formatValue(total.value, unit)}</td>
+                <td className="number bar-cell">
+                  <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, total.share)})` }} aria-hidden="true" />
+                  <span className="value">{formatShare(total.share, 1)}</span>
+                </td>
+                <td>{dateTime(place.last)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {more > 0 && (
+        <button type="button" className="more-values" onClick={() => setCount(count + SERVICES_READ)}>
+          {formatCount(more)} more, in which it has a smaller share
+        </button>
+      )}
+    </>
+  );
+}
+
+/** The service that spends most in it first, then by name. */
+export function bySize(places: FunctionPlace[]): FunctionPlace[] {
+  return [...places].sort((a, b) => (b.total ?? -1) - (a.total ?? -1) || (a.service < b.service ? -1 : 1));
+}
