@@ -1,7 +1,7 @@
 //! Helpers for injecting faults: random delays, and finding, copying and damaging a server's files.
 
 use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,18 +14,32 @@ pub fn around(rng: &mut StdRng, mean: Duration) -> Duration {
     mean.mul_f64(rng.random_range(0.3..1.7))
 }
 
-/// Lists all files under a folder recursively, sorted by path.
-pub fn files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+/// Lists all files under a folder recursively, sorted by path. A running server may delete files and folders meanwhile, so a folder below
+/// the given one may vanish. Read the files of a running server with [`unless_deleted`].
+pub fn files(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    let mut folders = vec![folder.to_owned()];
+    let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).with_context(|| format!("list {}", folder.display()))? {
-            let path = entry?.path();
-            if path.is_dir() { folders.push(path) } else { found.push(path) }
+        let listing = fs::read_dir(&folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let listing = if folder == root { listing.map(Some) } else { unless_deleted(listing) };
+        for entry in listing.with_context(|| format!("list {}", folder.display()))?.unwrap_or_default() {
+            match unless_deleted(entry.file_type())? {
+                Some(kind) if kind.is_dir() || entry.path().is_dir() => folders.push(entry.path()),
+                Some(_) => found.push(entry.path()),
+                None => {}
+            }
         }
     }
     found.sort();
     Ok(found)
+}
+
+/// Returns `None` instead of the error for a file that no longer exists.
+pub fn unless_deleted<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Copies all files under a folder recursively.

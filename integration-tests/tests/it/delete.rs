@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame};
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::faults::files;
+use flamelake_integration_tests::faults::{files, unless_deleted};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
 use serde_json::{Value, json};
 
@@ -39,11 +39,15 @@ fn remains(data: &Path, service: &str, text: &str, since: SystemTime) -> anyhow:
     let mut found = Vec::new();
     for file in files(data)? {
         let path = file.display().to_string();
-        let bytes = std::fs::read(&file)?;
+        // The server keeps running. It renames its temporary files and deletes what it no longer needs.
+        let Some((metadata, bytes)) = unless_deleted(file.metadata().and_then(|it| Ok((it, std::fs::read(&file)?))))?
+        else {
+            continue;
+        };
         let holds = |text: &str| bytes.windows(text.len()).any(|window| window == text.as_bytes());
         // The delete request is kept as a record, and old catalog commits contain service names.
         let may_name = path.contains("/deletes/") || path.contains("/catalog/");
-        let is_old = file.metadata()?.modified()? < since && (path.contains("/blocks/") || path.ends_with(".log"));
+        let is_old = metadata.modified()? < since && (path.contains("/blocks/") || path.ends_with(".log"));
         if is_old || (!may_name && (holds(service) || holds(text))) {
             found.push(path);
         }
