@@ -5,12 +5,13 @@ mod flamegraph;
 mod heatmap;
 mod function_series;
 mod function_index;
+mod coverage;
 mod query;
 
 use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{AnswerAssembler, answer_chunks};
-pub use query::tenant;
+pub use query::{is_unknown_query, tenant};
 
 use crate::types::v1;
 

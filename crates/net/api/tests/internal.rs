@@ -6,12 +6,14 @@ use std::collections::BTreeSet;
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, Watermark};
 use flamelake_api::{AnswerAssembler, answer_chunks};
+use flamelake_model::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
 use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
 use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
     PartialFunctionSeries, TotalPoint,
 };
 use flamelake_model::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{
     ExemplarKind, GoPgo, PartialAnswer, PartialExemplar, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries,
     QueryStats, SampleFilter, Selection, TimeSeriesQuery, TimeSpan,
@@ -35,7 +37,24 @@ fn filter() -> SampleFilter {
         span_ids: vec![1, u64::MAX],
         trace_ids: vec![[9; 16]],
         call_site: vec!["main".to_owned(), "work".to_owned()],
+        processes: Some(std::sync::Arc::new(ProcessFilter {
+            sample_labels: sample_labels(),
+            ranges: [(u64::MAX, vec![(i64::MIN, 4), (9, i64::MAX)])].into(),
+        })),
     }
+}
+
+fn sample_labels() -> SampleLabels {
+    let mut labels = SampleLabels::default();
+    labels.insert("shop", "handler");
+    labels
+}
+
+fn coverage() -> Coverage {
+    let burst = Burst { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
+    let groups = vec![GroupSums { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
+    let processes = vec![ProcessCoverage { labels: Labels::from_pairs([("pod", "a")]), bursts: vec![burst], groups }];
+    Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
 fn functions(functions: FunctionMatch) -> PartialQuery {
@@ -82,6 +101,13 @@ fn queries() -> Vec<PartialQuery> {
             step_ms: 15_000,
             kind: DotKind::Span,
             labels: true,
+        }),
+        PartialQuery::Coverage(CoverageQuery {
+            selection: selection(),
+            profile_ids: vec![ProfileId([7; 16])],
+            group_by: vec!["pod".to_owned()],
+            cell_ms: 15_000,
+            sample_labels: sample_labels(),
         }),
         PartialQuery::TimeSpan(Selection { profile_type: None, ..selection() }),
     ]
@@ -130,6 +156,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::FunctionSeries(function_series()),
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
+        PartialResult::Coverage(coverage()),
         PartialResult::TimeSpan(None),
         PartialResult::TimeSpan(Some(TimeSpan { min: TimestampNs(-1), max: TimestampNs(1) })),
     ]

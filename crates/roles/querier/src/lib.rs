@@ -26,6 +26,7 @@ mod budget;
 mod render;
 mod series;
 mod heatmap;
+mod survey;
 mod functions;
 mod compare;
 mod window_totals;

@@ -120,7 +120,9 @@ struct BlockFilter<'a> {
 impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
         let ((from, to), selection) = (query.rows(), query.selection());
-        Self { from, to, type_id: selection.profile_type.as_ref().map(ToString::to_string), selection }
+        // Coverage also reads empty profiles, whose types a partition does not list.
+        let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
+        Self { from, to, type_id: profile_type.map(ToString::to_string), selection }
     }
 
     /// Counts the samples or profiles of the matching partitions. A partition counts in proportion to its time within the range, so that

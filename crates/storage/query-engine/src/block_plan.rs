@@ -166,6 +166,7 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
             let symbols = Some(SymbolDetail::Locations);
             Needs { profiles: true, symbols, samples: Some(samples(filter)), functions: false }
         }
+        PartialQuery::Coverage(_) => Needs { profiles: true, ..Needs::default() },
         PartialQuery::TimeSeries(series) if series.filter.call_site.is_empty() => {
             Needs { profiles: true, ..Needs::default() }
         }

@@ -3,8 +3,11 @@
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 
 use crate::id_filter::IdSubset;
+use crate::process_filter::ProcessSubset;
 use crate::select::SeriesFilter;
-use crate::{ProfileSource, SourceError, function_series, functions, heatmap, labels, pprof, time_series, tree};
+use crate::{
+    ProfileSource, SourceError, coverage, function_series, functions, heatmap, labels, pprof, time_series, tree,
+};
 
 /// Answers a query from one source. Dropping the future cancels the query at its next pause or read.
 ///
@@ -12,6 +15,8 @@ use crate::{ProfileSource, SourceError, function_series, functions, heatmap, lab
 pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result<PartialAnswer, SourceError> {
     let of_ids = IdSubset::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
+    let subset = query.processes().map(|filter| ProcessSubset { source, filter });
+    let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let mut stats = QueryStats::default();
     let result = match query {
         PartialQuery::LabelNames(selection) => PartialResult::Strings(labels::names(source, query, selection).await?),
@@ -27,6 +32,9 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
         }
         PartialQuery::TimeSeries(series) => {
             PartialResult::TimeSeries(time_series::time_series(source, query, series, &mut stats).await?)
+        }
+        PartialQuery::Coverage(pushes) => {
+            PartialResult::Coverage(coverage::coverage(source, query, pushes, &mut stats).await?)
         }
         PartialQuery::FunctionSeries(series) => {
             PartialResult::FunctionSeries(function_series::function_series(source, query, series, &mut stats).await?)

@@ -27,7 +27,7 @@ impl<'a> IdSubset<'a> {
     /// Returns `None` if the query's selector has no matcher that tests samples.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
         let matchers = IdMatcher::all_of(&query.selection().selector);
-        let keeps_profiles = false;
+        let keeps_profiles = matches!(query, PartialQuery::Coverage(_));
         (!matchers.is_empty()).then_some(Self { source, matchers, keeps_profiles })
     }
 }

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::rows::SeriesEntry;
 use flamelake_model::sample_ids::admits_series;
-use flamelake_model::{Labels, TimestampNs, label_name};
+use flamelake_model::selector::Matcher;
+use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
 use flamelake_runtime::pause;
 
 use crate::{PartitionInfo, ProfileSource, SourceError};
@@ -20,6 +22,9 @@ pub(crate) struct SeriesFilter<'a> {
     type_id: Option<String>,
     /// Whether to include series whose stacks were stripped by sampling. By default, only label queries include them.
     stripped: bool,
+    /// Set only for coverage, which reads whole pushes: also empty profiles, and series that differ only in these labels.
+    sample_labels: Option<&'a SampleLabels>,
+    processes: Option<&'a ProcessFilter>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
@@ -28,14 +33,16 @@ impl<'a> SeriesFilter<'a> {
     /// The filter for label queries, which includes stripped series.
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
         let (from, to) = query.rows();
-        Self { selection, type_id: selection.profile_type.as_ref().map(ToString::to_string), stripped: true, from, to }
+        let type_id = selection.profile_type.as_ref().map(ToString::to_string);
+        Self { selection, type_id, stripped: true, sample_labels: None, processes: None, from, to }
     }
 
     /// The filter for queries about values. It excludes series with `__sampled__="true"`, unless the selector has a matcher for that label.
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
         let stripped = selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED);
-        Self { stripped, ..Self::for_labels(query, selection) }
+        let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
+        Self { stripped, sample_labels, processes: query.processes(), ..Self::for_labels(query, selection) }
     }
 
     /// Whether the query has neither matchers nor a profile type, so that every series in the range matches.
@@ -51,27 +58,47 @@ impl<'a> SeriesFilter<'a> {
     /// Whether the selector matches only on the service. A partition's metadata then shows whether it has matching series, apart from their
     /// times.
     pub(crate) fn selects_only_by_service(&self) -> bool {
-        self.selection.selector.matchers().iter().all(|matcher| matcher.name() == label_name::SERVICE_NAME)
+        self.processes.is_none()
+            && self.selection.selector.matchers().iter().all(|matcher| matcher.name() == label_name::SERVICE_NAME)
     }
 
     /// Whether the partition can have a matching series.
     pub(crate) fn admits(&self, partition: &PartitionInfo) -> bool {
+        // A partition does not list the types of its empty profiles.
+        let types = &partition.profile_types;
+        let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
-            // A partition that has only empty profiles lists no type.
-            && !partition.profile_types.is_empty()
-            && self.type_id.as_ref().is_none_or(|id| holds(&partition.profile_types, id))
+            && (has_type || self.sample_labels.is_some())
             && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
     }
 
     /// Whether the series matches.
     pub(crate) fn matches(&self, entry: &SeriesEntry) -> bool {
+        let is_of_samples = |matcher: &Matcher| {
+            let service = || entry.labels.value_or_empty(label_name::SERVICE_NAME);
+            self.sample_labels.is_some_and(|names| names.contains(service(), matcher.name()))
+        };
+        self.has_type_and_time(entry)
+            && self.matches_labels(&entry.labels, is_of_samples)
+            && self.processes.is_none_or(|filter| !filter.ranges_of(&entry.labels).is_empty())
+    }
+
+    /// Whether the series would match if the query had no selector.
+    pub(crate) fn has_type_and_time(&self, entry: &SeriesEntry) -> bool {
         self.overlaps(entry.min_time, entry.max_time)
             && match &self.type_id {
+                Some(id) if self.sample_labels.is_some() => empty_profile::type_of(&entry.labels) == Some(id),
                 Some(id) => entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id,
-                None => !flamelake_model::empty_profile::is_empty_series(&entry.labels),
+                None => !empty_profile::is_empty_series(&entry.labels),
             }
             && (self.stripped || !is_stripped(&entry.labels))
-            && self.selection.selector.matchers().iter().all(|matcher| admits_series(matcher, &entry.labels))
+    }
+
+    /// Whether the labels pass every matcher that is not ignored.
+    pub(crate) fn matches_labels(&self, labels: &Labels, is_ignored: impl Fn(&Matcher) -> bool) -> bool {
+        let unmarked = self.sample_labels.map(|_| empty_profile::unmark(labels));
+        let labels = unmarked.as_ref().unwrap_or(labels);
+        self.selection.selector.matchers().iter().all(|matcher| is_ignored(matcher) || admits_series(matcher, labels))
     }
 
     fn overlaps(&self, min: TimestampNs, max: TimestampNs) -> bool {

@@ -1,6 +1,7 @@
 //! Tests the engine on in-memory sources, with single examples and the property that answers do not depend on the layout (promise P8).
 
 mod double;
+mod coverage;
 mod function_index;
 mod function_series;
 
@@ -465,6 +466,7 @@ fn any_filter() -> impl Strategy<Value = SampleFilter> {
         span_ids: if span > 0 { vec![span] } else { Vec::new() },
         trace_ids: if trace > 0 { vec![[trace; 16]] } else { Vec::new() },
         call_site,
+        processes: None,
     })
 }
 
@@ -476,7 +478,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
         Just("{core=\"1\",service_name=~\"s[01]\"}")
     ];
     let range = (0_i64..1_500, 0_i64..1_000);
-    (selector, any_filter(), range, 0_u8..13, 1_i64..400, any::<bool>(), function_series::any_functions()).prop_map(
+    (selector, any_filter(), range, 0_u8..15, 1_i64..400, any::<bool>(), function_series::any_functions()).prop_map(
         |(selector, filter, (start, length), kind, step_ms, flag, functions)| {
             let typed = selection(selector, start, start + length);
             // Label answers depend on the time spans of series, which the layout changes. So query the whole time range.
@@ -519,6 +521,17 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     functions: FunctionRegex::containing(if flag { "" } else { "B" }).unwrap(),
                     limit: step_ms as usize % 4 + 1,
                 }),
+                12 | 13 => {
+                    let mut sample_labels = flamelake_model::process::SampleLabels::default();
+                    (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
+                    PartialQuery::Coverage(flamelake_model::coverage::CoverageQuery {
+                        selection: typed,
+                        profile_ids: Vec::new(),
+                        group_by: vec![if flag { "pod" } else { "core" }.to_owned()],
+                        cell_ms: step_ms,
+                        sample_labels,
+                    })
+                }
                 _ => PartialQuery::TimeSeries(TimeSeriesQuery {
                     selection: typed,
                     filter: SampleFilter { call_site: filter.call_site, ..SampleFilter::default() },

@@ -6,4 +6,5 @@ pub mod amount;
 pub mod call_tree;
 pub mod compare;
 pub mod moment;
+pub mod reading;
 pub mod type_name;

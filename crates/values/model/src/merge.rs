@@ -77,6 +77,7 @@ impl<P: ProfileSum> Merger<P> {
             }
             (PartialResult::TimeSeries(all), PartialResult::TimeSeries(part)) => add_time_series(all, part),
             (PartialResult::FunctionSeries(all), PartialResult::FunctionSeries(part)) => all.merge(part),
+            (PartialResult::Coverage(all), PartialResult::Coverage(part)) => all.merge(part),
             (PartialResult::Functions(all), PartialResult::Functions(part)) => all.merge(part),
             (PartialResult::Heatmap(all), PartialResult::Heatmap(part)) => {
                 *all = merge_heatmaps([std::mem::take(all), part]);

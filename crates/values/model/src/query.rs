@@ -5,11 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::coverage::{Coverage, CoverageQuery};
 use crate::function_index::{FunctionIndex, FunctionIndexQuery};
 pub use crate::function_series::{
     FunctionMatch, FunctionPoint, FunctionSeries, FunctionSeriesQuery, FunctionTotals, PartialFunctionSeries,
 };
 use crate::heatmap::{HeatmapDots, HeatmapQuery};
+use crate::process::ProcessFilter;
 pub use crate::selection::{SampleFilter, Selection};
 pub use crate::time_series::{ExemplarKind, PartialExemplar, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
 use crate::tree::Tree;
@@ -61,6 +63,8 @@ pub enum PartialQuery {
     },
     /// Totals over time.
     TimeSeries(TimeSeriesQuery),
+    /// The pushes of each process, for rates and averages.
+    Coverage(CoverageQuery),
     /// Totals by function over time.
     FunctionSeries(FunctionSeriesQuery),
     /// Functions that match a name, and the services that run them.
@@ -85,6 +89,17 @@ impl PartialQuery {
             Self::FunctionSeries(query) => &query.selection,
             Self::Functions(query) => &query.selection,
             Self::Heatmap(query) => &query.selection,
+            Self::Coverage(query) => &query.selection,
+        }
+    }
+
+    /// The processes to which the query is restricted, if it is.
+    pub fn processes(&self) -> Option<&ProcessFilter> {
+        match self {
+            Self::Tree { filter, .. } | Self::Pprof { filter, .. } => filter.processes.as_deref(),
+            Self::TimeSeries(query) => query.filter.processes.as_deref(),
+            Self::FunctionSeries(query) => query.filter.processes.as_deref(),
+            _ => None,
         }
     }
 
@@ -143,6 +158,8 @@ pub enum PartialResult {
     Pprof(Vec<u8>),
     /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
+    /// The result of `Coverage`.
+    Coverage(Coverage),
     /// The result of `FunctionSeries`.
     FunctionSeries(FunctionSeries),
     /// The result of `Functions`.
@@ -164,6 +181,7 @@ impl PartialResult {
                 let points = series.iter().flat_map(|one| &one.points).take(ITEMS_MAX + 1);
                 points.map(|point| 1 + point.exemplars.len()).sum::<usize>() <= ITEMS_MAX
             }
+            Self::Coverage(coverage) => coverage.processes.len() <= ITEMS_MAX && coverage.count_points() <= ITEMS_MAX,
             Self::TimeSpan(_) => true,
             Self::Tree(_) | Self::Pprof(_) | Self::FunctionSeries(_) | Self::Functions(_) | Self::Heatmap(_) => false,
         }
@@ -187,6 +205,9 @@ impl PartialResult {
             }
             Self::Functions(index) => index.count_occurrences() * LABELS_BYTES,
             Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
+            Self::Coverage(coverage) => {
+                coverage.processes.len() * LABELS_BYTES + coverage.count_points() * Coverage::POINT_BYTES
+            }
             Self::TimeSpan(_) => 0,
         }
     }
@@ -202,6 +223,7 @@ impl PartialResult {
             PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeries::default()),
             PartialQuery::Functions(query) => Self::Functions(FunctionIndex::new(query.limit)),
             PartialQuery::Heatmap(_) => Self::Heatmap(Vec::new()),
+            PartialQuery::Coverage(query) => Self::Coverage(Coverage::new(query.cell_ms)),
             PartialQuery::TimeSpan(_) => Self::TimeSpan(None),
         }
     }

@@ -1,5 +1,8 @@
 //! The profiles and samples that a query selects.
 
+use std::sync::Arc;
+
+use crate::process::ProcessFilter;
 use crate::selector::Selector;
 use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
 
@@ -25,6 +28,8 @@ pub struct SampleFilter {
     pub trace_ids: Vec<[u8; 16]>,
     /// Stacks whose function names, root first, start with exactly this list; inlined frames count.
     pub call_site: Vec<String>,
+    /// Pushes by process and time. Older releases ignore it, so set it only after all members have answered a query for coverage.
+    pub processes: Option<Arc<ProcessFilter>>,
 }
 
 impl SampleFilter {

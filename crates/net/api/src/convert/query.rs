@@ -1,5 +1,8 @@
 //! Converts the queries that roles send to each other to and from `flamelake.query.v1`.
 
+use std::sync::Arc;
+
+use flamelake_model::coverage::CoverageQuery;
 use flamelake_model::function_index::FunctionIndexQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{DotKind, HeatmapQuery};
@@ -10,6 +13,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 
 use super::bytes16;
+use super::coverage::{decode_sample_labels, encode_sample_labels};
 use super::function_series::function_match;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
@@ -19,6 +23,7 @@ use crate::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
 
 impl From<&PartialQuery> for v1::PartialQuery {
     fn from(query: &PartialQuery) -> Self {
+        let by_id;
         let (filter, question) = match query {
             PartialQuery::LabelNames(_) => (None, Question::LabelNames(kind::LabelNames {})),
             PartialQuery::LabelValues { name, .. } => {
@@ -55,6 +60,15 @@ impl From<&PartialQuery> for v1::PartialQuery {
                     labels: query.labels,
                 };
                 (None, Question::Heatmap(question))
+            }
+            PartialQuery::Coverage(query) => {
+                by_id = SampleFilter { profile_ids: query.profile_ids.clone(), ..SampleFilter::default() };
+                let question = kind::Coverage {
+                    group_by: query.group_by.clone(),
+                    cell_ms: query.cell_ms,
+                    sample_labels: encode_sample_labels(&query.sample_labels),
+                };
+                (Some(&by_id), Question::Coverage(question))
             }
             PartialQuery::TimeSpan(_) => (None, Question::TimeSpan(kind::TimeSpan {})),
         };
@@ -102,6 +116,11 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 let kind = if spans { DotKind::Span } else { DotKind::Profile };
                 Self::Heatmap(HeatmapQuery { selection, group_by, step_ms, kind, labels })
             }
+            Question::Coverage(kind::Coverage { group_by, cell_ms, sample_labels }) => {
+                check_step(cell_ms)?;
+                let (profile_ids, sample_labels) = (filter.profile_ids, decode_sample_labels(&sample_labels));
+                Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels })
+            }
             Question::TimeSpan(_) => Self::TimeSpan(selection),
         })
     }
@@ -109,6 +128,11 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
 
 fn check_step(step_ms: i64) -> Result<(), StatusError> {
     if step_ms < 1 { Err(StatusError::invalid_argument("step_ms must be at least 1")) } else { Ok(()) }
+}
+
+/// Whether a member refused a query because its release does not know that kind. Released members send exactly this text.
+pub fn is_unknown_query(error: &StatusError) -> bool {
+    error.message.contains(&missing("question").message)
 }
 
 fn missing(what: &str) -> StatusError {
@@ -171,6 +195,7 @@ impl From<&SampleFilter> for v1::SampleFilter {
             span_ids: filter.span_ids.clone(),
             trace_ids: filter.trace_ids.iter().map(|id| id.to_vec().into()).collect(),
             call_site: filter.call_site.clone(),
+            processes: filter.processes.as_deref().map(v1::ProcessFilter::from),
         }
     }
 }
@@ -184,6 +209,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
             span_ids: filter.span_ids,
             trace_ids: filter.trace_ids.iter().map(|id| bytes16(id)).collect::<Result<_, _>>()?,
             call_site: filter.call_site,
+            processes: filter.processes.map(|processes| Arc::new(processes.into())),
         })
     }
 }

@@ -2,6 +2,7 @@
 //! treats them like all others: they wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
+use flamelake_model::recording_rule::RuleValue;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Answer, ProfileType, StatusError, TenantId};
 
@@ -18,7 +19,7 @@ pub trait MergeStacktraces: Send + Sync {
     ) -> Result<Answer<SelectMergeStacktracesResponse>, StatusError>;
 }
 
-/// A query for the sum of all profile values in one time window.
+/// A query for the sum or the average of all profile values in one time window.
 #[derive(Clone, Debug)]
 pub struct WindowQuery {
     /// The tenant whose profiles are read.
@@ -31,13 +32,15 @@ pub struct WindowQuery {
     pub function: Option<String>,
     /// Names of the labels to group by.
     pub group_by: Vec<String>,
+    /// Whether the values are added up or averaged.
+    pub value: RuleValue,
     /// Start in Unix milliseconds, exclusive.
     pub start_ms: i64,
     /// End in Unix milliseconds, inclusive.
     pub end_ms: i64,
 }
 
-/// The sum of one group.
+/// The sum of one group, or its average rounded to a whole number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupTotal {
     /// Values of the `group_by` labels, in the same order; `None` if the series lack the label.

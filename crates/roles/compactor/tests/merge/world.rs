@@ -427,6 +427,7 @@ fn text(result: PartialResult) -> Vec<String> {
         PartialResult::FunctionSeries(all) => vec![format!("{all:?}")],
         PartialResult::Functions(index) => vec![format!("{:?}", index.functions())],
         PartialResult::Heatmap(all) => all.into_iter().map(|dots| format!("{dots:?}")).collect(),
+        PartialResult::Coverage(all) => vec![format!("{all:?}")],
         PartialResult::TimeSpan(span) => vec![format!("{span:?}")],
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
+use flamelake_model::coverage::Coverage;
 use flamelake_model::function_index::FunctionIndex;
 use flamelake_model::function_series::FunctionSeries;
 use flamelake_model::heatmap::HeatmapDots;
@@ -52,6 +53,7 @@ result_payloads! {
     TimeSpan(Option<TimeSpan>),
     FunctionSeries(FunctionSeries),
     Functions(FunctionIndex),
+    Coverage(Coverage),
 }
 
 /// Runs steps 5 and 6 of a query (truncate and render) on a blocking thread.

@@ -8,6 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
+use crate::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
 use crate::function_index::{FunctionIndexQuery, FunctionOccurrence};
 use crate::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery, TotalPoint};
 use crate::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
@@ -83,6 +84,13 @@ fn queries() -> Vec<PartialQuery> {
             labels: true,
         }),
         PartialQuery::TimeSpan(selection()),
+        PartialQuery::Coverage(CoverageQuery {
+            selection: selection(),
+            profile_ids: Vec::new(),
+            group_by: vec!["pod".to_owned()],
+            cell_ms: 20,
+            sample_labels: Default::default(),
+        }),
     ]
 }
 
@@ -133,6 +141,12 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         PartialQuery::Heatmap(_) => {
             let key = DotKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
             PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![Dot { key, value, labels }] }])
+        }
+        PartialQuery::Coverage(asked) => {
+            let (bursts, groups) =
+                (vec![Burst::of_push(timestamp.0, value)], vec![GroupSums { group, sums: vec![(0, value)] }]);
+            let processes = vec![ProcessCoverage { labels, bursts, groups }];
+            PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
         }
         PartialQuery::TimeSpan(_) => {
             let at = timestamp.to_ns();

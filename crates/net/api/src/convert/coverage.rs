@@ -1,0 +1,122 @@
+//! Converts the pushes of processes, and filters by process, to and from `flamelake.query.v1`.
+
+use flamelake_model::coverage::{Burst, Coverage, GroupSums, ProcessCoverage};
+use flamelake_model::process::{ProcessFilter, SampleLabels};
+use flamelake_model::{Labels, StatusError};
+
+use crate::flamelake::query::v1;
+use crate::flamelake::query::v1::{partial_result, process_coverage, process_filter, time_series::Value};
+
+pub(super) fn encode_sample_labels(labels: &SampleLabels) -> Vec<v1::SampleLabels> {
+    let services = labels.iter();
+    services
+        .map(|(service, names)| v1::SampleLabels {
+            service_name: service.to_owned(),
+            names: names.iter().cloned().collect(),
+        })
+        .collect()
+}
+
+pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabels {
+    let mut labels = SampleLabels::default();
+    for service in services {
+        service.names.iter().for_each(|name| labels.insert(&service.service_name, name));
+    }
+    labels
+}
+
+impl From<&ProcessFilter> for v1::ProcessFilter {
+    fn from(filter: &ProcessFilter) -> Self {
+        let ranges = filter.ranges.iter().flat_map(|(&process, ranges)| {
+            ranges.iter().map(move |&(from_ms, to_ms)| process_filter::Range { process, from_ms, to_ms })
+        });
+        Self { sample_labels: encode_sample_labels(&filter.sample_labels), ranges: ranges.collect() }
+    }
+}
+
+impl From<v1::ProcessFilter> for ProcessFilter {
+    fn from(message: v1::ProcessFilter) -> Self {
+        let mut filter = Self { sample_labels: decode_sample_labels(&message.sample_labels), ..Self::default() };
+        for range in message.ranges {
+            filter.ranges.entry(range.process).or_default().push((range.from_ms, range.to_ms));
+        }
+        filter
+    }
+}
+
+impl From<Coverage> for partial_result::Coverage {
+    fn from(coverage: Coverage) -> Self {
+        Self {
+            cell_ms: coverage.cell_ms,
+            new_sample_labels: encode_sample_labels(&coverage.new_sample_labels),
+            has_states: coverage.has_states,
+            processes: coverage.processes.into_iter().map(v1::ProcessCoverage::from).collect(),
+        }
+    }
+}
+
+impl TryFrom<partial_result::Coverage> for Coverage {
+    type Error = StatusError;
+
+    fn try_from(coverage: partial_result::Coverage) -> Result<Self, StatusError> {
+        Ok(Self {
+            cell_ms: coverage.cell_ms.max(1),
+            new_sample_labels: decode_sample_labels(&coverage.new_sample_labels),
+            has_states: coverage.has_states,
+            processes: coverage.processes.into_iter().map(ProcessCoverage::try_from).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl From<ProcessCoverage> for v1::ProcessCoverage {
+    fn from(process: ProcessCoverage) -> Self {
+        let burst = |Burst { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| process_coverage::Burst {
+            first_ms,
+            to_last_ms: last_ms.wrapping_sub(first_ms),
+            to_end_ms: end_ms.wrapping_sub(first_ms),
+            pushes,
+            timed_pushes,
+            duration_ns,
+        };
+        let group = |GroupSums { group, sums }| {
+            let (bursts, sums) = sums.into_iter().unzip();
+            process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
+        };
+        Self {
+            labels: Some(v1::LabelSet::from(&process.labels)),
+            bursts: process.bursts.into_iter().map(burst).collect(),
+            groups: process.groups.into_iter().map(group).collect(),
+        }
+    }
+}
+
+impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
+    type Error = StatusError;
+
+    fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {
+        let count = process.bursts.len();
+        let fits = |sums: &process_coverage::Sums| {
+            sums.bursts.len() == sums.sums.len() && sums.bursts.iter().all(|burst| (*burst as usize) < count)
+        };
+        if count == 0 || !process.groups.iter().all(fits) {
+            return Err(StatusError::internal("the sums of a partial answer do not match its pushes"));
+        }
+        let burst = |burst: process_coverage::Burst| Burst {
+            first_ms: burst.first_ms,
+            last_ms: burst.first_ms.wrapping_add(burst.to_last_ms),
+            end_ms: burst.first_ms.wrapping_add(burst.to_end_ms),
+            pushes: burst.pushes,
+            timed_pushes: burst.timed_pushes,
+            duration_ns: burst.duration_ns,
+        };
+        let group = |sums: process_coverage::Sums| GroupSums {
+            group: sums.group.into_iter().map(|value| value.value).collect(),
+            sums: sums.bursts.into_iter().zip(sums.sums).collect(),
+        };
+        Ok(Self {
+            labels: process.labels.as_ref().map(Labels::from).unwrap_or_default(),
+            bursts: process.bursts.into_iter().map(burst).collect(),
+            groups: process.groups.into_iter().map(group).collect(),
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! Fetches the pushes of a selection's processes, from which `analysis` computes rates and averages
+//! (docs/design/queries.md#rates-and-averages).
+
+use std::sync::Arc;
+
+use flamelake_analysis::reading::{Readings, Scope, Steps};
+use flamelake_api::is_unknown_query;
+use flamelake_model::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
+use flamelake_model::process::{ProcessFilter, SampleLabels};
+use flamelake_model::query::{
+    ExemplarKind, PartialPoint, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
+};
+use flamelake_model::{ErrorCode, Labels, ProfileId, StatusError, TimeRange, TimestampMs};
+
+use crate::Querier;
+use crate::merge::off_reactor;
+use crate::service::{Answer, Caller, merge_set_aside};
+
+/// Each round can reveal further sample labels only through those of the round before, so two or three are the rule.
+const ROUNDS_MAX: usize = 8;
+/// If an answer has too many points, the query is repeated with cells that are this many times as long.
+const COARSER: i64 = 8;
+
+/// A validated request for readings.
+#[derive(Clone, Debug)]
+pub(crate) struct SurveyInput {
+    /// One for each stored type, all with the same range. Not empty.
+    pub(crate) selections: Vec<Selection>,
+    pub(crate) profile_ids: Vec<ProfileId>,
+    pub(crate) group_by: Vec<String>,
+    /// `None` lets the range decide.
+    pub(crate) step_ms: Option<i64>,
+}
+
+/// The readings of a selection, and the weights for queries of its samples.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) readings: Readings,
+    /// Empty if no profile has a value.
+    pub(crate) classes: Vec<WeightClass>,
+}
+
+/// Profiles that weigh alike. A function's value is the sum over all classes of its sum times the factor.
+#[derive(Clone, Debug)]
+pub(crate) struct WeightClass {
+    pub(crate) selection: Selection,
+    /// The value for [`SampleFilter::processes`].
+    pub(crate) processes: Option<Arc<ProcessFilter>>,
+    pub(crate) factor: f64,
+}
+
+impl Querier {
+    /// Computes the readings of a selection. It reads the rows of profiles, but no samples.
+    pub(crate) async fn survey(&self, caller: &Caller, input: &SurveyInput) -> Result<Answer<Survey>, StatusError> {
+        let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
+        let (range, profile_type) =
+            first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type"))?;
+        let mut steps = Steps::new(range, input.step_ms);
+        let (mut cell_ms, mut sample_labels) = (steps.cell_ms(), SampleLabels::default());
+        let (parts, knows_processes) = loop {
+            match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
+                Ok(parts) => break (parts, true),
+                Err(error) if is_unknown_query(&error) => break (self.fetch_sums(caller, input, steps).await?, false),
+                Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
+                Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
+                // A chart of a very large fleet gets fewer points instead of an error.
+                Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {
+                    steps = Steps::new(range, Some(steps.step_ms().saturating_mul(COARSER)));
+                    cell_ms = steps.step_ms();
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        let scope = Scope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
+        let (Answer { value: parts, set_aside }, selections) = (parts, input.selections.clone());
+        let value = off_reactor(move || {
+            let readings = if knows_processes { Readings::new(parts, scope) } else { Readings::of_sums(parts, scope) };
+            let classes = readings.classes().into_iter().map(|class| WeightClass {
+                selection: selections[class.part].clone(),
+                processes: class
+                    .ranges
+                    .map(|ranges| Arc::new(ProcessFilter { sample_labels: readings.sample_labels().clone(), ranges })),
+                factor: class.factor,
+            });
+            let classes = classes.collect();
+            Survey { readings, classes }
+        })
+        .await?;
+        Ok(Answer { value, set_aside })
+    }
+
+    /// Queries the pushes of each type. Sample labels that come to light are added to `sample_labels`, and the queries are repeated.
+    async fn fetch_coverage(
+        &self,
+        caller: &Caller,
+        input: &SurveyInput,
+        cell_ms: i64,
+        sample_labels: &mut SampleLabels,
+    ) -> Result<Answer<Vec<Coverage>>, StatusError> {
+        for _ in 0..ROUNDS_MAX {
+            let (mut all, mut new_labels) = (Answer::<Vec<Coverage>>::default(), SampleLabels::default());
+            for selection in &input.selections {
+                let query = CoverageQuery {
+                    selection: selection.clone(),
+                    profile_ids: input.profile_ids.clone(),
+                    group_by: input.group_by.clone(),
+                    cell_ms,
+                    sample_labels: sample_labels.clone(),
+                };
+                let mut answer: Answer<Coverage> = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                new_labels.merge(std::mem::take(&mut answer.value.new_sample_labels));
+                all.value.push(answer.value);
+                all.set_aside = merge_set_aside(all.set_aside, answer.set_aside);
+            }
+            if new_labels.is_empty() {
+                return Ok(all);
+            }
+            sample_labels.merge(new_labels);
+        }
+        Err(StatusError::invalid_argument("the selector depends on too many sample labels: use fewer matchers"))
+    }
+
+    /// Fetches what a member of an older release can tell: the sum and the number of profiles of each group, but no durations.
+    async fn fetch_sums(
+        &self,
+        caller: &Caller,
+        input: &SurveyInput,
+        steps: Steps,
+    ) -> Result<Answer<Vec<Coverage>>, StatusError> {
+        let (start, end) = (steps.range().start().0, steps.range().end().0);
+        // A point holds the step before it. Whole steps reach at most a few milliseconds beyond the range.
+        let (length, count) = (end.saturating_sub(start).max(1), steps.count().min(1000) as i64);
+        let step_ms = (length - 1) / count + 1;
+        let points = TimeRange::new(
+            TimestampMs(start.saturating_add(step_ms)),
+            TimestampMs(start.saturating_add(step_ms.saturating_mul(count))),
+        );
+        let range = points.map_err(|error| StatusError::from_coded(&error))?;
+        let mut all = Answer::<Vec<Coverage>>::default();
+        for selection in &input.selections {
+            let query = TimeSeriesQuery {
+                selection: Selection { range, ..selection.clone() },
+                filter: SampleFilter::default(),
+                group_by: input.group_by.clone(),
+                step_ms,
+                exemplars: ExemplarKind::None,
+            };
+            let answer: Answer<Vec<PartialTimeSeries>> = self.execute(caller, PartialQuery::TimeSeries(query)).await?;
+            let processes =
+                answer.value.into_iter().map(|series| as_process(series, &input.group_by, step_ms)).collect();
+            all.value.push(Coverage { processes, ..Coverage::new(step_ms) });
+            all.set_aside = merge_set_aside(all.set_aside, answer.set_aside);
+        }
+        Ok(all)
+    }
+}
+
+/// Treats the time series of a group as one process whose profiles have no duration.
+fn as_process(series: PartialTimeSeries, group_by: &[String], step_ms: i64) -> ProcessCoverage {
+    let PartialTimeSeries { group, points } = series;
+    let labels = Labels::from_pairs(
+        group_by.iter().zip(&group).map(|(name, value)| (name, value.as_deref().unwrap_or_default())),
+    );
+    let burst = |point: &PartialPoint| Burst {
+        pushes: point.profiles.max(1),
+        ..Burst::of_push(point.timestamp.0 - step_ms / 2, 0)
+    };
+    let sums = (0..).zip(points.iter().map(|point| point.sum)).collect();
+    ProcessCoverage { labels, bursts: points.iter().map(burst).collect(), groups: vec![GroupSums { group, sums }] }
+}

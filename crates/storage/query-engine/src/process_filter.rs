@@ -1,0 +1,100 @@
+//! A view of a source that has only the pushes that a [`ProcessFilter`] accepts.
+//!
+//! It narrows the series and times of each read, so every kind of query works on it unchanged, and rollups are still used.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flamelake_model::process::ProcessFilter;
+use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::{TimestampMs, TimestampNs};
+use flamelake_symbols::{SymbolDetail, SymbolSource};
+
+use crate::{PartitionInfo, ProfileSource, SourceError};
+
+pub(crate) struct ProcessSubset<'a> {
+    pub(crate) source: &'a dyn ProfileSource,
+    pub(crate) filter: &'a ProcessFilter,
+}
+
+/// The series to read, by inclusive range of time.
+type Reads = BTreeMap<(TimestampNs, TimestampNs), Vec<u32>>;
+
+impl ProcessSubset<'_> {
+    async fn plan(&self, part: u32, series: &[u32], from: TimestampNs, to: TimestampNs) -> Result<Reads, SourceError> {
+        let entries = self.source.series(part).await?;
+        let mut reads = Reads::new();
+        for &one in series {
+            for &(first_ms, last_ms) in self.filter.ranges_of(&entries[one as usize].labels) {
+                let (from, to) = (from.max(TimestampMs(first_ms).to_ns()), to.min(TimestampMs(last_ms).last_ns()));
+                if from <= to {
+                    reads.entry((from, to)).or_default().push(one);
+                }
+            }
+        }
+        Ok(reads)
+    }
+}
+
+#[async_trait]
+impl ProfileSource for ProcessSubset<'_> {
+    fn name(&self) -> String {
+        self.source.name()
+    }
+
+    fn partitions(&self) -> Vec<PartitionInfo> {
+        self.source.partitions()
+    }
+
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+        self.source.series(part).await
+    }
+
+    async fn profiles(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
+    ) -> Result<(), SourceError> {
+        for ((from, to), series) in self.plan(part, series, from, to).await? {
+            self.source.profiles(part, &series, from, to, sink).await?;
+        }
+        Ok(())
+    }
+
+    async fn samples(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        columns: SampleColumns,
+        sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
+    ) -> Result<(), SourceError> {
+        for ((from, to), series) in self.plan(part, series, from, to).await? {
+            self.source.samples(part, &series, from, to, columns, sink).await?;
+        }
+        Ok(())
+    }
+
+    async fn summed(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+        sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
+    ) -> Result<(), SourceError> {
+        for ((from, to), series) in self.plan(part, series, from, to).await? {
+            self.source.summed(part, &series, from, to, sink).await?;
+        }
+        Ok(())
+    }
+
+    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+        self.source.symbols(part, detail).await
+    }
+}

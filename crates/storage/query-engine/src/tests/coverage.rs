@@ -1,0 +1,82 @@
+//! Pushes of processes: sample labels, absent series, empty profiles, and filters by process.
+
+use std::sync::Arc;
+
+use flamelake_model::coverage::{Coverage, CoverageQuery};
+use flamelake_model::empty_profile;
+use flamelake_model::process::{ProcessFilter, SampleLabels, fingerprint};
+
+use super::*;
+
+/// Pod a pushes at 10, 20 and 30 ms; only the first push has `export`, and the last is empty. Pod b pushes at 10 ms.
+fn pushes() -> Vec<TestProfile> {
+    let series = |pod, handler| labels("shop", CPU, &[("pod", pod), ("handler", handler)]);
+    vec![
+        profile(1, 10, series("a", "cart"), &[("main;cart", 1)]),
+        profile(1, 10, series("a", "export"), &[("main;export", 2)]),
+        profile(2, 20, series("a", "cart"), &[("main;cart", 4)]),
+        profile(3, 30, empty_profile::mark(&series("a", "")), &[]),
+        profile(4, 10, series("b", "cart"), &[("main;cart", 8)]),
+        profile(5, 10, labels("shop", HEAP, &[("pod", "c")]), &[("main", 16)]),
+    ]
+}
+
+fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabels) -> Coverage {
+    let query = CoverageQuery {
+        selection: selection(selector, 0, 100),
+        profile_ids: Vec::new(),
+        group_by: vec!["handler".to_owned()],
+        cell_ms: 1000,
+        sample_labels: sample_labels.clone(),
+    };
+    let PartialResult::Coverage(found) = ask(profiles, &PartialQuery::Coverage(query)).result else {
+        panic!("no coverage")
+    };
+    found
+}
+
+fn describe(coverage: &Coverage) -> Vec<String> {
+    let line = |process: &flamelake_model::coverage::ProcessCoverage| {
+        let sums = process
+            .groups
+            .iter()
+            .map(|sums| format!(" {}={}", sums.group[0].as_deref().unwrap_or("-"), sums.sums[0].1));
+        format!("{} {}x{}", process.labels.value_or_empty("pod"), process.bursts[0].pushes, sums.collect::<String>())
+    };
+    coverage.processes.iter().map(line).collect()
+}
+
+fn handler() -> SampleLabels {
+    let mut labels = SampleLabels::default();
+    labels.insert("shop", "handler");
+    labels
+}
+
+#[test]
+fn a_label_that_differs_within_a_push_is_reported_even_if_the_selector_hides_it() {
+    for selector in ["{}", r#"{handler="export"}"#] {
+        let found = coverage(&pushes(), selector, &SampleLabels::default());
+        assert_eq!((found.new_sample_labels, found.processes), (handler(), Vec::new()), "{selector}");
+    }
+    assert_eq!(describe(&coverage(&pushes(), r#"{pod="b"}"#, &SampleLabels::default())), ["b 1x cart=8"]);
+}
+
+#[test]
+fn every_push_of_a_process_counts_once_whichever_series_it_has() {
+    assert_eq!(describe(&coverage(&pushes(), "{}", &handler())), ["a 3x -=0 cart=5 export=2", "b 1x cart=8"]);
+    assert_eq!(describe(&coverage(&pushes(), r#"{handler="export"}"#, &handler())), ["a 3x export=2", "b 1x"]);
+    assert_eq!(describe(&coverage(&pushes()[3..4], "{}", &handler())), ["a 1x -=0"]);
+}
+
+#[test]
+fn a_filter_by_process_selects_pushes_by_time() {
+    let process = |pod: &str| fingerprint(&Labels::from_pairs([("service_name", "shop"), ("pod", pod)]));
+    let tree = |ranges: &[(&str, i64, i64)]| {
+        let ranges = ranges.iter().map(|&(pod, from, to)| (process(pod), vec![(from, to)])).collect();
+        let processes = Some(Arc::new(ProcessFilter { sample_labels: handler(), ranges }));
+        let filter = SampleFilter { processes, ..SampleFilter::default() };
+        folded(&ask(&pushes(), &PartialQuery::Tree { selection: selection("{}", 0, 100), filter }))
+    };
+    assert_eq!(tree(&[("a", i64::MIN, 19)]), ["main;cart 1", "main;export 2"]);
+    assert_eq!(tree(&[("a", 20, i64::MAX), ("b", 10, 10)]), ["main;cart 12"]);
+}

@@ -1,0 +1,406 @@
+//! The number that a person reads for a selection and its groups: a rate, an average or a sum (docs/concepts.md#rate).
+//!
+//! This is the only place with these rules. The input is the pushes of each process. `stints` gives each of them its time, `series` spreads
+//! them over the steps of a chart, and `classes` carries their weights over to tables of functions.
+
+mod stints;
+mod steps;
+mod series;
+mod classes;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::OnceLock;
+
+use flamelake_model::coverage::{Coverage, Group, GroupSums};
+use flamelake_model::process::SampleLabels;
+use flamelake_model::{Labels, ProfileType, is_state, label_name};
+use serde::{Deserialize, Serialize};
+
+pub use self::classes::Class;
+use self::classes::weigh_snapshots;
+pub use self::steps::Steps;
+pub use self::stints::Stint;
+use self::stints::{extend_to_edges, hold_bursts, length, unite};
+use crate::amount::{format_reading, format_value};
+
+/// If profiles cover less than this part of the range, a note says so.
+const COVERED_PART_MIN: f64 = 0.8;
+
+/// What the value of a [`Reading`] is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Measure {
+    /// An amount per second of the time that has profiles.
+    Rate,
+    /// A state, averaged over the pushes of each process and then over the processes.
+    Average,
+    /// The plain sum, for amounts without a duration.
+    #[default]
+    Sum,
+}
+
+/// What a selection or one of its groups amounts to.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Reading {
+    /// The exact sum of the stored values.
+    pub sum: i64,
+    /// Number of pushes, including those in which the group is absent.
+    pub profiles: u64,
+    /// The time that these profiles cover.
+    pub seconds: f64,
+    /// How many processes ran at once during that time, on average.
+    pub processes: f64,
+    /// What `value` is.
+    pub measure: Measure,
+    /// The number to show.
+    pub value: f64,
+    /// Its unit, such as `cores`, `bytes/s` or `bytes`.
+    pub value_unit: String,
+    /// `value` for people.
+    pub text: String,
+    /// The value of one process while it runs.
+    pub per_process: f64,
+    /// The value of all processes added up.
+    pub together: f64,
+    /// When the first profile began; 0 without profiles.
+    pub first_ms: i64,
+    /// When the last profile began; 0 without profiles.
+    pub last_ms: i64,
+}
+
+/// Something that a person must know to read an answer correctly.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    /// For programs, such as `partial_coverage`.
+    pub kind: String,
+    /// One or two sentences for people.
+    pub text: String,
+}
+
+impl Note {
+    /// Creates a note.
+    pub fn new(kind: &str, text: impl Into<String>) -> Self {
+        Self { kind: kind.to_owned(), text: text.into() }
+    }
+}
+
+/// The pushes of one process for one profile type.
+#[derive(Clone, Debug)]
+pub struct Process {
+    /// Its labels, without sample labels and those of the type.
+    pub labels: Labels,
+    /// Ascending.
+    pub stints: Vec<Stint>,
+    /// The index of the profile type among those that were read.
+    pub part: usize,
+    groups: Vec<GroupSums>,
+    /// The weight of each of its snapshots in an average.
+    snapshot_weight: f64,
+}
+
+/// The processes that agree in the group-by labels, apart from sample labels. A group's average is taken over the pushes of its cohorts.
+#[derive(Debug, Default)]
+struct Cohort {
+    processes: Vec<usize>,
+    pushes: u64,
+    weighted_pushes: f64,
+    process_ms: f64,
+    spans: Vec<(i64, i64)>,
+    /// Whether a sample label splits the cohort into several groups.
+    is_split: bool,
+    process_ms_by_step: OnceLock<Vec<f64>>,
+}
+
+/// Where the values of a group are.
+#[derive(Debug, Default)]
+struct GroupTally {
+    /// Indexes of a process and of one of its groups.
+    members: Vec<(usize, usize)>,
+    cohorts: BTreeSet<usize>,
+}
+
+impl GroupTally {
+    const fn new() -> Self {
+        Self { members: Vec::new(), cohorts: BTreeSet::new() }
+    }
+}
+
+/// What was asked for.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    /// One of the types that were read. All of them have the same meaning and unit.
+    pub profile_type: ProfileType,
+    /// The range and its steps.
+    pub steps: Steps,
+    /// The labels that define the groups.
+    pub group_by: Vec<String>,
+    /// The sample labels of the services that were read.
+    pub sample_labels: SampleLabels,
+}
+
+/// The readings of one selection.
+#[derive(Debug)]
+pub struct Readings {
+    measure: Measure,
+    unit: String,
+    rate_unit: String,
+    /// Converts an amount per second to `rate_unit`.
+    rate_scale: f64,
+    steps: Steps,
+    sample_labels: SampleLabels,
+    /// Number of profile types that were read.
+    parts: usize,
+    processes: Vec<Process>,
+    /// Whether `processes` are the real ones. See [`Readings::of_sums`].
+    knows_processes: bool,
+    /// The time in which the selection has profiles. Every rate divides by its length.
+    spans: Vec<(i64, i64)>,
+    covered_ms_by_step: OnceLock<Vec<f64>>,
+    cohorts: Vec<Cohort>,
+    total: GroupTally,
+    groups: BTreeMap<Group, GroupTally>,
+}
+
+impl Readings {
+    /// Computes the readings from the pushes of each profile type.
+    pub fn new(parts: Vec<Coverage>, scope: Scope) -> Self {
+        let Scope { profile_type, steps, group_by, sample_labels } = scope;
+        let are_states = is_state(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
+        let part_count = parts.len();
+        let mut processes = Vec::new();
+        for (part, coverage) in parts.into_iter().enumerate() {
+            processes.extend(coverage.processes.into_iter().map(|process| {
+                let mut stints = hold_bursts(&process.bursts, are_states, steps.range().end().0);
+                for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
+                    stints[at as usize].sum = stints[at as usize].sum.wrapping_add(sum);
+                }
+                Process { labels: process.labels, stints, part, groups: process.groups, snapshot_weight: 1.0 }
+            }));
+        }
+        if are_states {
+            weigh_snapshots(&mut processes);
+        }
+        let spans = extend_to_edges(&mut processes.iter_mut().flat_map(|it| &mut it.stints).collect::<Vec<_>>());
+        let (rate_unit, rate_scale) = rate_unit(&profile_type);
+        let mut readings = Self {
+            measure: if are_states { Measure::Average } else { Measure::Rate },
+            unit: profile_type.sample_unit,
+            rate_unit,
+            rate_scale,
+            steps,
+            sample_labels,
+            parts: part_count,
+            processes,
+            knows_processes: true,
+            spans,
+            covered_ms_by_step: OnceLock::new(),
+            cohorts: Vec::new(),
+            total: GroupTally::new(),
+            groups: BTreeMap::new(),
+        };
+        readings.form_groups(&group_by);
+        readings.measure = readings.measure_of(&readings.total);
+        readings
+    }
+
+    /// Like [`new`](Self::new), if only the sums and counts of groups are known, and each group stands in for a process. That is all that a
+    /// member of an older release can tell.
+    pub fn of_sums(parts: Vec<Coverage>, scope: Scope) -> Self {
+        Self { knows_processes: false, ..Self::new(parts, scope) }
+    }
+
+    fn form_groups(&mut self, group_by: &[String]) {
+        let mut numbers = HashMap::new();
+        for (at, process) in self.processes.iter().enumerate() {
+            let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
+            // The server's own labels are not among those of a process, but they are the same for all its series of one type.
+            let value = |(position, name): (usize, &String)| {
+                let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
+                (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
+            };
+            let key: Vec<Option<Option<&str>>> = group_by.iter().enumerate().map(value).collect();
+            let number = *numbers.entry(key).or_insert_with_key(|key| {
+                self.cohorts.push(Cohort { is_split: key.contains(&None), ..Cohort::default() });
+                self.cohorts.len() - 1
+            });
+            let cohort = &mut self.cohorts[number];
+            let pushes: u64 = process.stints.iter().map(|stint| stint.pushes).sum();
+            cohort.processes.push(at);
+            cohort.pushes += pushes;
+            cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
+            cohort.process_ms += process.stints.iter().map(Stint::process_ms).sum::<f64>();
+            cohort.spans.extend(unite(process.stints.iter().map(|stint| (stint.from_ms, stint.until_ms))));
+            self.total.cohorts.insert(number);
+            for (position, sums) in process.groups.iter().enumerate() {
+                self.total.members.push((at, position));
+                // An empty profile has no sample labels. It lowers the other groups, but it is not a group without the label.
+                if !group_by.is_empty() && (!cohort.is_split || sums.sums.iter().any(|(_, sum)| *sum != 0)) {
+                    let tally = self.groups.entry(sums.group.clone()).or_default();
+                    tally.members.push((at, position));
+                    tally.cohorts.insert(number);
+                }
+            }
+        }
+        self.cohorts.iter_mut().for_each(|cohort| cohort.spans = unite(std::mem::take(&mut cohort.spans)));
+    }
+
+    /// The reading of the whole selection.
+    pub fn total(&self) -> Reading {
+        self.read(&self.total)
+    }
+
+    /// The reading of each group, sorted by group. Empty without group-by labels.
+    pub fn groups(&self) -> Vec<(Group, Reading)> {
+        self.groups.iter().map(|(group, tally)| (group.clone(), self.read(tally))).collect()
+    }
+
+    /// The processes of the selection. Empty if they are unknown.
+    pub fn processes(&self) -> &[Process] {
+        if self.knows_processes { &self.processes } else { &[] }
+    }
+
+    /// The labels that differ between the series of one push.
+    pub fn sample_labels(&self) -> &SampleLabels {
+        &self.sample_labels
+    }
+
+    /// Says what the numbers do not show by themselves.
+    pub fn notes(&self) -> Vec<Note> {
+        if !self.knows_processes {
+            let text =
+                "Some servers of the cluster run an older release. Until they are upgraded, amounts are shown as sums.";
+            return vec![Note::new("older_members", text)];
+        }
+        let range = self.steps.range();
+        let (range_ms, covered_ms) = (range.end().0.saturating_sub(range.start().0) as f64, length(&self.spans) as f64);
+        let time = |ms: f64| format_value(ms * 1e6, "nanoseconds");
+        let mut notes = Vec::new();
+        // Single snapshots cover no time to speak of.
+        let measure = match self.measure {
+            Measure::Rate => Some("rate"),
+            Measure::Average => (covered_ms >= 1000.0).then_some("average"),
+            Measure::Sum => None,
+        };
+        if let Some(measure) = measure.filter(|_| covered_ms < range_ms * COVERED_PART_MIN) {
+            let (covered, range) = (time(covered_ms), time(range_ms));
+            let text = format!("Profiles cover {covered} of the range of {range}. The {measure} is for that time.");
+            notes.push(Note::new("partial_coverage", text));
+        }
+        let stints = self.processes.iter().flat_map(|process| &process.stints);
+        let untimed: u64 =
+            stints.filter(|stint| stint.held_ms() == 0 && stint.sum != 0).map(|stint| stint.pushes).sum();
+        let subject = if untimed == 1 { "1 profile has".to_owned() } else { format!("{untimed} profiles have") };
+        match (untimed, self.measure) {
+            (0, _) => {}
+            (_, Measure::Sum) => notes
+                .push(Note::new("no_duration", format!("{subject} no duration, so sums are shown instead of rates."))),
+            _ => {
+                let text =
+                    format!("{subject} no duration. The rate spreads this amount over the time of the other profiles.");
+                notes.push(Note::new("no_duration", text));
+            }
+        }
+        notes
+    }
+
+    /// Iterates over what each process contributed to a group in each of its stints.
+    fn contributions<'a>(&'a self, tally: &'a GroupTally) -> impl Iterator<Item = (&'a Process, &'a Stint, i64)> {
+        tally.members.iter().flat_map(|&(process, group)| {
+            let process = &self.processes[process];
+            process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.stints[at as usize], sum))
+        })
+    }
+
+    fn weight(&self, process: &Process, stint: &Stint) -> f64 {
+        if self.measure == Measure::Average { process.snapshot_weight } else { stint.weight }
+    }
+
+    /// Amounts have a rate if at least half of their sum has a duration.
+    fn measure_of(&self, tally: &GroupTally) -> Measure {
+        if self.measure == Measure::Average {
+            return Measure::Average;
+        }
+        let balance =
+            |(_, stint, sum): (_, &Stint, i64)| i128::from(sum).abs() * if stint.held_ms() > 0 { 1 } else { -1 };
+        let has_time = tally.cohorts.iter().any(|cohort| !self.cohorts[*cohort].spans.is_empty());
+        if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 { Measure::Rate } else { Measure::Sum }
+    }
+
+    /// Turns a weighted sum into a value of the whole selection.
+    fn scale(&self) -> f64 {
+        match self.measure {
+            Measure::Rate => self.rate_scale * 1000.0 / length(&self.spans) as f64,
+            Measure::Average => 1.0 / self.cohorts.iter().map(|cohort| cohort.weighted_pushes).sum::<f64>(),
+            Measure::Sum => 1.0,
+        }
+    }
+
+    fn read(&self, tally: &GroupTally) -> Reading {
+        let cohorts = || tally.cohorts.iter().map(|cohort| &self.cohorts[*cohort]);
+        let (mut sum, mut weighted_sum, mut times) = (0_i64, 0.0, None::<(i64, i64)>);
+        for (process, stint, own) in self.contributions(tally) {
+            sum = sum.wrapping_add(own);
+            weighted_sum += own as f64 * self.weight(process, stint);
+            let (first_ms, last_ms) = times.unwrap_or((stint.first_ms, stint.last_ms));
+            times = Some((first_ms.min(stint.first_ms), last_ms.max(stint.last_ms)));
+        }
+        let own_ms = length(&unite(cohorts().flat_map(|cohort| cohort.spans.iter().copied()))) as f64;
+        let (all_ms, process_ms) = (length(&self.spans) as f64, cohorts().map(|cohort| cohort.process_ms).sum::<f64>());
+        let divide = |value: f64, divisor: f64| if divisor > 0.0 { value / divisor } else { 0.0 };
+        let measure = self.measure_of(tally);
+        let (value, per_process, together) = match measure {
+            Measure::Rate => {
+                let [rate, per_process] =
+                    [all_ms, process_ms].map(|ms| divide(weighted_sum * 1000.0, ms) * self.rate_scale);
+                (rate, per_process, rate)
+            }
+            Measure::Average => {
+                let average = divide(weighted_sum, cohorts().map(|cohort| cohort.weighted_pushes).sum());
+                (average, average, average * divide(process_ms, all_ms))
+            }
+            Measure::Sum => {
+                (sum as f64, divide(sum as f64, cohorts().map(|it| it.processes.len() as f64).sum()), sum as f64)
+            }
+        };
+        let value_unit = if measure == Measure::Rate { &self.rate_unit } else { &self.unit };
+        let (first_ms, last_ms) = times.unwrap_or_default();
+        Reading {
+            sum,
+            profiles: cohorts().map(|cohort| cohort.pushes).sum(),
+            seconds: own_ms / 1000.0,
+            processes: if own_ms > 0.0 {
+                process_ms / own_ms
+            } else {
+                cohorts().map(|it| it.processes.len() as f64).sum()
+            },
+            measure,
+            value,
+            value_unit: value_unit.clone(),
+            text: format_reading(value, value_unit),
+            per_process,
+            together,
+            first_ms,
+            last_ms,
+        }
+    }
+}
+
+/// Returns the unit of a type's rate, and the factor that converts an amount per second to it.
+pub fn rate_unit(profile_type: &ProfileType) -> (String, f64) {
+    let seconds = match profile_type.sample_unit.as_str() {
+        "nanoseconds" => 1e-9,
+        "microseconds" => 1e-6,
+        "milliseconds" => 1e-3,
+        "seconds" => 1.0,
+        "" => return ("count/s".to_owned(), 1.0),
+        unit => return (format!("{unit}/s"), 1.0),
+    };
+    let is_cpu = |name: &str| name.contains("cpu") && !name.contains("off");
+    // The name of the profile decides only if the sample type does not say what was measured.
+    let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time");
+    let is_cpu = is_cpu(&profile_type.sample_type) || (is_unnamed && is_cpu(&profile_type.name));
+    (if is_cpu { "cores" } else { "seconds/s" }.to_owned(), seconds)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,150 @@
+//! Sorts profiles into a few classes of equal weight.
+//!
+//! Samples are summed as exact integers, and often ahead of time in rollups, so a profile's weight cannot be applied to each of them.
+//! Instead each class is summed by itself and then multiplied. Agents that profile all the time form a single class.
+
+use std::collections::BTreeMap;
+
+use flamelake_model::process::{PushRanges, fingerprint};
+
+use super::{Measure, Process, Readings, Stint};
+
+/// Each class costs a query. If there would be more, their weights may differ more.
+const CLASSES_MAX: usize = 8;
+/// The weights of amounts in one class differ by at most this part.
+const RATE_TOLERANCE: f64 = 0.02;
+/// Weights or intervals that differ by more than this part belong to different rhythms.
+const RHYTHM_TOLERANCE: f64 = 0.25;
+/// Snapshots that are closer together than this were sent by hand. Their interval says nothing.
+const INTERVAL_MIN_MS: f64 = 1000.0;
+
+/// Profiles of one type whose sums are multiplied by the same factor.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Class {
+    /// The index of the profile type among those that were read.
+    pub part: usize,
+    /// The pushes by the fingerprint of their process. `None` means all of the type.
+    pub ranges: Option<BTreeMap<u64, PushRanges>>,
+    /// Turns a sum of these profiles into their contribution to a reading's value.
+    pub factor: f64,
+}
+
+/// Consecutive pushes of a process in one rhythm.
+#[derive(Clone, Copy)]
+struct Run {
+    first_ms: i64,
+    pushes: f64,
+    /// The sum of the weights of all pushes.
+    weights: f64,
+    sum: f64,
+    weighted_sum: f64,
+}
+
+impl Run {
+    fn new(stint: &Stint, weight: f64) -> Self {
+        let (pushes, sum) = (stint.pushes as f64, stint.sum as f64);
+        Self { first_ms: stint.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
+    }
+
+    /// The part by which the larger mean weight exceeds the smaller.
+    fn distance(&self, other: &Self) -> f64 {
+        let ratio = (self.weights / self.pushes) / (other.weights / other.pushes);
+        ratio.max(1.0 / ratio) - 1.0
+    }
+
+    fn absorb_if(&mut self, next: &Self, belongs: bool) -> bool {
+        if belongs {
+            self.pushes += next.pushes;
+            self.weights += next.weights;
+            self.sum += next.sum;
+            self.weighted_sum += next.weighted_sum;
+        }
+        belongs
+    }
+}
+
+impl Readings {
+    /// Returns the classes of all profiles that have a value. Their sums times their factors add up to the value of [`total`](Self::total).
+    pub fn classes(&self) -> Vec<Class> {
+        (0..self.parts).flat_map(|part| self.classes_of(part)).collect()
+    }
+
+    fn classes_of(&self, part: usize) -> Vec<Class> {
+        let mut members = Vec::new();
+        for process in self.processes.iter().filter(|process| process.part == part) {
+            let (id, runs) = (fingerprint(&process.labels), self.split_into_runs(process));
+            for (at, run) in runs.iter().enumerate().filter(|(_, run)| run.sum != 0.0) {
+                let from_ms = if at == 0 { i64::MIN } else { run.first_ms };
+                let to_ms = runs.get(at + 1).map_or(i64::MAX, |next| next.first_ms - 1);
+                members.push((id, (from_ms, to_ms), *run));
+            }
+        }
+        let weight = |run: &Run| run.weighted_sum / run.sum;
+        let floors = cluster(members.iter().map(|(_, _, run)| weight(run)).collect(), RATE_TOLERANCE);
+        let mut classes = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
+        for (id, (from_ms, to_ms), run) in members {
+            let (ranges, sum, weighted_sum) = &mut classes[find_cluster(&floors, weight(&run))];
+            (*sum, *weighted_sum) = (*sum + run.sum, *weighted_sum + run.weighted_sum);
+            let ranges = ranges.entry(id).or_default();
+            match ranges.last_mut() {
+                Some(last) if last.1.checked_add(1) == Some(from_ms) => last.1 = to_ms,
+                _ => ranges.push((from_ms, to_ms)),
+            }
+        }
+        let class = |(ranges, sum, weighted_sum): (_, f64, f64)| Class {
+            part,
+            ranges: (floors.len() > 1).then_some(ranges),
+            factor: self.scale() * if sum == 0.0 { 1.0 } else { weighted_sum / sum },
+        };
+        classes.into_iter().map(class).collect()
+    }
+
+    /// Splits a process where its rhythm changes. A single late push is not worth a class of its own.
+    fn split_into_runs(&self, process: &Process) -> Vec<Run> {
+        let weight = |stint: &Stint| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, stint) };
+        let mut runs: Vec<Run> = process.stints.iter().map(|stint| Run::new(stint, weight(stint))).collect();
+        runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
+        let error_max = runs.iter().map(|run| run.pushes).sum::<f64>() * RATE_TOLERANCE;
+        runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) * run.pushes.min(next.pushes) <= error_max));
+        runs
+    }
+}
+
+/// Weighs the snapshots of each process by its interval, so that a process does not count more because it pushes more often. Processes with
+/// about the same interval get exactly the same weight, and the smallest weight is 1.
+pub(super) fn weigh_snapshots(processes: &mut [Process]) {
+    let interval = |process: &Process| {
+        let pushes: u64 = process.stints.iter().map(|stint| stint.pushes).sum();
+        let interval_ms = process.stints.iter().map(Stint::held_ms).sum::<i64>() as f64 / pushes as f64;
+        (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)
+    };
+    let mut known: Vec<f64> = processes.iter().filter_map(interval).collect();
+    known.sort_by(f64::total_cmp);
+    let Some(&usual) = known.get(known.len() / 2) else { return };
+    let floors = cluster(known.clone(), RHYTHM_TOLERANCE);
+    let median = |at: usize| {
+        let [from, to] =
+            [at, at + 1].map(|at| floors.get(at).map_or(known.len(), |floor| known.partition_point(|it| it < floor)));
+        known[usize::midpoint(from, to)]
+    };
+    for process in processes {
+        process.snapshot_weight = median(find_cluster(&floors, interval(process).unwrap_or(usual))) / median(0);
+    }
+}
+
+/// Groups values that differ by little, and returns the smallest of each group, ascending.
+fn cluster(mut values: Vec<f64>, mut tolerance: f64) -> Vec<f64> {
+    values.sort_by(f64::total_cmp);
+    loop {
+        let mut floors = values.clone();
+        floors.dedup_by(|next, floor| *next - *floor <= floor.abs().max(f64::EPSILON) * tolerance);
+        if floors.len() <= CLASSES_MAX || tolerance.is_infinite() {
+            return floors;
+        }
+        tolerance *= 1.5;
+    }
+}
+
+fn find_cluster(floors: &[f64], value: f64) -> usize {
+    floors.partition_point(|floor| *floor <= value).saturating_sub(1)
+}

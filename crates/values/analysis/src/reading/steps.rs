@@ -1,0 +1,80 @@
+//! The steps of a chart, and the cells of time in which pushes are summarised for it.
+
+use flamelake_model::TimeRange;
+
+/// A range has at most this many steps unless the request gives a step.
+const STEPS_MAX: i64 = 300;
+/// The lengths of steps, in seconds. Each divides a day, so the steps stay in place while a range moves.
+const ROUND_STEPS: [i64; 18] =
+    [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400];
+
+/// Steps `[t, t + step)` at the multiples of their length that together cover a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Steps {
+    range: TimeRange,
+    step_ms: i64,
+}
+
+impl Steps {
+    /// Without a length, a round one is chosen for the range.
+    pub fn new(range: TimeRange, step_ms: Option<i64>) -> Self {
+        Self { range, step_ms: step_ms.unwrap_or_else(|| round_step_ms(range)).max(1) }
+    }
+
+    /// The range that the steps cover.
+    pub fn range(self) -> TimeRange {
+        self.range
+    }
+
+    /// The length of a step.
+    pub fn step_ms(self) -> i64 {
+        self.step_ms
+    }
+
+    /// The length of a cell. It divides the step, and is as near as possible to that of the default step, so that the totals of a range do
+    /// not depend on how finely a client draws it.
+    pub fn cell_ms(self) -> i64 {
+        const TRIES_MAX: i64 = 1000;
+        let parts = (self.step_ms / round_step_ms(self.range)).max(1);
+        (parts..parts.saturating_add(TRIES_MAX))
+            .find(|parts| self.step_ms % parts == 0)
+            .map_or(self.step_ms, |parts| self.step_ms / parts)
+    }
+
+    /// Number of steps.
+    pub fn count(self) -> usize {
+        self.index(self.range.end().0) + 1
+    }
+
+    /// The start of each step.
+    pub fn timestamps(self) -> Vec<i64> {
+        (0..self.count()).map(|at| self.start_ms(at)).collect()
+    }
+
+    /// The number of the step that holds a time in the range.
+    pub(super) fn index(self, time_ms: i64) -> usize {
+        let (start, end) = (self.range.start().0, self.range.end().0);
+        time_ms.clamp(start, end).div_euclid(self.step_ms).abs_diff(start.div_euclid(self.step_ms)) as usize
+    }
+
+    fn start_ms(self, at: usize) -> i64 {
+        (self.range.start().0.div_euclid(self.step_ms) + at as i64).saturating_mul(self.step_ms)
+    }
+
+    /// Adds `per_ms` to each step for every millisecond that it shares with a span.
+    pub(super) fn spread(self, values: &mut [f64], (from_ms, until_ms): (i64, i64), per_ms: f64) {
+        let first = self.index(from_ms);
+        for (at, value) in values.iter_mut().enumerate().take(self.index(until_ms) + 1).skip(first) {
+            let start_ms = self.start_ms(at);
+            let shared_ms = until_ms.min(start_ms.saturating_add(self.step_ms)) - from_ms.max(start_ms);
+            *value += shared_ms.max(0) as f64 * per_ms;
+        }
+    }
+}
+
+fn round_step_ms(range: TimeRange) -> i64 {
+    const DAY_MS: i64 = 86_400_000;
+    let least_ms = range.end().0.saturating_sub(range.start().0) / STEPS_MAX;
+    let round = ROUND_STEPS.iter().map(|seconds| seconds * 1000).find(|step_ms| *step_ms >= least_ms);
+    round.unwrap_or((least_ms / DAY_MS + 1) * DAY_MS)
+}

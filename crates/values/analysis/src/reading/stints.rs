@@ -1,0 +1,194 @@
+//! Decides how much time each profile stands for.
+//!
+//! A profile holds until the next one of its process, unless a pause lies between them. At both ends of the time that has profiles, a
+//! process that was running all along counts up to the edge. Otherwise two pods that push at different moments would add up to less than two.
+
+use flamelake_model::coverage::{Burst, SILENCE_MAX_MS};
+
+/// A longer time between two pushes is a pause, however regular it is. This allows for a scrape every hour.
+const HOLD_MAX_MS: i64 = 75 * 60_000;
+/// Gaps between pushes belong to one rhythm if they differ by at most this factor, which allows for one missed push.
+const RHYTHM_FACTOR: f64 = 2.5;
+/// Profiles that take more than this multiple of the time that they cover come from several processes with the same labels.
+const OVERLAP_FACTOR: f64 = 1.2;
+/// A push that comes after at least this part of the previous profile's duration is merely early.
+const EARLY_PART: f64 = 0.9;
+/// A process was running at an edge if less than this part of its interval is missing. A successor starts a whole interval later.
+const EDGE_PART: f64 = 0.98;
+
+/// Consecutive pushes of a process within one step, and the time that they stand for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Stint {
+    /// When the first profile began.
+    pub first_ms: i64,
+    /// When the last profile began.
+    pub last_ms: i64,
+    /// Start of the time that the profiles stand for.
+    pub from_ms: i64,
+    /// End of that time, exclusive. Equal to the start if they are amounts without a duration.
+    pub until_ms: i64,
+    /// Number of pushes.
+    pub pushes: u64,
+    /// Sum of their selected values.
+    pub sum: i64,
+    /// Sum of their own durations; 0 if unknown.
+    pub duration_ns: i64,
+    /// Multiplies `sum` into the amount for the whole time: 6 for a profile of 10 s that holds for a minute.
+    pub weight: f64,
+    /// The latest end of a profile.
+    end_ms: i64,
+    /// The interval of the process, if this is its first stint since a pause; otherwise 0.
+    opening_ms: i64,
+    /// Likewise for the last stint before a pause.
+    closing_ms: i64,
+}
+
+impl Stint {
+    /// The length of the time that the profiles stand for.
+    pub fn held_ms(&self) -> i64 {
+        self.until_ms - self.from_ms
+    }
+
+    /// That time, counted once for each of several processes that have the same labels.
+    pub(super) fn process_ms(&self) -> f64 {
+        (self.duration_ns as f64 / 1e6 * self.weight).max(self.held_ms() as f64)
+    }
+
+    /// Changes the time, and keeps the rate.
+    fn hold(&mut self, from_ms: i64, until_ms: i64) {
+        self.weight *= (until_ms - from_ms) as f64 / self.held_ms() as f64;
+        (self.from_ms, self.until_ms) = (from_ms, until_ms);
+    }
+}
+
+/// The gaps between the pushes of one process.
+struct Rhythm<'a>(&'a [Burst]);
+
+impl Rhythm<'_> {
+    /// The mean gap inside a burst.
+    fn within(&self, at: usize) -> Option<i64> {
+        let burst = self.0.get(at).filter(|burst| burst.pushes > 1)?;
+        Some((burst.last_ms - burst.first_ms) / (burst.pushes - 1) as i64)
+    }
+
+    /// The gap between a burst and the next.
+    fn after(&self, at: usize) -> Option<i64> {
+        Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
+    }
+
+    /// Whether the next burst follows without a pause.
+    fn continues(&self, at: usize) -> bool {
+        let Some(gap) = self.after(at) else { return false };
+        let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
+        let later = self.within(at + 1).or_else(|| self.after(at + 1));
+        let is_alike = |other: i64| gap.max(other) as f64 <= gap.min(other) as f64 * RHYTHM_FACTOR;
+        self.0[at + 1].first_ms <= self.0[at].end_ms.saturating_add(SILENCE_MAX_MS)
+            || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
+    }
+
+    /// The interval at the start of a burst.
+    fn opening(&self, at: usize) -> Option<i64> {
+        self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
+    }
+
+    /// The interval at the end of a burst. Of two earlier gaps the shorter counts, because the longer may be a restart.
+    fn closing(&self, at: usize) -> Option<i64> {
+        let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
+        self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
+    }
+}
+
+/// Returns one stint for each burst, with a sum of 0. No stint holds for long after `range_end_ms`.
+pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, range_end_ms: i64) -> Vec<Stint> {
+    let rhythm = Rhythm(bursts);
+    let measured_ms = length(&unite(bursts.iter().map(|burst| (burst.first_ms, burst.end_ms))));
+    let recorded_ms: f64 = bursts.iter().map(|burst| burst.duration_ns as f64 / 1e6).sum();
+    let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
+    let stint = |(at, burst): (usize, &Burst)| {
+        let Burst { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *burst;
+        // A push without a duration is taken to be as long as the others of its burst.
+        let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
+        let duration_ns = if are_states { 0 } else { duration_ns };
+        let (from_ms, until_ms, opening_ms, closing_ms) = (first_ms, first_ms, 0, 0);
+        let mut stint = Stint {
+            first_ms,
+            last_ms,
+            from_ms,
+            until_ms,
+            pushes,
+            sum: 0,
+            duration_ns,
+            weight: 1.0,
+            end_ms,
+            opening_ms,
+            closing_ms,
+        };
+        if duration_ns == 0 && !are_states {
+            return stint;
+        }
+        let duration_ms = duration_ns as f64 / 1e6;
+        let fits = |until_ms: i64| is_alone && (until_ms - first_ms) as f64 >= duration_ms * EARLY_PART;
+        let own_ms = duration_ns / 1_000_000 / pushes as i64;
+        stint.until_ms = if rhythm.continues(at) {
+            let next_ms = bursts[at + 1].first_ms;
+            if are_states || fits(next_ms) { next_ms } else { next_ms.max(end_ms) }
+        } else {
+            stint.closing_ms = rhythm.closing(at).unwrap_or(own_ms);
+            end_ms.max(last_ms + stint.closing_ms).max(first_ms + 1)
+        };
+        if at == 0 || !rhythm.continues(at - 1) {
+            stint.opening_ms = rhythm.opening(at).unwrap_or(own_ms);
+        }
+        if !are_states {
+            let weight = stint.held_ms() as f64 / duration_ms;
+            // Profiles that overlap ran side by side, so each counts in full.
+            stint.weight = if fits(stint.until_ms) { weight } else { weight.max(1.0) };
+        }
+        stint.hold(first_ms, stint.until_ms.min(range_end_ms.max(last_ms).saturating_add(SILENCE_MAX_MS)));
+        stint
+    };
+    bursts.iter().enumerate().map(stint).collect()
+}
+
+/// Extends the processes that were running at the edges of the time with profiles, and returns the spans of that time.
+pub(super) fn extend_to_edges(stints: &mut [&mut Stint]) -> Vec<(i64, i64)> {
+    let spans = unite(stints.iter().map(|stint| (stint.from_ms, stint.until_ms)));
+    let span_of = |stint: &Stint| spans.partition_point(|(from_ms, _)| *from_ms <= stint.from_ms) - 1;
+    // The last scrape holds for longer than it was measured. That does not mean that the other processes have stopped.
+    let mut measured_ends = vec![i64::MIN; spans.len()];
+    for stint in stints.iter().filter(|stint| stint.held_ms() > 0) {
+        let end_ms = &mut measured_ends[span_of(stint)];
+        *end_ms = stint.end_ms.min(stint.until_ms).max(*end_ms);
+    }
+    let is_near =
+        |missing_ms: i64, interval_ms: i64| interval_ms > 0 && (missing_ms as f64) < interval_ms as f64 * EDGE_PART;
+    for stint in stints.iter_mut().filter(|stint| stint.held_ms() > 0) {
+        let at = span_of(stint);
+        let (from_ms, until_ms) = spans[at];
+        let from_ms = if is_near(stint.from_ms - from_ms, stint.opening_ms) { from_ms } else { stint.from_ms };
+        let is_running = is_near(measured_ends[at] - stint.until_ms, stint.closing_ms);
+        let until_ms = if is_running { until_ms } else { stint.until_ms };
+        stint.hold(from_ms, until_ms);
+    }
+    spans
+}
+
+/// Returns the union of spans of time, ascending and without empty ones.
+pub(super) fn unite(spans: impl IntoIterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
+    let mut spans: Vec<_> = spans.into_iter().filter(|(from, until)| from < until).collect();
+    spans.sort_unstable();
+    spans.dedup_by(|next, span| {
+        let touches = next.0 <= span.1;
+        if touches {
+            span.1 = span.1.max(next.1);
+        }
+        touches
+    });
+    spans.shrink_to_fit();
+    spans
+}
+
+/// The total length of disjoint spans.
+pub(super) fn length(spans: &[(i64, i64)]) -> i64 {
+    spans.iter().map(|(from, until)| until - from).sum()
+}

@@ -1,0 +1,248 @@
+//! When each process pushed and how long its profiles took: the query, its partial results, and how they are merged.
+//!
+//! Rates and averages are computed from this (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them all to
+//! the querier, so they are summarised in bursts. Two pushes of a process are in one burst if they lie in the same cell of time and no
+//! silence of more than [`SILENCE_MAX_MS`] separates them. That depends only on the pushes, not on where they are stored (promise P8).
+
+use crate::process::SampleLabels;
+use crate::selection::Selection;
+use crate::sorted::merge_sorted;
+use crate::{Labels, ProfileId};
+
+/// The longest time without a profile that is never taken for a pause of the process.
+pub const SILENCE_MAX_MS: i64 = 120_000;
+
+/// The values of the group-by labels, in the order of the request. A missing label is `None`.
+pub type Group = Vec<Option<String>>;
+
+/// A validated query for the pushes of processes.
+#[derive(Clone, Debug)]
+pub struct CoverageQuery {
+    /// The profiles to sum. Matchers on sample labels restrict the sums, but not the pushes: a push without such a series counts as 0.
+    pub selection: Selection,
+    /// The profiles to read; empty = all.
+    pub profile_ids: Vec<ProfileId>,
+    /// Label names to group the sums by.
+    pub group_by: Vec<String>,
+    /// No burst crosses a multiple of this length. At least 1.
+    pub cell_ms: i64,
+    /// The sample labels that are known so far.
+    pub sample_labels: SampleLabels,
+}
+
+/// Consecutive pushes of one process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Burst {
+    /// When the first profile began.
+    pub first_ms: i64,
+    /// When the last profile began.
+    pub last_ms: i64,
+    /// The latest end of a profile.
+    pub end_ms: i64,
+    /// Number of pushes.
+    pub pushes: u64,
+    /// Number of pushes that state a duration.
+    pub timed_pushes: u64,
+    /// Sum of their durations.
+    pub duration_ns: i64,
+}
+
+impl Burst {
+    /// The burst of one push. A duration that is not positive is unknown.
+    pub fn of_push(time_ms: i64, duration_ns: i64) -> Self {
+        let duration_ns = duration_ns.max(0);
+        let end_ms = time_ms.saturating_add(duration_ns / 1_000_000);
+        Self {
+            first_ms: time_ms,
+            last_ms: time_ms,
+            end_ms,
+            pushes: 1,
+            timed_pushes: u64::from(duration_ns > 0),
+            duration_ns,
+        }
+    }
+
+    /// Adds a burst that does not begin earlier, if the two belong together. Returns whether they do.
+    fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
+        let belongs = self.first_ms.div_euclid(cell_ms) == next.first_ms.div_euclid(cell_ms)
+            && next.first_ms <= self.end_ms.saturating_add(SILENCE_MAX_MS);
+        if belongs {
+            self.last_ms = self.last_ms.max(next.last_ms);
+            self.end_ms = self.end_ms.max(next.end_ms);
+            self.pushes += next.pushes;
+            self.timed_pushes += next.timed_pushes;
+            self.duration_ns = self.duration_ns.saturating_add(next.duration_ns);
+        }
+        belongs
+    }
+}
+
+/// Sorts bursts and joins those that belong together.
+pub fn join_bursts(bursts: &mut Vec<Burst>, cell_ms: i64) {
+    bursts.sort_by_key(|burst| burst.first_ms);
+    bursts.dedup_by(|next, burst| burst.absorb(next, cell_ms));
+}
+
+/// Appends a push to a list of bursts. It joins the last burst if it can, which keeps the list short while pushes come in order.
+pub fn add_push(bursts: &mut Vec<Burst>, push: Burst, cell_ms: i64) {
+    if !bursts.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.absorb(&push, cell_ms)) {
+        bursts.push(push);
+    }
+}
+
+/// Returns the index of the joined burst that holds the push at `time_ms`.
+pub fn find_burst(bursts: &[Burst], time_ms: i64) -> usize {
+    bursts.partition_point(|burst| burst.first_ms <= time_ms).saturating_sub(1)
+}
+
+/// What one process contributed to one group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupSums {
+    /// The group.
+    pub group: Group,
+    /// The index of a burst and the wrapping sum in it, ascending. A burst without a selected series of the group is left out.
+    pub sums: Vec<(u32, i64)>,
+}
+
+impl GroupSums {
+    /// Sorts the sums, and adds up those of the same burst.
+    pub fn normalise(sums: &mut Vec<(u32, i64)>) {
+        sums.sort_by_key(|(burst, _)| *burst);
+        sums.dedup_by(|next, sum| {
+            let is_same = next.0 == sum.0;
+            if is_same {
+                sum.1 = sum.1.wrapping_add(next.1);
+            }
+            is_same
+        });
+    }
+}
+
+/// The pushes of one process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProcessCoverage {
+    /// See [`SampleLabels::process_of`].
+    pub labels: Labels,
+    /// Joined bursts, ascending, never empty.
+    pub bursts: Vec<Burst>,
+    /// Sorted by group.
+    pub groups: Vec<GroupSums>,
+}
+
+impl ProcessCoverage {
+    fn count_points(&self) -> usize {
+        self.bursts.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
+    }
+
+    fn merge(&mut self, mut other: Self, cell_ms: i64) {
+        let mut bursts = [&self.bursts[..], &other.bursts[..]].concat();
+        join_bursts(&mut bursts, cell_ms);
+        self.renumber(&bursts);
+        other.renumber(&bursts);
+        let by_group = |left: &GroupSums, right: &GroupSums| left.group.cmp(&right.group);
+        self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
+            group.sums.extend(other.sums);
+            true
+        });
+        self.groups.iter_mut().for_each(|group| GroupSums::normalise(&mut group.sums));
+        self.bursts = bursts;
+    }
+
+    /// Points the sums at the joined bursts that contain their own.
+    fn renumber(&mut self, joined: &[Burst]) {
+        for (burst, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
+            *burst = find_burst(joined, self.bursts[*burst as usize].first_ms) as u32;
+        }
+    }
+}
+
+/// The exact result of a [`CoverageQuery`] over some rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Coverage {
+    /// As in the query.
+    pub cell_ms: i64,
+    /// Sample labels that the query did not know. If there are any, the rest is empty, and the query must be repeated with them.
+    pub new_sample_labels: SampleLabels,
+    /// Whether a series holds states, by its type or by its own declaration.
+    pub has_states: bool,
+    /// Sorted by labels.
+    pub processes: Vec<ProcessCoverage>,
+}
+
+impl Coverage {
+    /// Memory for one point: a burst and a sum.
+    pub const POINT_BYTES: usize = size_of::<Burst>() + size_of::<(u32, i64)>();
+
+    /// The result for no rows.
+    pub fn new(cell_ms: i64) -> Self {
+        Self { cell_ms, new_sample_labels: SampleLabels::default(), has_states: false, processes: Vec::new() }
+    }
+
+    /// Merges another partial result. The order of the parts does not matter.
+    pub fn merge(&mut self, part: Self) {
+        self.new_sample_labels.merge(part.new_sample_labels);
+        if !self.new_sample_labels.is_empty() {
+            (self.has_states, self.processes) = (false, Vec::new());
+            return;
+        }
+        self.has_states |= part.has_states;
+        let (cell_ms, processes) = (self.cell_ms, std::mem::take(&mut self.processes));
+        let by_labels = |left: &ProcessCoverage, right: &ProcessCoverage| left.labels.cmp(&right.labels);
+        self.processes = merge_sorted(processes, part.processes, by_labels, |process, other| {
+            process.merge(other, cell_ms);
+            true
+        });
+    }
+
+    /// Number of points: for each process its bursts or its sums, whichever are more.
+    pub fn count_points(&self) -> usize {
+        self.processes.iter().map(ProcessCoverage::count_points).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const CELL_MS: i64 = 600_000;
+
+    /// A push is its time and duration in seconds, its group and its value.
+    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> Coverage {
+        let mut all = Coverage::new(CELL_MS);
+        for &(time, duration, group, value) in pushes {
+            let process = ProcessCoverage {
+                labels: Labels::default(),
+                bursts: vec![Burst::of_push(time * 1000, duration * 1_000_000_000)],
+                groups: vec![GroupSums { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
+            };
+            all.merge(Coverage { processes: vec![process], ..Coverage::new(CELL_MS) });
+        }
+        all
+    }
+
+    #[test]
+    fn a_long_silence_or_the_edge_of_a_cell_ends_a_burst() {
+        let all = coverage(&[(0, 10, 0, 1), (130, 0, 0, 2), (251, 10, 0, 4), (595, 10, 0, 8), (605, 10, 1, 16)]);
+        let process = &all.processes[0];
+        let bursts: Vec<_> = process.bursts.iter().map(|it| (it.first_ms / 1000, it.pushes, it.timed_pushes)).collect();
+        assert_eq!(bursts, [(0, 2, 1), (251, 1, 1), (595, 1, 1), (605, 1, 1)]);
+        assert_eq!([&process.groups[0].sums[..], &process.groups[1].sums], [&[(0, 3), (1, 4), (2, 8)][..], &[(3, 16)]]);
+    }
+
+    proptest! {
+        #[test]
+        fn bursts_do_not_depend_on_how_pushes_are_spread(
+            pushes in proptest::collection::vec(((-900_i64..2_000, 0_i64..200, 0_u8..3, 0_i64..9), 0_usize..3), 0..24),
+        ) {
+            let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();
+            sorted.sort_unstable();
+            let mut merged = Coverage::new(CELL_MS);
+            for source in 0..3 {
+                merged.merge(coverage(&pushes.iter().filter(|it| it.1 == source).map(|it| it.0).collect::<Vec<_>>()));
+            }
+            prop_assert_eq!(merged, coverage(&sorted));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Tells which process a series comes from.
+//!
+//! A stored series has the labels of its push and those of its samples, and does not record which are which. A label is known to be a
+//! *sample label* of a service once two series of one push differ in it. The other labels identify the process.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::{Labels, label_name};
+
+/// The names of the sample labels of each service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SampleLabels(BTreeMap<String, BTreeSet<String>>);
+
+impl SampleLabels {
+    /// Records that `name` is a sample label of the service.
+    pub fn insert(&mut self, service: &str, name: &str) {
+        self.0.entry(service.to_owned()).or_default().insert(name.to_owned());
+    }
+
+    /// Adds all names of `other`.
+    pub fn merge(&mut self, other: Self) {
+        for (service, names) in other.0 {
+            self.0.entry(service).or_default().extend(names);
+        }
+    }
+
+    /// Whether no service has a sample label.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether `name` is a sample label of the service.
+    pub fn contains(&self, service: &str, name: &str) -> bool {
+        self.0.get(service).is_some_and(|names| names.contains(name))
+    }
+
+    /// Iterates over the services and their names.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &BTreeSet<String>)> {
+        self.0.iter().map(|(service, names)| (service.as_str(), names))
+    }
+
+    /// The names that are sample labels of any service.
+    pub fn names(&self) -> BTreeSet<&str> {
+        self.0.values().flatten().map(String::as_str).collect()
+    }
+
+    /// Returns the labels of the process that sent a series. The server's own labels, such as those of the profile type, are left out.
+    pub fn process_of(&self, series: &Labels) -> Labels {
+        let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
+        series.filtered(|label| {
+            let is_internal = label.name.starts_with("__") && &*label.name != label_name::SESSION_ID;
+            !is_internal && !names.is_some_and(|names| names.contains(&*label.name))
+        })
+    }
+}
+
+/// Inclusive ranges of the times of pushes in milliseconds, ascending and disjoint.
+pub type PushRanges = Vec<(i64, i64)>;
+
+/// Restricts a query to some pushes of some processes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProcessFilter {
+    /// Needed to find the process of a series.
+    pub sample_labels: SampleLabels,
+    /// The accepted pushes by the [`fingerprint`] of their process, which is far smaller than its labels.
+    pub ranges: BTreeMap<u64, PushRanges>,
+}
+
+impl ProcessFilter {
+    /// Returns the times at which the profiles of a series are accepted.
+    pub fn ranges_of(&self, series: &Labels) -> &[(i64, i64)] {
+        self.ranges.get(&fingerprint(&self.sample_labels.process_of(series))).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Hashes the labels of a process. All members of a cluster must agree on the result, so it must not change between releases.
+pub fn fingerprint(process: &Labels) -> u64 {
+    let mut hash = Xxh3::new();
+    for text in process.iter().flat_map(|label| [&label.name, &label.value]) {
+        hash.update(text.as_bytes());
+        // This byte does not occur in UTF-8.
+        hash.update(&[0xff]);
+    }
+    hash.digest()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sample_label_of_one_service_still_names_the_processes_of_another() {
+        let mut sample_labels = SampleLabels::default();
+        sample_labels.insert("shop", "worker");
+        let process = |service| {
+            let series = [("service_name", service), ("worker", "1"), ("__type__", "cpu"), ("__session_id__", "7")];
+            sample_labels.process_of(&Labels::from_pairs(series)).to_string()
+        };
+        assert_eq!(process("shop"), r#"{__session_id__="7", service_name="shop"}"#);
+        assert_eq!(process("bank"), r#"{__session_id__="7", service_name="bank", worker="1"}"#);
+    }
+
+    #[test]
+    fn the_fingerprint_is_the_hash_of_terminated_names_and_values() {
+        let expected = xxhash_rust::xxh3::xxh3_64(b"a\xffbc\xff");
+        assert_eq!(fingerprint(&Labels::from_pairs([("a", "bc")])), expected);
+        assert_ne!(fingerprint(&Labels::from_pairs([("ab", "c")])), expected);
+    }
+}
