@@ -25,8 +25,8 @@ export function skipWithoutSharedData(reason) {
 }
 
 /** Provides the `server` fixture. `pushProfiles(url, now)` fills the server with profiles that end at `now`. */
-export async function provideServer(pushProfiles, use) {
-  const { url, stop } = await startServer({ flags: FAST_PUSHES });
+export async function provideServer(pushProfiles, use, flags = []) {
+  const { url, stop } = await startServer({ flags: [...FAST_PUSHES, ...flags] });
   try {
     const seededAt = Date.now();
     await pushProfiles(url, seededAt);

@@ -227,7 +227,7 @@ export function App() {
             ) : isList ? (
               <Services />
             ) : state.view === 'compare' ? (
-              <Compare theme={theme} services={known.data ?? NO_NAMES} types={ids ?? NO_NAMES} />
+              <Compare theme={theme} services={known.data ?? NO_NAMES} />
             ) : state.view === 'heatmap' ? (
               <Heatmap theme={theme} />
             ) : state.view === 'spans' ? (

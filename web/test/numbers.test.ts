@@ -6,11 +6,12 @@ import { asked, gridOf, rates, unfinished } from '../src/data/grid';
 import { nearestInterval, steadyGap, type Rhythm } from '../src/data/interval';
 import { fixed, step } from '../src/data/time';
 import { rateOf, totalOf } from '../src/data/totals';
-import { lastReleases } from '../src/views/compare';
+import { changeOf } from '../src/data/comparison';
+import { lastReleases } from '../src/data/releases';
 import { lines, sortServices, typesByLabel, type ServiceRow } from '../src/views/services';
 import { costsOf, sharesOf } from '../src/views/trend';
-import { axisTimes } from '../src/ui/time-chart';
-import { costChange, sortChanges } from '../src/ui/change-table';
+import { axisTimes } from '../src/ui/axis';
+import { sortChanges } from '../src/ui/change-table';
 
 const CPU = 'process_cpu:cpu:nanoseconds:cpu:nanoseconds';
 const HEAP = 'memory:inuse_space:bytes:space:bytes';
@@ -184,12 +185,12 @@ describe('a release', () => {
 });
 
 describe('what changed', () => {
-  const change = (name: string, before: number, after: number) => ({ name, before, after, change: after - before, low: 0, high: 0, relative: after / before - 1, p: 0 });
   it('is what costs more, not what only has another share', () => {
-    // The load doubled: `idle` costs what it did, its share halved.
-    const rows = [change('idle', 0.6, 0.3), change('work', 0.4, 0.7)];
-    expect(costChange(rows[0], { left: 1, right: 2 })).toMatchObject({ change: 0, relative: 0 });
-    expect(sortChanges(rows, 'change', false, { left: 1, right: 2 }).map(({ name }) => name)).toEqual(['work', 'idle']);
+    // The total doubled: `idle` costs what it did, its share halved.
+    const wire = (name: string, baseline: number, change: number) => ({ function: name, baseline, same_work: { change, low: change, high: change, relative: change / baseline } });
+    const rows = [wire('idle', 0.6, 0), wire('work', 0.4, 1)].map(changeOf);
+    expect(rows[0]).toMatchObject({ before: 0.6, after: 0.6, change: 0, relative: 0 });
+    expect(sortChanges(rows, 'change', false).map(({ name }) => name)).toEqual(['work', 'idle']);
   });
 });
 

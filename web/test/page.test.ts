@@ -5,16 +5,16 @@ import { backwards, hourOf } from '../src/data/newest';
 import { fixedLink, impliedBy, zoomedIn, zoomedOut } from '../src/data/state';
 import { tenantProblem } from '../src/data/auth';
 import { base64, serviceOf } from '../src/data/upload';
-import { parseType, seriesValues } from '../src/data/types';
 import { spacing } from '../src/data/time';
 import { DEFAULTS, format, parse } from '../src/data/url';
 import { exemplarsOf, findCell, nextCell } from '../src/ui/heat-grid';
 import { lonely, stack, table } from '../src/ui/time-chart';
 import { formatRelative, scaleOf, sortChanges } from '../src/ui/change-table';
 import { verdict } from '../src/views/changes';
-import { rangesOf, sideRange, swapped, titleOf, withRanges } from '../src/views/compare';
+import type { Comparison } from '../src/data/comparison';
+import { rangesOf, sideRange, swapped, titleOf, withRanges } from '../src/data/sides';
 import { nameOf } from '../src/views/files';
-import { bySize } from '../src/views/functions';
+import { bySize } from '../src/views/function-item';
 import { distinct, idsIn } from '../src/views/spans';
 import { lastDay } from '../src/views/explore';
 import { linesOf } from '../src/views/trend';
@@ -58,9 +58,6 @@ describe('series', () => {
   });
   it('lie on each other in a stack', () => {
     expect(stack([[1, 2], [1, null], [2, 3]])).toEqual([[1, 2], [1, 0], [3, 3]]);
-  });
-  it('count each value for the time to the next one', () => {
-    expect(seriesValues(parseType('process_cpu:cpu:nanoseconds:cpu:nanoseconds'), [0, 60_000], [30e9, 60e9], 15)).toEqual([0.5, 1]);
   });
 });
 
@@ -127,7 +124,7 @@ describe('a comparison', () => {
   it('goes the other way round', () => {
     const cart = { ...none, service: 'cart' };
     expect(swapped({ left: none, right: cart }, whole, 0)).toEqual({ left: cart, right: none });
-    expect(swapped(same, whole, 0)).toEqual({ left: { ...none, from: '51', until: '100' }, right: { ...none, from: '0', until: '50' } });
+    expect(swapped(same, whole, 0)).toEqual({ left: { ...none, from: '0000000000051', until: '0000000000100' }, right: { ...none, from: '0000000000000', until: '0000000000050' } });
   });
   it.each(['before', 'day', 'week', ''])('of the range with what was %s', (value) => {
     const state = { left: none, right: { ...none, filter: 'a="1"' }, from: 'now-1h', until: 'now' };
@@ -155,22 +152,23 @@ describe('a comparison', () => {
 });
 
 describe('what changed', () => {
-  const change = (name: string, before: number, after: number, p = 0.001) => ({ name, before, after, change: after - before, low: after - before - 0.005, high: after - before + 0.005, relative: before ? after / before - 1 : null, p });
+  const change = (name: string, before: number, after: number, p = 0.001) => ({ name, before, after, change: after - before, low: after - before - 0.005, high: after - before + 0.005, relative: before ? after / before - 1 : null, p, reason: '' });
   const rows = [change('b', 0.1, 0.07), change('a', 0.2, 0.22, 0.04), change('new', 0, 0.01)];
-  const asked = { by: 'self' as const, confidence: 0.95, least: 0, limit: 9 };
-  const found = { asked, profiles: [240, 1200] as [number, number], tested: 40, changed: rows, changedCount: 3, unjudged: [], unjudgedCount: 0, leftOut: 0 };
+  const asked = { by: 'self' as const, confidence: 0.95, least: 0, limit: 9, sameLoad: false };
+  const sides: Comparison['sides'] = [{ profiles: 240, value: 2 }, { profiles: 1200, value: 3 }];
+  const found = { asked, summary: '', sides, unit: 'cores', perProcess: false, workChange: 0.5, totalChanged: false, notes: [], uncertain: [], tested: 40, changed: rows, changedCount: 3, unjudged: [], unjudgedCount: 0, leftOut: 0 };
   it('is said in plain words', () => {
     const { title, text } = verdict(found);
     expect(title).toBe('3 of 40 functions changed beyond the noise');
-    expect(text).toBe('Most of all b, from 10.0 % to 7.00 %. Over 240 and 1\u202f200 profiles, the chance that any of them is a false alarm is at most 5 %.');
-    expect(verdict({ ...found, tested: 4, asked: { ...asked, confidence: 0.999 } }).text).toMatch(/at most 0.1 %. Where one function grows, all others/);
+    expect(text).toBe('Most of all b, from 0.200 cores to 0.140 cores (−30 %) for the same work. Over 240 and 1\u202f200 profiles, the chance that any of them is a false alarm is at most 5 %.');
+    expect(verdict({ ...found, perProcess: true, asked: { ...asked, confidence: 0.999, sameLoad: true } }).text).toMatch(/per process for the same load\. .* at most 0.1 %\.$/);
     expect(verdict({ ...found, changed: [], changedCount: 0, asked: { ...asked, by: 'total', least: 0.005 } })).toEqual({
       title: 'No function changed by 0.5 percentage points or more beyond the noise',
-      text: 'Over 240 and 1\u202f200 profiles, the shares of 40 functions differ by no more than chance explains, or by less. More profiles show smaller changes.',
+      text: 'Over 240 and 1\u202f200 profiles, the costs of 40 functions for the same work differ by no more than chance explains, or by less. More processes and longer ranges show smaller changes.',
     });
   });
   it('cannot be told of too few profiles, and says why', () => {
-    const few = { ...found, profiles: [2, 240] as [number, number], tested: 0, changed: [], changedCount: 0, unjudgedCount: 9, unjudged: [{ name: 'a', before: 0, after: 1, reason: 'the baseline has 2 profiles, 5 are the fewest' }] };
+    const few = { ...found, tested: 0, changed: [], changedCount: 0, unjudgedCount: 9, unjudged: [{ ...change('a', 0, 1), reason: 'the baseline has 2 profiles, 5 are the fewest' }] };
     expect(verdict(few)).toMatchObject({ title: 'Too few profiles for a result', text: expect.stringMatching(/^The baseline has 2 profiles, 5 are the fewest\. Choose longer ranges/) });
     expect(verdict({ ...few, unjudged: [], unjudgedCount: 0 }).title).toBe('No functions here');
   });

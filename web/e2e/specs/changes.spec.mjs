@@ -13,7 +13,7 @@ test('says which functions changed beyond the noise', async ({ open }) => {
   await table.waitFor();
   await expect(page.locator('.verdict')).toHaveText(/of \d+ functions changed beyond the noise[\s\S]*regexp\.\(\*machine\)\.backtrack[\s\S]*at most 5 %/, RENDERED);
   const rows = table.locator('.changes-row');
-  await expect(rows.first()).toHaveText(/backtrack[\s\S]*%[\s\S]*\+\d[\s\S]*<0.0001/, RENDERED);
+  await expect(rows.first()).toHaveText(/backtrack[\s\S]*\+\d[\d.]*\s+\+1\d\d %[\s\S]*<0.0001/, RENDERED);
   await drawn(page);
   const all = await rows.count();
   await expectAccessible(page, 'what changed');

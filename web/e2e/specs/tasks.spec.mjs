@@ -44,7 +44,7 @@ task('what the last release changed', { clicks: 2 }, async ({ page, click }) => 
   await page.waitForURL(/right\.filter=version/);
   await drawn(page);
   // 0.35 cores a pod and 0.6 after it, with the spike in the time before.
-  await expect(page.locator('.headline')).toHaveText(/Total CPU \+(4|5)\d %/, RENDERED);
+  await expect(page.locator('.headline')).toHaveText(/^Total \+(4|5)\d %/, RENDERED);
   await expect(page.locator('.table-row').filter({ hasText: 'price.Run' })).toHaveText(/\+1\.50\s+new/, RENDERED);
 });
 

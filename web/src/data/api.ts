@@ -2,10 +2,10 @@
 
 import { fromFlamebearer } from '../flame/flamebearer';
 import { quoteRegex } from '../flame/search';
-import { fromDiffLevels, type FlameTree, type WireFlameGraph } from '../flame/tree';
+import type { FlameTree } from '../flame/tree';
 import { token } from './auth';
 import { pprofOf, stacktracesRequest } from './proto';
-import type { Instants } from './time';
+import { timeText, type Instants } from './time';
 
 export class ApiError extends Error {
   constructor(
@@ -113,6 +113,17 @@ function send(path: string, body: unknown, call: Call): Promise<Response> {
   return fetch(path, { method: 'POST', headers: headers(call.tenant, 'application/json'), body: JSON.stringify(body), signal: call.signal });
 }
 
+export async function postJson<T>(path: string, body: unknown, call: Call): Promise<T> {
+  return json<T>(await send(path, body, call), call);
+}
+
+/** A POST of JSON whose answer is plain text. */
+export async function postForText(path: string, body: unknown, call: Call): Promise<string> {
+  const response = await send(path, body, call);
+  if (!response.ok) throw await failure(response);
+  return response.text();
+}
+
 async function json<T>(response: Response, call: Call): Promise<T> {
   if (!response.ok) throw await failure(response);
   const text = new TextDecoder().decode(await bytesOf(response, call.progress));
@@ -162,24 +173,6 @@ export interface Stacks {
   profileIds?: string[];
   spans?: string[];
   traces?: string[];
-}
-
-function stacktraces(query: Query, { maxNodes, profileIds, traces }: Stacks) {
-  const { type, selector, start, end } = query;
-  return {
-    profileTypeID: type,
-    labelSelector: selector,
-    start,
-    end,
-    maxNodes,
-    ...(profileIds?.length ? { profileIdSelector: profileIds } : {}),
-    ...(traces?.length ? { traceIdSelector: traces } : {}),
-  };
-}
-
-export async function diff(left: Query, right: Query, maxNodes: number, call: Call): Promise<FlameTree> {
-  const answer = await querier<{ flamegraph?: WireFlameGraph }>('Diff', { left: stacktraces(left, { maxNodes }), right: stacktraces(right, { maxNodes }) }, call);
-  return fromDiffLevels(answer.flamegraph ?? {});
 }
 
 export interface Series {
@@ -404,7 +397,7 @@ const INDEX = 'api/v1/functions';
 
 /** Functions whose names match. */
 export async function functionIndex(regex: string, range: Instants, limit: number, call: Call): Promise<{ functions: IndexedFunction[]; more: boolean }> {
-  const answer = await get<WireIndex>(INDEX, { regex, from: String(range.start), until: String(range.end), limit: String(limit) }, call);
+  const answer = await get<WireIndex>(INDEX, { regex, from: timeText(range.start), until: timeText(range.end), limit: String(limit) }, call);
   return { functions: (answer.functions ?? []).map(functionOf), more: answer.more ?? false };
 }
 
@@ -412,7 +405,7 @@ export async function functionIndex(regex: string, range: Instants, limit: numbe
 export async function functionShares(name: string, type: string, range: Instants, call: Call): Promise<FunctionPlace[]> {
   // Points are at the start and at the end; that of the end is the whole range.
   const step = String(Math.max(1, Math.floor((range.end - range.start) / 1000)));
-  const parameters = { regex: quoteRegex(name), query: `${type}{}`, shares: '1', from: String(range.start), until: String(range.end), step, limit: '1' };
+  const parameters = { regex: quoteRegex(name), query: `${type}{}`, shares: '1', from: timeText(range.start), until: timeText(range.end), step, limit: '1' };
   const answer = await get<WireIndex>(INDEX, parameters, call);
   return (answer.functions ?? []).map(functionOf)[0]?.services ?? [];
 }
@@ -439,101 +432,4 @@ export async function longestRange(call: Call): Promise<number> {
   const { max_query_length: text = '0s' } = await get<{ max_query_length?: string }>('/api/v1/tenant_limits', {}, call);
   const length = [...String(text).matchAll(/(\d+)(ms|[smhdwy])/g)].reduce((sum, [, count, unit]) => sum + Number(count) * MILLISECONDS[unit], 0);
   return length || Number.POSITIVE_INFINITY;
-}
-
-/** A function whose share of the whole changed; shares are 0 to 1. */
-export interface FunctionChange {
-  name: string;
-  before: number;
-  after: number;
-  change: number;
-  /** Where the change lies for sure: an interval of this function alone. */
-  low: number;
-  high: number;
-  /** The change as a part of the share before; null for a new function. */
-  relative: number | null;
-  /** How likely so large a change is by chance, corrected for the number of functions. */
-  p: number;
-}
-
-export interface UnjudgedFunction {
-  name: string;
-  before: number;
-  after: number;
-  reason: string;
-}
-
-/** Which functions changed, the largest change first, and what that rests on. */
-export interface Comparison {
-  asked: CompareOptions;
-  /** Profiles of the baseline and of the comparison. */
-  profiles: [number, number];
-  tested: number;
-  changed: FunctionChange[];
-  changedCount: number;
-  unjudged: UnjudgedFunction[];
-  unjudgedCount: number;
-  leftOut: number;
-}
-
-export interface CompareOptions {
-  by: FunctionsBy;
-  /** 0 to 1: one minus the chance of any false alarm. */
-  confidence: number;
-  /** The smallest change told, as a part of the whole. */
-  least: number;
-  limit: number;
-}
-
-interface WireChange {
-  function?: string;
-  baseline?: number;
-  candidate?: number;
-  change?: number;
-  change_low?: number;
-  change_high?: number;
-  relative?: number | null;
-  p_adjusted?: number;
-  reason?: string;
-}
-
-interface WireComparison {
-  baseline?: { profiles?: number };
-  candidate?: { profiles?: number };
-  tested?: number;
-  changed?: WireChange[];
-  changed_count?: number;
-  unjudged?: WireChange[];
-  unjudged_count?: number;
-  left_out?: number;
-}
-
-const COMPARE = 'api/v1/compare';
-
-function comparison(left: Query, right: Query, { by, confidence, least, limit }: CompareOptions) {
-  const side = ({ selector, start, end }: Query) => ({ query: selector, from: String(start), until: String(end) });
-  return { profile_type: left.type, baseline: side(left), candidate: side(right), by, confidence, min_change: least, limit };
-}
-
-/** The outcome as a table for a pull request. */
-export async function compareMarkdown(left: Query, right: Query, asked: CompareOptions, call: Call): Promise<string> {
-  const response = await send(`${COMPARE}?format=markdown`, comparison(left, right, asked), call);
-  if (!response.ok) throw await failure(response);
-  return response.text();
-}
-
-/** Tests which functions changed between two sets of profiles of one type. */
-export async function compareFunctions(left: Query, right: Query, asked: CompareOptions, call: Call): Promise<Comparison> {
-  const answer = await json<WireComparison>(await send(COMPARE, comparison(left, right, asked), call), call);
-  const common = ({ function: name = '', baseline: before = 0, candidate: after = 0 }: WireChange) => ({ name, before, after });
-  return {
-    asked,
-    profiles: [answer.baseline?.profiles ?? 0, answer.candidate?.profiles ?? 0],
-    tested: answer.tested ?? 0,
-    changed: (answer.changed ?? []).map((each) => ({ ...common(each), change: each.change ?? 0, low: each.change_low ?? 0, high: each.change_high ?? 0, relative: each.relative ?? null, p: each.p_adjusted ?? 1 })),
-    changedCount: answer.changed_count ?? 0,
-    unjudged: (answer.unjudged ?? []).map((each) => ({ ...common(each), reason: each.reason ?? '' })),
-    unjudgedCount: answer.unjudged_count ?? 0,
-    leftOut: answer.left_out ?? 0,
-  };
 }

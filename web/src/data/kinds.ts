@@ -1,8 +1,8 @@
 // Kinds of measurement. Profilers store one kind, such as goroutines, under several type ids; the server says which belong together.
 
 import { get, type Call } from './api';
-import type { Instants } from './time';
-import { closestType, knownLabel, preferredType, typeLabel } from './types';
+import { timeText, type Instants } from './time';
+import { closestType, preferredType, typeLabel } from './types';
 
 export interface Kind {
   /** The name that `/api/v1/readings` accepts. */
@@ -17,6 +17,19 @@ export interface Kind {
 
 export const NO_KINDS: Kind[] = [];
 
+/** The names for people of the kinds that the server knows. */
+const LABELS = new Map([
+  ['cpu', 'CPU'],
+  ['wall', 'Wall clock'],
+  ['memory', 'Memory in use'],
+  ['alloc', 'Memory allocated'],
+  ['goroutines', 'Goroutines'],
+  ['mutex', 'Mutex delay'],
+  ['block', 'Block delay'],
+  ['inuse_objects', 'Objects in use'],
+  ['alloc_objects', 'Objects allocated'],
+]);
+
 interface WireKind {
   name: string;
   profile_types: string[];
@@ -24,18 +37,14 @@ interface WireKind {
 
 /** The kinds that a selection has, the most common ones first. */
 export async function kindsOf(selector: string, { start, end }: Instants, call: Call): Promise<Kind[]> {
-  const answer = await get<{ kinds?: WireKind[] }>('api/v1/readings/types', { query: selector, from: String(start), until: String(end) }, call);
+  const answer = await get<{ kinds?: WireKind[] }>('api/v1/readings/types', { query: selector, from: timeText(start), until: timeText(end) }, call);
   return fromWire(answer.kinds ?? []);
 }
 
 export function fromWire(rows: WireKind[]): Kind[] {
-  const taken = new Set<string>();
-  return rows.flatMap(({ name, profile_types: types }) => {
-    // A type that several kinds list belongs to the first one.
-    const own = types.filter((id) => !taken.has(id));
-    for (const id of own) taken.add(id);
-    const id = own.find(knownLabel) ?? own[0];
-    return id ? [{ name, types, id, label: typeLabel(id) }] : [];
+  return rows.map(({ name, profile_types: types }) => {
+    const id = preferredType(types);
+    return { name, types, id, label: LABELS.get(name) ?? typeLabel(id) };
   });
 }
 

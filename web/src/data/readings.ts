@@ -1,6 +1,7 @@
 // The client of `/api/v1/readings`. The server computes every rate, average and sum, and the web UI displays them. Fields keep their names on the wire.
 
 import { getOrPost, type Call, type Query } from './api';
+import { timeText } from './time';
 
 /** What a value means: an amount per second, the average of a state, or a sum of profiles that have no duration. */
 export type Measure = 'rate' | 'average' | 'sum';
@@ -132,7 +133,7 @@ const NO_PARTS = { groups: [], groups_found: 0, step_ms: 0, timestamps: [], seri
 /** Reads all stored types of the query's kind, or its one type if it names no kind. */
 export async function readings({ type, kind = type, selector, start, end }: Query, options: ReportOptions, call: Call): Promise<Report> {
   const { profileIds: profileId, spans: spanId, traces: traceId, ...rest } = options;
-  const parameters = new URLSearchParams({ query: `${kind}${selector}`, from: String(start), until: String(end) });
+  const parameters = new URLSearchParams({ query: `${kind}${selector}`, from: timeText(start), until: timeText(end) });
   for (const [name, values] of Object.entries({ ...rest, profileId, spanId, traceId })) {
     for (const value of [values ?? []].flat()) parameters.append(name, String(value));
   }

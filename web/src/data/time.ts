@@ -83,18 +83,18 @@ export function daysBefore(time: number, days: number): number {
 
 /** The same range so long before: `1d`, `1w`; '' for the time just before it. Relative ranges stay so. */
 export function earlier(range: Range, by: string, now: number): Range {
-  const { start, end } = resolve(range, now);
-  const ago = by || `${(end - start) / 1000}s`;
+  const ago = by || `${(parseTime(range.until, now) - parseTime(range.from, now)) / 1000}s`;
   const span = now - parseTime(ago, now);
   // If only one end moved with the clock, the length of the earlier range would no longer be that of its shift.
   const staysRelative = isRelative(range.from, now) && isRelative(range.until, now);
-  const move = (text: string, at: number): string => {
+  const move = (text: string): string => {
+    const at = parseTime(text, now);
     if (!staysRelative) return timeText(by && span % DAY_MS === 0 ? daysBefore(at, span / DAY_MS) : at - span);
     const short = text === 'now' ? `now-${ago}` : `${text}${ago}`;
     const seconds = (at - span - now) / 1000;
     return parseTime(short, now) === at - span ? short : `now${seconds < 0 ? '' : '+'}${seconds}s`;
   };
-  return { from: move(range.from.trim(), start), until: move(range.until.trim(), end) };
+  return { from: move(range.from.trim()), until: move(range.until.trim()) };
 }
 
 /** Why a range is invalid, or null if it is valid. */

@@ -38,11 +38,6 @@ export function partTimeText({ measure, seconds }: Reading, total: Reading): str
   return `ran ${Math.round(seconds / size)} ${name}`;
 }
 
-/** A value beside an axis whose unit is written elsewhere. */
-export function formatAxis(value: number, unit: string): string {
-  return unit === 'cores' ? digits(value) : formatValue(value, unit);
-}
-
 /** Values of a column in one unit and with as many decimals, those of the largest, so that they compare at a glance. What is smaller is said to be less. Where the head of the column names the unit, they do not. */
 export function columnFormat(largest: number, unit: string, isNamed = true): (value: number) => string {
   const [divisor, ownName] = columnUnit(Math.abs(largest), unit);

@@ -1,25 +1,19 @@
-// Functions that changed: shares before and after, and on one scale where each change lies for sure. A dot is the change, the bar its interval.
+// Functions that changed: costs before and after for the same work, and on one scale where each change lies for sure. A dot is the change, the bar its interval.
 
 import { useMemo, useRef, useState } from 'react';
-import type { FunctionChange } from '../data/api';
-import { columnFormat, columnName, formatChance, formatChange, formatShare } from '../data/units';
+import type { FunctionChange } from '../data/comparison';
+import { columnFormat, columnName, formatChance, formatChange } from '../data/units';
 import { Name } from './name';
 
 export type ChangeKey = 'name' | 'left' | 'right' | 'change' | 'p';
-
-/** What each side costs in all. */
-export interface Sums {
-  left: number;
-  right: number;
-  unit: string;
-}
 
 interface Props {
   rows: FunctionChange[];
   /** Percent; what the intervals hold. */
   sure: number;
-  /** Costs are told in place of shares. */
-  sums: Sums | null;
+  /** The baseline's total, of which the values of the rows are fractions. */
+  baseline: number;
+  unit: string;
   sort: ChangeKey;
   ascending: boolean;
   setSort: (sort: ChangeKey, ascending: boolean) => void;
@@ -32,12 +26,14 @@ interface Props {
 const TICKS = 4;
 const EDGE = 0.04;
 
-export function ChangeTable({ rows, sure, sums, sort, ascending, setSort, marked, choose }: Props) {
+export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSort, marked, choose }: Props) {
   const body = useRef<HTMLDivElement>(null);
   const [active, setActive] = useState(0);
   const scale = useMemo(() => scaleOf(rows), [rows]);
-  const sorted = useMemo(() => sortChanges(rows, sort, ascending, sums ?? undefined), [rows, sort, ascending, sums]);
-  const format = useMemo(() => (sums ? columnFormat(Math.max(sums.left, sums.right), sums.unit, false) : null), [sums]);
+  const sorted = useMemo(() => sortChanges(rows, sort, ascending), [rows, sort, ascending]);
+  const largest = baseline * Math.max(0, ...rows.flatMap(({ before, after }) => [before, after]));
+  const column = useMemo(() => columnFormat(largest, unit, false), [largest, unit]);
+  const format = (fraction: number): string => column(fraction * baseline);
   const reachable = Math.min(active, sorted.length - 1);
   const go = (index: number) => {
     const next = Math.max(0, Math.min(sorted.length - 1, index));
@@ -55,11 +51,11 @@ export function ChangeTable({ rows, sure, sums, sort, ascending, setSort, marked
   return (
     <div className="changes" role="table" aria-label="Functions that changed" aria-rowcount={sorted.length + 1}>
       <div className="changes-head" role="row">
-        {head('name', sums ? `Function, in ${columnName(Math.max(sums.left, sums.right), sums.unit)}` : 'Function', 'Sort by name')}
-        {head('left', 'Before', sums ? 'What it costs in the baseline' : 'Mean share of the baseline’s profiles')}
-        {head('right', 'After', sums ? 'What it costs in the comparison' : 'Mean share of the comparison’s profiles')}
-        {head('change', 'Change', sums ? 'Change of the cost, and relative to the baseline' : 'Change in percentage points, and relative to the baseline')}
-        <div role="columnheader" className="cell plot" title={`Change of the share with its ${sure} % confidence interval, in percentage points`}>
+        {head('name', columnName(largest, unit) ? `Function, in ${columnName(largest, unit)}` : 'Function', 'Sort by name')}
+        {head('left', 'Before', 'What it costs in the baseline')}
+        {head('right', 'After', 'What it costs in the comparison, for the same work')}
+        {head('change', 'Change', 'Change of its cost for the same work, and relative to its cost in the baseline')}
+        <div role="columnheader" className="cell plot" title={`The change with its ${sure} % confidence interval, in percent of the baseline’s total`}>
           <span className="sr-only">{sure} % interval</span>
           {scale.ticks.map((tick) => (
             <span key={tick} className="tick" style={{ left: `${scale.x(tick)}%` }} aria-hidden="true">
@@ -80,26 +76,23 @@ export function ChangeTable({ rows, sure, sums, sort, ascending, setSort, marked
           go(reachable + steps[event.key]);
         }}
       >
-        {sorted.map((row, i) => {
-          const cost = sums && costChange(row, sums);
-          return (
+        {sorted.map((row, i) => (
           <div key={row.name} role="row" className={row.name === marked ? 'changes-row marked' : 'changes-row'} onClick={() => { setActive(i); choose(row.name); }}>
             <div role="cell" className="cell name">
               <button type="button" className="link plain" tabIndex={i === reachable ? 0 : -1} title={row.name} aria-label={`${row.name}: show it in the flame graph`} aria-pressed={row.name === marked} onFocus={() => setActive(i)}>
                 <Name of={row.name} />
               </button>
             </div>
-            <div role="cell" className="cell left">{cost && format ? format(cost.before) : formatShare(row.before, 1)}</div>
-            <div role="cell" className="cell right">{cost && format ? format(cost.after) : formatShare(row.after, 1)}</div>
-            <div role="cell" className={`cell change ${(cost ? cost.change : row.change) > 0 ? 'more' : 'less'}`}>
-              {cost && format ? `${cost.change > 0 ? '+' : '−'}${format(Math.abs(cost.change))}` : formatChange(row.change * 100)}{' '}
-              <span className="relative">{formatRelative(cost ? cost.relative : row.relative)}</span>
+            <div role="cell" className="cell left">{format(row.before)}</div>
+            <div role="cell" className="cell right">{format(row.after)}</div>
+            <div role="cell" className={`cell change ${row.change > 0 ? 'more' : 'less'}`}>
+              {`${row.change > 0 ? '+' : '−'}${format(Math.abs(row.change))}`}{' '}
+              <span className="relative">{formatRelative(row.relative)}</span>
             </div>
             <Interval row={row} x={scale.x} />
             <div role="cell" className="cell p">{formatChance(row.p)}</div>
           </div>
-          );
-        })}
+        ))}
       </div>
     </div>
   );
@@ -108,7 +101,7 @@ export function ChangeTable({ rows, sure, sums, sort, ascending, setSort, marked
 function Interval({ row, x }: { row: FunctionChange; x: (change: number) => number }) {
   const text = `${formatChange(row.low * 100)} to ${formatChange(row.high * 100)}`;
   return (
-    <div role="cell" className={`cell plot ${row.change > 0 ? 'more' : 'less'}`} title={`${text} percentage points`}>
+    <div role="cell" className={`cell plot ${row.change > 0 ? 'more' : 'less'}`} title={`${text} % of the baseline’s total`}>
       <span className="sr-only">{text}</span>
       <i className="zero" style={{ left: `${x(0)}%` }} aria-hidden="true" />
       <i className="interval" style={{ left: `${x(row.low)}%`, right: `${100 - x(row.high)}%` }} aria-hidden="true" />
@@ -124,8 +117,8 @@ export function formatRelative(relative: number | null): string {
   return `${relative < 0 ? '−' : '+'}${Math.abs(relative * 100).toFixed(Math.abs(relative) < 0.0995 ? 1 : 0)} %`;
 }
 
-/** Percentage points on the axis: `+2`, `−0.5`, `0`. */
-const formatTick = (change: number) => (change === 0 ? '0' : `${change < 0 ? '−' : '+'}${Number(Math.abs(change * 100).toPrecision(3))}`);
+/** Percent of the baseline's total on the axis: `+2%`, `−0.5%`, `0`. */
+const formatTick = (change: number) => (change === 0 ? '0' : `${change < 0 ? '−' : '+'}${Number(Math.abs(change * 100).toPrecision(3))}%`);
 
 export interface Scale {
   /** The place of a change, in percent of the width. */
@@ -151,18 +144,11 @@ function niceStep(least: number): number {
   return ([1, 2, 5, 10].find((each) => each * power >= least * 0.999) ?? 10) * power;
 }
 
-/** The change of what a function costs: its share may shrink while it costs more. */
-export function costChange({ before, after }: Pick<FunctionChange, 'before' | 'after'>, sums: Pick<Sums, 'left' | 'right'>) {
-  const [was, is] = [before * sums.left, after * sums.right];
-  return { before: was, after: is, change: is - was, relative: was > 0 ? is / was - 1 : null };
-}
-
-/** Changes by their size, whichever way they go, unless they are to ascend: then from the largest decrease to the largest increase. With `sums` the cost counts. */
-export function sortChanges(rows: FunctionChange[], key: ChangeKey, ascending: boolean, sums?: Pick<Sums, 'left' | 'right'>): FunctionChange[] {
-  const changeOf = (row: FunctionChange) => (sums ? costChange(row, sums).change : row.change);
-  const size = (row: FunctionChange) => (ascending ? changeOf(row) : Math.abs(changeOf(row)));
+/** Changes by their size, whichever way they go, unless they are to ascend: then from the largest decrease to the largest increase. */
+export function sortChanges(rows: FunctionChange[], key: ChangeKey, ascending: boolean): FunctionChange[] {
+  const size = (row: FunctionChange) => (ascending ? row.change : Math.abs(row.change));
   const value = { name: () => 0, left: (row: FunctionChange) => row.before, right: (row: FunctionChange) => row.after, change: size, p: (row: FunctionChange) => row.p }[key];
   const sign = ascending ? 1 : -1;
   const byName = (a: FunctionChange, b: FunctionChange) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
-  return [...rows].sort((a, b) => (key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b)) || Math.abs(changeOf(b)) - Math.abs(changeOf(a)) || byName(a, b)));
+  return [...rows].sort((a, b) => (key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b)) || Math.abs(b.change) - Math.abs(a.change) || byName(a, b)));
 }

@@ -5,6 +5,7 @@ import type { Exemplar, HeatSlot } from '../data/api';
 import { localTime, type Instants } from '../data/time';
 import { formatCount, formatValue } from '../data/units';
 import { oklch, type Theme } from '../flame/color';
+import { axisTimes } from './axis';
 
 const LEFT = 78;
 const BOTTOM = 22;
@@ -120,10 +121,10 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
     }
     context.textAlign = 'center';
     const labels = Math.max(2, Math.floor(width / 140));
+    const times = axisTimes(Array.from({ length: labels + 1 }, (_, i) => range.start + ((range.end - range.start) * i) / labels), range);
     for (let i = 0; i <= labels; i++) {
-      const time = range.start + ((range.end - range.start) * i) / labels;
       context.textAlign = i === 0 ? 'left' : i === labels ? 'right' : 'center';
-      context.fillText(localTime(time, 1e12), LEFT + ((width - LEFT - 8) * i) / labels, height - 8);
+      context.fillText(times[i], LEFT + ((width - LEFT - 8) * i) / labels, height - 8);
     }
   // eslint-disable-next-line react-hooks/exhaustive-deps -- sizes and rows follow from the slots
   }, [slots, width, height, theme, over, cell, unit]);

@@ -3,12 +3,14 @@
 import { useEffect, useLayoutEffect, useMemo, useRef } from 'react';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import type { Instants } from '../data/time';
+import type { Backdrop } from '../data/backdrop';
 import { useSetting } from '../data/settings';
-import { localDate, localTime, spacing } from '../data/time';
-import { formatAxis, formatValue } from '../data/units';
+import { localDate, localTime, spacing, type Instants } from '../data/time';
+import { formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
 import { oklch } from '../flame/color';
+import { axisCaption, axisTimes, axisValue } from './axis';
+import { BackdropLegend, drawEarlier, drawReleases, earlierValueAt, placeMarks, releaseNamer } from './chart-backdrop';
 
 export interface Line {
   label: string;
@@ -21,6 +23,8 @@ export interface Line {
 interface Props {
   lines: Line[];
   unit: string;
+  /** The profile type, which says what a unit of `count` counts. */
+  type?: string;
   range: Instants;
   step: number;
   theme: Theme;
@@ -39,16 +43,26 @@ interface Props {
   unfinished?: number | null;
   /** A double click: back, or a longer range. */
   zoomOut?: () => void;
+  /** The line of a week earlier, and releases. */
+  backdrop?: Backdrop;
 }
 
 export const LINES_MAX = 41;
 /** Lines told below the pointer. */
 const TIP_ROWS = 8;
 const DIM = 0.18;
+/** The height of the strip above the plot that holds the legend, and the width of the axis of values, in pixels. */
+const STRIP = 12;
+const AXIS_WIDTH = 76;
+/** The tooltip names the releases of a mark that is this many pixels from the pointer, and at most this many of them. */
+const TIP_REACH = 6;
+const TIP_RELEASES = 4;
 /** A line of fewer points would hardly be seen. */
 const FEW = 4;
 /** Points that are further apart than so many times what is the rule have a hole between them. */
 const HOLE = 2.5;
+/** Steps of an axis of things that are counted in whole numbers. */
+const WHOLE_STEPS = Array.from({ length: 16 }, (_, i) => [1, 2, 5].map((digit) => digit * 10 ** i)).flat();
 /** Steps of an axis of bytes. */
 const POWERS_OF_TWO = Array.from({ length: 51 }, (_, i) => 2 ** i);
 
@@ -116,24 +130,15 @@ export function stack([xs, ...columns]: uPlot.AlignedData): uPlot.AlignedData {
   ];
 }
 
-const DAY_MS = 8.64e7;
-
-/** Times on an axis, with their date where it is not clear from what stands before. */
-export function axisTimes(times: readonly number[], range: Instants, now = Date.now()): string[] {
-  const several = range.end - range.start > DAY_MS || localDate(range.start) !== localDate(range.end) || localDate(range.end) !== localDate(now);
-  const seconds = times.length > 1 && times[1] - times[0] < 6e4;
-  return times.map((time, i) => {
-    const day = localDate(time);
-    const text = localTime(time, seconds ? 0 : 1e12);
-    if (!several || (i > 0 && localDate(times[i - 1]) === day)) return text;
-    return text === '00:00' ? day.slice(5) : `${day.slice(5)} ${text}`;
-  });
-}
-
-export function TimeChart({ lines, unit, range, step, theme, label, height, color, brush, lit = null, stacked = false, top = 0, unfinished = null, zoomOut }: Props) {
+export function TimeChart({ lines, unit, type = '', range, step, theme, label, height, color, brush, lit = null, stacked = false, top = 0, unfinished = null, zoomOut, backdrop }: Props) {
   const zone = useSetting('zone');
   const open = useRef(unfinished);
   open.current = unfinished;
+  // A sum of a week earlier does not belong on an axis of rates.
+  const earlier = backdrop?.earlier?.unit === unit ? backdrop.earlier : null;
+  const versions = backdrop?.versions ?? null;
+  const behind = useRef<Backdrop>({ earlier, versions });
+  behind.current = { earlier, versions };
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const onBrush = useRef(brush);
@@ -155,16 +160,16 @@ export function TimeChart({ lines, unit, range, step, theme, label, height, colo
     const narrow = element.clientWidth < 480;
     const options: uPlot.Options = {
       width: element.clientWidth,
-      height,
-      padding: [8, 18, 0, 0],
+      height: height + STRIP,
+      padding: [8 + STRIP, 18, 0, 0],
       legend: { show: false },
       tzDate: (seconds) => (zone === 'utc' ? uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') : new Date(seconds * 1000)),
       // A double click is ours: it would undo a zoom that the chart has not made.
       cursor: { y: false, drag: { x: true, y: false, setScale: false }, points: { size: 6 }, bind: { dblclick: () => null } },
-      scales: { x: { time: true, range: () => [range.start / 1000, range.end / 1000] }, y: { range: (_, __, max) => { const most = Math.max(max ?? 0, top); return [0, most > 0 ? most * 1.08 : 1]; } } },
+      scales: { x: { time: true, range: () => [range.start / 1000, range.end / 1000] }, y: { range: (_, __, max) => { const most = Math.max(max ?? 0, top, ...(behind.current.earlier?.values ?? []).map(Number)); return [0, most > 0 ? most * 1.08 : 1]; } } },
       axes: [
         { stroke: axis, font, grid: { show: false }, ticks: { show: false }, size: 24, space: narrow ? 90 : 80, values: (_, splits) => axisTimes(splits.map((value) => value * 1000), range) },
-        { stroke: axis, font, grid: { stroke: grid, width: 1 }, ticks: { show: false }, size: 64, space: 26, ...(unit.startsWith('bytes') ? { incrs: POWERS_OF_TWO } : {}), values: (_, splits) => splits.map((value) => formatAxis(value, unit)) },
+        { stroke: axis, font, grid: { stroke: grid, width: 1 }, ticks: { show: false }, size: AXIS_WIDTH, space: 26, ...(unit.startsWith('bytes') ? { incrs: POWERS_OF_TWO } : unit === 'count' ? { incrs: WHOLE_STEPS } : {}), values: (_, splits) => splits.map((value) => axisValue(value, unit)) },
       ],
       series: [
         {},
@@ -186,13 +191,19 @@ export function TimeChart({ lines, unit, range, step, theme, label, height, colo
             onBrush.current?.({ start: Math.round(from), end: Math.round(to) });
           },
         ],
-        setCursor: [(self) => tip(element, self, values.current, unit, open.current)],
-        draw: [(self) => shade(self, open.current, theme)],
+        setCursor: [(self) => tip(element, self, values.current, unit, open.current, backdropRows(self, behind.current, range))],
+        draw: [
+          (self) => {
+            if (behind.current.earlier) drawEarlier(self, behind.current.earlier, theme);
+            shade(self, open.current, theme);
+            if (behind.current.versions) drawReleases(self, behind.current.versions, range, theme);
+          },
+        ],
       },
     };
     const made = new uPlot(options, data, element);
     plot.current = made;
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
+    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: height + STRIP }));
     observer.observe(element);
     return () => {
       observer.disconnect();
@@ -203,7 +214,7 @@ export function TimeChart({ lines, unit, range, step, theme, label, height, colo
   // eslint-disable-next-line react-hooks/exhaustive-deps -- the data come by the effect below
   }, [theme, unit, height, shape, range.start, range.end, color]);
 
-  useEffect(() => plot.current?.setData(data), [data, unfinished]);
+  useEffect(() => plot.current?.setData(data), [data, unfinished, earlier, versions]);
   useEffect(() => {
     plot.current?.series.forEach((each, i) => {
       if (i > 0) each.alpha = !lit || lit.has(i - 1) ? 1 : DIM;
@@ -213,6 +224,7 @@ export function TimeChart({ lines, unit, range, step, theme, label, height, colo
 
   const shift = (by: number) => brush?.({ start: range.start + by, end: range.end + by });
   const span = range.end - range.start;
+  const caption = axisCaption(unit, type);
   return (
     <div
       className="chart"
@@ -231,6 +243,8 @@ export function TimeChart({ lines, unit, range, step, theme, label, height, colo
         event.stopPropagation();
       }}
     >
+      {caption && <p className="chart-unit">{caption}</p>}
+      <BackdropLegend earlier={earlier} versions={versions} />
       <div className="chart-tip" aria-hidden="true" />
     </div>
   );
@@ -265,8 +279,19 @@ function shade(plot: uPlot, from: number | null, theme: Theme): void {
   ctx.restore();
 }
 
+/** The rows of the tooltip for the backdrop, each a name and a value. */
+function backdropRows({ cursor: { idx, left = -1 }, data, over }: uPlot, { earlier, versions }: Backdrop, range: Instants): [string, string][] {
+  const value = earlier && typeof idx === 'number' ? earlierValueAt(earlier, data[0][idx] * 1000) : null;
+  const rows: [string, string][] = earlier && value !== null ? [['a week earlier', formatValue(value, earlier.unit)]] : [];
+  if (!versions) return rows;
+  const near = placeMarks(versions.releases, range, over.clientWidth).flatMap(({ x, releases }) => (Math.abs(x - left) <= TIP_REACH ? releases : []));
+  const name = releaseNamer(versions);
+  for (const release of near.slice(0, TIP_RELEASES)) rows.push([`release ${name(release)}`, localTime(release.first, 1e12)]);
+  return near.length > TIP_RELEASES ? [...rows, [`and ${near.length - TIP_RELEASES} more`, '']] : rows;
+}
+
 /** What stands under the pointer, without React: it moves at every pixel. */
-function tip(element: HTMLElement, plot: uPlot, [, ...columns]: uPlot.AlignedData, unit: string, unfinished: number | null): void {
+function tip(element: HTMLElement, plot: uPlot, [, ...columns]: uPlot.AlignedData, unit: string, unfinished: number | null, further: [string, string][]): void {
   const box = element.querySelector<HTMLElement>('.chart-tip');
   if (!box) return;
   const { idx, idxs, left = -1 } = plot.cursor;
@@ -282,7 +307,7 @@ function tip(element: HTMLElement, plot: uPlot, [, ...columns]: uPlot.AlignedDat
     .slice(0, TIP_ROWS);
   const time = plot.data[0][idxs?.[1] ?? idx] * 1000;
   const day = localDate(time) === localDate(Date.now()) ? '' : `${localDate(time)} `;
-  box.replaceChildren(line(`${day}${localTime(time, 0)}${unfinished !== null && time >= unfinished ? ', so far' : ''}`, '', ''), ...rows.map((row) => line(row.label, formatValue(row.value as number, unit), rows.length > 1 ? row.color : '')));
+  box.replaceChildren(line(`${day}${localTime(time, 0)}${unfinished !== null && time >= unfinished ? ', so far' : ''}`, '', ''), ...rows.map((row) => line(row.label, formatValue(row.value as number, unit), rows.length > 1 ? row.color : '')), ...further.map(([name, value]) => line(name, value, '')));
   box.style.visibility = 'visible';
   const at = left + plot.over.offsetLeft;
   box.style.transform = `translateX(${Math.round(at + 12 + box.offsetWidth > element.clientWidth ? at - box.offsetWidth - 12 : at + 12)}px)`;

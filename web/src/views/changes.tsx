@@ -1,15 +1,16 @@
-// Which functions changed between the two sides, and is it more than noise: the server's test over single profiles, beside the diff.
+// Which functions cost more or less for the same work, beyond the noise: the server's test, beside the diff.
 
 import { useDeferredValue, useMemo } from 'react';
-import { compareFunctions, compareMarkdown, type Comparison, type Query } from '../data/api';
+import type { Query } from '../data/api';
+import { compareFunctions, compareMarkdown, type CompareOptions, type Comparison, type FunctionChange } from '../data/comparison';
 import { copy } from '../data/share';
 import { usePage } from '../data/state';
-import { messageOf, useQuery } from '../data/use-query';
-import { formatCount, formatShare, formatValue } from '../data/units';
-import { LEAST, SURE } from '../data/url';
+import { messageOf, useQuery, type QueryState } from '../data/use-query';
+import { formatCount, formatValue } from '../data/units';
+import { LEAST, SURE, type State } from '../data/url';
 import { shortName } from '../flame/draw';
 import { matcher } from '../flame/search';
-import { ChangeTable, costChange, formatRelative, sortChanges, type ChangeKey, type Sums } from '../ui/change-table';
+import { ChangeTable, formatRelative, type ChangeKey } from '../ui/change-table';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
@@ -19,32 +20,32 @@ import { Segmented } from '../ui/segmented';
 const LIMIT = 200;
 /** Of those that are copied: a person reads them. */
 const COPIED = 20;
-/** Where so large a part of all functions changed, most only made room. */
-const MANY = 1 / 3;
 /** Letters of a name within the sentence; the table has all of it. */
 const NAME_MAX = 60;
 const COLUMNS: ChangeKey[] = ['name', 'left', 'right', 'change', 'p'];
 
+const optionsOf = ({ sure, least, load }: State, by: CompareOptions['by']): CompareOptions => ({ by, confidence: sure / 100, least: least / 100, limit: LIMIT, sameLoad: load === 'same' });
+
+/** Runs the server's comparison with the settings of the address. `key` is the two queries as a text, or null to run nothing. */
+export function useComparison(left: Query, right: Query, key: string | null, by: CompareOptions['by']): QueryState<Comparison> {
+  const { state } = usePage();
+  const options = optionsOf(state, by);
+  return useQuery('the functions that changed', key && `changes|${key}|${JSON.stringify(options)}`, (signal, progress) => compareFunctions(left, right, options, { tenant: state.tenant, signal, progress }));
+}
+
 interface Props {
   left: Query;
   right: Query;
-  /** The two questions as a text. */
-  base: string;
-  /** What each side costs; null until it is known. */
-  sums: Sums | null;
+  result: QueryState<Comparison>;
   /** Shows a function in the flame graph. */
   open: (name: string) => void;
 }
 
-export function Changes({ left, right, base, sums, open }: Props) {
+export function Changes({ left, right, result: answer, open }: Props) {
   const { state, update, notify } = usePage();
   const { by, sure, least, ascending } = state;
-  const options = { by, confidence: sure / 100, least: least / 100, limit: LIMIT };
-  const answer = useQuery('the functions that changed', left.type !== right.type ? null : `changes|${base}|${by}|${sure}|${least}`, (signal, progress) =>
-    compareFunctions(left, right, options, { tenant: state.tenant, signal, progress }),
-  );
   const copyMarkdown = () =>
-    compareMarkdown(left, right, { ...options, limit: COPIED }, { tenant: state.tenant })
+    compareMarkdown(left, right, { ...optionsOf(state, by), limit: COPIED }, { tenant: state.tenant })
       .then(copy)
       .then(() => notify('Copied as Markdown'), (error: unknown) => notify(messageOf(error)));
   const search = useDeferredValue(state.search);
@@ -53,10 +54,9 @@ export function Changes({ left, right, base, sums, open }: Props) {
     const matches = matcher(search);
     return (found?.changed ?? []).filter((row) => !matches || matches(row.name));
   }, [found, search]);
-  const byCost = state.scale === 'value' ? sums : null;
   const sort = COLUMNS.find((each) => each === state.sort) ?? 'change';
-  if (left.type !== right.type) return <Notice title="The sides have different types">The statistical test needs profiles of one type. The other panes compare the sums.</Notice>;
-  if (['404', 'not_found', 'unimplemented'].includes(answer.code)) return <Notice title="This server does not support this view yet">The table compares the sums instead.</Notice>;
+  if (left.type !== right.type && answer.code === 'invalid_argument') return <Notice title="The sides have different types">{capital(answer.error ?? '')}. The other panes compare shares.</Notice>;
+  if (['404', 'not_found', 'unimplemented'].includes(answer.code)) return <Notice title="This server does not support this view yet">The other panes compare shares instead.</Notice>;
   return (
     <div className={answer.stale ? 'change-pane stale' : 'change-pane'}>
       <div className="change-tools card-head">
@@ -69,7 +69,7 @@ export function Changes({ left, right, base, sums, open }: Props) {
           ]}
           choose={(value) => update({ by: value }, 'replace')}
         />
-        <select className="input small" aria-label="Smallest change" value={least} onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}>
+        <select className="input small" aria-label="Smallest change" title="In percentage points of the baseline’s total" value={least} onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}>
           {LEAST.map((each) => (
             <option key={each} value={each}>
               {each ? `≥ ${each} pp` : 'any change'}
@@ -93,8 +93,8 @@ export function Changes({ left, right, base, sums, open }: Props) {
       <GraphState query={answer}>
         {found && (
           <div className="change-scroll">
-            <Verdict {...verdict(found, byCost ?? undefined)} />
-            {rows.length > 0 && <ChangeTable rows={rows} sure={percent(found.asked.confidence)} sums={byCost} sort={sort} ascending={ascending} setSort={(key, up) => update({ sort: key, ascending: up }, 'replace')} marked={state.func} choose={open} />}
+            <Verdict {...verdict(found)} />
+            {rows.length > 0 && <ChangeTable rows={rows} sure={percent(found.asked.confidence)} baseline={found.sides[0].value} unit={found.unit} sort={sort} ascending={ascending} setSort={(key, up) => update({ sort: key, ascending: up }, 'replace')} marked={state.func} choose={open} />}
             {rows.length === 0 && found.changed.length > 0 && <p className="nothing">None of them has “{search}” in its name</p>}
             <Rest of={found} />
           </div>
@@ -118,22 +118,23 @@ function Verdict({ title, text }: Words) {
   );
 }
 
-/** The outcome in plain words; with `sums` it is the cost that counts, and not the share. */
-export function verdict(found: Comparison, sums?: Sums): Words {
-  const { asked, profiles, tested, changed, changedCount } = found;
-  const counts = `${formatCount(profiles[0])} and ${formatCount(profiles[1])} profiles`;
+/** A function's cost in the baseline, and for the same work in the comparison. */
+function costs({ before, after, relative }: FunctionChange, { sides: [baseline], unit }: Comparison): string {
+  return `from ${formatValue(before * baseline.value, unit)} to ${formatValue(after * baseline.value, unit)} (${formatRelative(relative)})`;
+}
+
+/** What the test found, and what that rests on. */
+export function verdict(found: Comparison): Words {
+  const { asked, sides, tested, changed, changedCount } = found;
+  const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
   if (tested === 0 && found.unjudgedCount === 0) return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
-  if (tested === 0) return { title: 'Too few profiles for a result', text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the other panes compare the sums.` };
+  if (tested === 0) return { title: 'Too few profiles for a result', text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the other panes compare the costs as they were measured.` };
   const size = asked.least ? ` by ${percent(asked.least)} percentage ${asked.least === 0.01 ? 'point' : 'points'} or more` : '';
-  if (changedCount === 0) return { title: `No function changed${size} beyond the noise`, text: `Over ${counts}, the ${asked.by === 'self' ? 'own shares' : 'shares'} of ${formatCount(tested)} functions differ by no more than chance explains${asked.least ? ', or by less' : ''}. More profiles show smaller changes.` };
-  const [top] = sums ? sortChanges(changed, 'change', false, sums) : changed;
-  const cost = sums && costChange(top, sums);
-  const from = cost ? `${formatValue(cost.before, sums.unit)} to ${formatValue(cost.after, sums.unit)} (${formatRelative(cost.relative)})` : `${formatShare(top.before, 1)} to ${formatShare(top.after, 1)}`;
-  const most = `Most of all ${clipped(shortName(top.name))}, from ${from}.`;
-  const room = !cost && changedCount > 2 && changedCount > tested * MANY ? ' Where one function grows, all others have a smaller share: the first rows are mostly the cause.' : '';
+  const basis = `for the same ${asked.sameLoad ? 'load' : 'work'}`;
+  if (changedCount === 0) return { title: `No function changed${size} beyond the noise`, text: `Over ${counts}, the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${formatCount(tested)} functions ${basis} differ by no more than chance explains${asked.least ? ', or by less' : ''}. More processes and longer ranges show smaller changes.` };
   return {
     title: `${formatCount(changedCount)} of ${formatCount(tested)} functions changed${size} beyond the noise`,
-    text: `${most} Over ${counts}, the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %.${room}`,
+    text: `Most of all ${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${found.perProcess ? ' per process' : ''} ${basis}. Over ${counts}, the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %.`,
   };
 }
 
@@ -148,6 +149,18 @@ function Rest({ of }: { of: Comparison }) {
   return (
     <div className="change-rest">
       {more > 0 && <p className="hint">{formatCount(more)} more functions changed by less.</p>}
+      {of.uncertain.length > 0 && (
+        <>
+          <p className="hint">These differences are large, but may be chance, such as one odd process or a burst:</p>
+          <ul aria-label="Differences that may be chance">
+            {of.uncertain.map((each) => (
+              <li key={each.name}>
+                <b title={each.name}>{shortName(each.name)}</b> {costs(each, of)}
+              </li>
+            ))}
+          </ul>
+        </>
+      )}
       {of.leftOut > 0 && <p className="hint">{formatCount(of.leftOut)} functions are too small to be tested.</p>}
       {of.unjudgedCount > 0 && (
         <details>
@@ -155,7 +168,7 @@ function Rest({ of }: { of: Comparison }) {
           <ul aria-label="Functions that could not be tested">
             {of.unjudged.map((each) => (
               <li key={each.name}>
-                <b title={each.name}>{shortName(each.name)}</b> {formatShare(each.before, 1)} → {formatShare(each.after, 1)} <span className="muted">{each.reason}</span>
+                <b title={each.name}>{shortName(each.name)}</b> {costs(each, of)} <span className="muted">{each.reason}</span>
               </li>
             ))}
           </ul>

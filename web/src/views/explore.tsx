@@ -2,6 +2,7 @@
 
 import { useMemo, useState } from 'react';
 import { labelNames, type Query, type Stacks } from '../data/api';
+import { useBackdrop } from '../data/backdrop';
 import { averagePprof, graphOf } from '../data/graph';
 import { chartOf, type Chart } from '../data/lines';
 import { useSelection } from '../data/selection';
@@ -9,7 +10,7 @@ import { ALL, selector, serviceLabel, withMatcher, withoutLabel } from '../data/
 import { copy, fileName, save, zip } from '../data/share';
 import { usePlaces } from '../data/sources';
 import { usePage, zoomedIn, zoomedOut, type Update } from '../data/state';
-import { dateTime, describeRange, zoomRange } from '../data/time';
+import { dateTime, describeRange, fixedRange, zoomRange } from '../data/time';
 import { useQuery, type QueryState } from '../data/use-query';
 import { formatCount, formatValue, partTimeText, processesText, readingText } from '../data/units';
 import type { Side, State } from '../data/url';
@@ -177,13 +178,14 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
   );
   const chart = answer.data;
   const unit = chart?.unit ?? '';
+  const backdrop = useBackdrop(query, { step: chart?.step, showsTotal: !groupBy.length, callSite });
   const lines: Line[] = useMemo(
     () => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: groupBy.length ? labels[groupBy[0]] || '(none)' : callSite.length ? callSite[callSite.length - 1] : label })),
     // eslint-disable-next-line react-hooks/exhaustive-deps -- an answer belongs to the group and type that were asked for
     [chart],
   );
   const here = { from: state.from, until: state.until };
-  const brush = ({ start, end }: { start: number; end: number }) => update(zoomedIn(state, { from: String(Math.round(start)), until: String(Math.round(end)) }));
+  const brush = ({ start, end }: { start: number; end: number }) => update(zoomedIn(state, fixedRange({ start, end })));
   const zoomOut = () => update(zoomedOut(state) ?? zoomRange(query, 2, now));
   const options = ['', ...(names.data ?? []).filter((name) => name !== 'service_name' || state.service === ALL)];
   const isZoomed = state.zoomed !== '' && !state.until.startsWith('now');
@@ -197,7 +199,7 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
         <span className="spacer" />
         {isZoomed && (
           <>
-            <button type="button" className="button quiet" title="Compare this range with the range just before it" onClick={() => update({ view: 'compare', left: { ...sidesBy('', '').left, from: String(2 * query.start - query.end), until: String(query.start) }, right: { ...sidesBy('', '').right, ...here }, focus: '' })}>
+            <button type="button" className="button quiet" title="Compare this range with the range just before it" onClick={() => update({ view: 'compare', left: { ...sidesBy('', '').left, ...fixedRange({ start: 2 * query.start - query.end, end: query.start }) }, right: { ...sidesBy('', '').right, ...here }, focus: '' })}>
               <Icon name="swap" /> <span>Compare with previous</span>
             </button>
             <button type="button" className="button quiet" title="Back to the previous range (or double-click the chart)" onClick={zoomOut}>
@@ -215,7 +217,7 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
       </div>
       {answer.error && <Notice tone="error" title="The series could not be read" line action={{ text: 'Try again', run: answer.retry }}>{answer.error}</Notice>}
       {(chart || !answer.error) && (
-        <TimeChart lines={lines} unit={unit} range={query} step={chart?.step ?? 60} theme={theme} label={`${label} over time`} height={124} brush={brush} lit={lit} unfinished={chart?.unfinished} zoomOut={zoomOut} />
+        <TimeChart lines={lines} unit={unit} type={query.type} range={query} step={chart?.step ?? 60} theme={theme} label={`${label} over time`} height={124} brush={brush} lit={lit} unfinished={chart?.unfinished} zoomOut={zoomOut} backdrop={backdrop} />
       )}
       {chart && groupBy.length > 0 && (
         <ul className="legend" aria-label={`Series by ${groupBy[0]}`}>

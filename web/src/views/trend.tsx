@@ -1,11 +1,12 @@
 // Top functions over time, as the server counts them: areas one on the other, or lines; a function opens in the flame graph.
 
 import { useDeferredValue, useMemo, useState } from 'react';
+import { useBackdrop } from '../data/backdrop';
 import { stepsOf, unfinished } from '../data/lines';
 import { readings, type Report } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { usePage } from '../data/state';
-import { step } from '../data/time';
+import { fixedRange, step } from '../data/time';
 import { useQuery } from '../data/use-query';
 import { formatCount, formatShare, formatValue } from '../data/units';
 import { TOPS } from '../data/url';
@@ -44,6 +45,8 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   const stacked = by === 'self' && state.shape === 'area';
   const lines = useMemo(() => (steps ? linesOf(steps, theme, stacked) : []), [steps, theme, stacked]);
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
+  // The top of a stack is the total.
+  const backdrop = useBackdrop(query, { step: report && report.step_ms / 1000, showsTotal: stacked });
   if (answer.code === '404' || answer.code === 'not_found' || answer.code === 'unimplemented')
     return <Notice title="This server does not support this view yet">The flame graph and the table show the whole range.</Notice>;
   return (
@@ -86,7 +89,7 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
         {answer.data && lines.length === 0 ? (
           <Notice title="No functions here">{search ? 'No function name matches.' : 'There are no samples in this range.'}</Notice>
         ) : (
-          <TimeChart lines={lines} unit={unit} range={query} step={report ? report.step_ms / 1000 : 60} unfinished={report && unfinished(report, now)} theme={theme} label="Top functions over time" height={300} lit={lit} stacked={stacked} brush={({ start, end }) => update({ from: String(start), until: String(end) })} />
+          <TimeChart lines={lines} unit={unit} type={query.type} range={query} step={report ? report.step_ms / 1000 : 60} unfinished={report && unfinished(report, now)} theme={theme} label="Top functions over time" height={300} lit={lit} stacked={stacked} backdrop={backdrop} brush={(range) => update(fixedRange(range))} />
         )}
         <ol className="legend column" aria-label="Top functions">
           {lines.map((line, i) =>

@@ -1,0 +1,45 @@
+// A link means what it says, or the page says that it cannot read it.
+
+import { expect, test } from '../fixtures.mjs';
+import { drawn, expectAccessible, graph, SHOP, state } from '../page.mjs';
+
+/** The range of the first request for readings that a link causes. */
+async function requestedRange(page, query) {
+  const [request] = await Promise.all([page.waitForRequest(/api\/v1\/readings\?/), page.goto(`/?${SHOP}&${query}`)]);
+  return ['from', 'until'].map((name) => Number(new URL(request.url()).searchParams.get(name)));
+}
+
+test('a time means what it means on the command line', async ({ open, server }) => {
+  const now = server.seededAt;
+  const page = await open(null, { timezoneId: 'Europe/Berlin' });
+  expect(await requestedRange(page, 'from=now-1.5h')).toEqual([now - 5.4e6, now]);
+  await expect(page.locator('#time')).toHaveText('Last 1.5 hours');
+  await drawn(page);
+  expect(await requestedRange(page, 'from=2 hours ago&until=-10m')).toEqual([now - 7.2e6, now - 6e5]);
+  await drawn(page);
+  // Clocks in Berlin went back by an hour in this night.
+  expect(await requestedRange(page, 'from=2025/10/26&until=2025-10-26 12:00')).toEqual([Date.parse('2025-10-25T22:00Z'), Date.parse('2025-10-26T11:00Z')]);
+});
+
+test('a time that cannot be read shows no other profiles in its place', async ({ open }) => {
+  const page = await open(`${SHOP}&from=now-1d/d`);
+  await expect(page.getByRole('alert')).toContainText('“from=now-1d/d” is not a valid time');
+  await expect(page.locator('#time')).toHaveText('now-1d/d to now');
+  await expect(graph(page)).toHaveCount(0);
+  await expectAccessible(page, 'an unreadable link');
+  await page.getByRole('button', { name: 'Last hour' }).click();
+  await drawn(page);
+  await page.goto(`/?${SHOP}&view=compare&left.from=soon&left.until=now`);
+  await expect(page.getByRole('alert')).toContainText('“left.from=soon” is not a valid time');
+  await page.getByRole('button', { name: 'Use the common range' }).click();
+  await drawn(page);
+});
+
+test('ignored parameters are named, even after the page has rewritten its address', async ({ open }) => {
+  const page = await open(`service=${encodeURIComponent('shop/checkout')}&to=now-30m&nodes=7`);
+  await drawn(page);
+  expect(state(page).has('nodes')).toBe(false);
+  await expect(page.locator('.link-notice')).toContainText(/“to=now-30m” is not a parameter.*“nodes=7” must be one of/);
+  await page.getByRole('button', { name: 'Dismiss' }).click();
+  await expect(page.locator('.link-notice')).toHaveCount(0);
+});

@@ -1,0 +1,176 @@
+// The client of `/api/v1/compare`, and the diff flame graph in the values of its result.
+
+import { confirmChanges, joinTrees } from '../flame/diff';
+import { scaledSides, type FlameTree } from '../flame/tree';
+import { postJson, postForText, type Call, type Query } from './api';
+import { graphOf } from './graph';
+import type { Note, Reading } from './readings';
+import { timeText } from './time';
+import type { State } from './url';
+
+/** How a function's cost changed for the same work. */
+export interface FunctionChange {
+  name: string;
+  /** Its cost in the baseline, and in the comparison at the baseline's work. These and the next three are fractions of the baseline's total. */
+  before: number;
+  after: number;
+  change: number;
+  /** The confidence interval of the change, for this function alone. */
+  low: number;
+  high: number;
+  /** The change as a fraction of its own cost; null for a new function. */
+  relative: number | null;
+  /** How likely so large a change is by chance, corrected for the number of functions. */
+  p: number;
+  /** Why the function could not be tested, or ''. */
+  reason: string;
+}
+
+/** What was compared of one side. */
+export interface ComparedSide {
+  profiles: number;
+  value: number;
+}
+
+/** The server's result. Functions are in order of their change, the largest first. */
+export interface Comparison {
+  asked: CompareOptions;
+  /** The result in a few sentences. */
+  summary: string;
+  sides: [ComparedSide, ComparedSide];
+  /** The unit of the sides' values. */
+  unit: string;
+  /** Whether these values are per process. */
+  perProcess: boolean;
+  /** The relative change of the amount of work; null if a side has no cost. */
+  workChange: number | null;
+  /** For the same load: whether the total changed beyond the noise. */
+  totalChanged: boolean;
+  notes: Note[];
+  tested: number;
+  changed: FunctionChange[];
+  changedCount: number;
+  /** Large differences that are within the noise. */
+  uncertain: FunctionChange[];
+  unjudged: FunctionChange[];
+  unjudgedCount: number;
+  leftOut: number;
+}
+
+export interface CompareOptions {
+  by: 'self' | 'total';
+  /** 0 to 1: one minus the chance of any false alarm. */
+  confidence: number;
+  /** The smallest change that is listed, as a fraction of the baseline's total. */
+  least: number;
+  limit: number;
+  /** Whether both sides did the same work, so that cost itself counts. */
+  sameLoad: boolean;
+}
+
+interface WireChange {
+  function: string;
+  baseline: number;
+  p_adjusted?: number;
+  reason?: string;
+  same_work: { change: number; low: number; high: number; relative: number | null };
+}
+
+interface WireComparison {
+  summary: string;
+  baseline: ComparedSide;
+  candidate: ComparedSide;
+  value_unit: string;
+  per_process: boolean;
+  work_change: number | null;
+  total_changed: boolean;
+  notes?: Note[];
+  tested: number;
+  changed: WireChange[];
+  changed_count: number;
+  uncertain?: WireChange[];
+  unjudged: WireChange[];
+  unjudged_count: number;
+  left_out: number;
+}
+
+const COMPARE = 'api/v1/compare';
+
+function request(left: Query, right: Query, { by, confidence, least, limit, sameLoad }: CompareOptions): object {
+  const side = ({ type, kind = type, selector, start, end }: Query) => ({ profile_type: kind, query: selector, from: timeText(start), until: timeText(end) });
+  return { profile_type: left.kind ?? left.type, baseline: side(left), candidate: side(right), by, confidence, min_change: least, limit, same_load: sameLoad };
+}
+
+/** The result as a table for a pull request. */
+export const compareMarkdown = (left: Query, right: Query, asked: CompareOptions, call: Call): Promise<string> => postForText(`${COMPARE}?format=markdown`, request(left, right, asked), call);
+
+export function changeOf({ function: name, baseline: before, p_adjusted: p = 1, reason = '', same_work: { change, low, high, relative } }: WireChange): FunctionChange {
+  return { name, before, after: Math.max(0, before + change), change, low, high, relative, p, reason };
+}
+
+/** Tests which functions cost more or less for the same work. */
+export async function compareFunctions(left: Query, right: Query, asked: CompareOptions, call: Call): Promise<Comparison> {
+  const answer = await postJson<WireComparison>(COMPARE, request(left, right, asked), call);
+  return {
+    asked,
+    summary: answer.summary,
+    sides: [answer.baseline, answer.candidate],
+    unit: answer.value_unit,
+    perProcess: answer.per_process,
+    workChange: answer.work_change,
+    totalChanged: answer.total_changed,
+    notes: answer.notes ?? [],
+    tested: answer.tested,
+    changed: answer.changed.map(changeOf),
+    changedCount: answer.changed_count,
+    uncertain: (answer.uncertain ?? []).map(changeOf),
+    unjudged: answer.unjudged.map(changeOf),
+    unjudgedCount: answer.unjudged_count,
+    leftOut: answer.left_out,
+  };
+}
+
+/** The flame graphs of both sides in one tree. */
+export interface Diff {
+  tree: FlameTree;
+  queries: [Query, Query];
+  totals: [Reading, Reading];
+  /** The unit of sums. */
+  unit: string;
+  notes: Note[];
+}
+
+export async function diffOf(left: Query, right: Query, unit: string, maxNodes: number, call: Call): Promise<Diff> {
+  const [before, after] = await Promise.all([left, right].map((query) => graphOf(query, { maxNodes }, call)));
+  return { tree: joinTrees(before.tree, after.tree), queries: [left, right], totals: [before.total, after.total], unit, notes: [...before.notes, ...after.notes] };
+}
+
+/** A diff as it is shown. `scale` is the one that could be used. */
+export interface ScaledDiff {
+  tree: FlameTree;
+  unit: string;
+  scale: State['scale'];
+}
+
+/**
+ * Scales both sides of a diff to the values that the server compared.
+ *
+ * `result` must test the own cost of functions. It is 'pending' until it arrives, and null if there is none.
+ */
+export function scaleDiff({ tree, totals, unit: sumUnit }: Omit<Diff, 'queries' | 'notes'>, result: Comparison | 'pending' | null, wanted: State['scale']): ScaledDiff {
+  const scaleTo = (left: number, right: number, scale: State['scale']): FlameTree => scaledSides(tree, left / (tree.sides?.leftTicks || 1), right / (tree.sides?.rightTicks || 1), scale === 'share');
+  if (result === null || result === 'pending') {
+    // A rate cannot be compared with a sum or an average, but shares of them can.
+    const isAlike = totals[0].value_unit === totals[1].value_unit && totals[0].measure === totals[1].measure;
+    const scale = isAlike && wanted === 'value' ? 'value' : 'share';
+    const scaled = isAlike ? scaleTo(totals[0].value, totals[1].value, scale) : scaleTo(totals[0].sum, totals[1].sum, scale);
+    // Colours that came before the result could contradict it.
+    return { tree: result === 'pending' && wanted !== 'share' ? confirmChanges(scaled, new Map()) : scaled, unit: isAlike ? totals[0].value_unit : sumUnit, scale };
+  }
+  const { sides, unit, workChange, tested, changed, totalChanged } = result;
+  if (wanted !== 'work') return { tree: scaleTo(sides[0].value, sides[1].value, wanted), unit, scale: wanted };
+  if (tested === 0 || workChange === null || workChange <= -1) return { tree: scaleTo(sides[0].value, sides[1].value, 'value'), unit, scale: 'value' };
+  const scaled = scaleTo(sides[0].value, sides[1].value / (1 + workChange), 'work');
+  // A total can change although no single function does so clearly. A graph without colour would deny that.
+  return { tree: totalChanged && !changed.length ? scaled : confirmChanges(scaled, new Map(changed.map(({ name, relative }) => [name, relative]))), unit, scale: 'work' };
+}

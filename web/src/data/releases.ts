@@ -1,0 +1,83 @@
+// Finds releases: the first profile of each new value of the label that holds the version.
+
+import { labelNames, type Call, type Query } from './api';
+import { readings, type GroupRow } from './readings';
+import { formatMatcher, parseMatchers } from './selector';
+
+/** A version of a service, and the time of its first profile. */
+export interface Release {
+  service: string;
+  value: string;
+  first: number;
+}
+
+export interface Versions {
+  /** The label that holds the version, or '' if there is none. */
+  label: string;
+  /** All versions that ran in the range. */
+  found: Release[];
+  /** Those that began in the range, the oldest first. */
+  releases: Release[];
+  /** True if there are more than `VERSIONS_MAX`. No version is listed then. */
+  tooMany: boolean;
+}
+
+/** Labels that say which build runs, the most readable first. */
+const VERSION_LABELS = ['version', 'service_version', 'service.version', 'app_version', 'app_kubernetes_io_version', 'app.kubernetes.io/version', 'service_git_ref', 'release', 'build', 'image_tag', 'commit', 'git_commit', 'git_sha', 'git_ref'];
+export const VERSIONS_MAX = 2000;
+/** A version that has profiles this long before a range already ran at its start. */
+const LOOK_BACK_MS = 3.6e6;
+/** Versions that begin this soon after the first profile of a service began together with the service. */
+const TOGETHER_MS = 60_000;
+const NONE: Versions = { label: '', found: [], releases: [], tooMany: false };
+
+const byTime = (a: Release, b: Release): number => a.first - b.first || a.value.localeCompare(b.value, 'en', { numeric: true });
+
+/** The last release and the one before it. */
+export function lastReleases(found: Pick<Release, 'value' | 'first'>[]): [string, string] | null {
+  const sorted = found.filter(({ value }) => value).map((each) => ({ service: '', ...each })).sort(byTime);
+  return sorted.length > 1 ? [sorted[sorted.length - 2].value, sorted[sorted.length - 1].value] : null;
+}
+
+type Group = Pick<GroupRow, 'labels' | 'first_ms'>;
+
+/** Each version once, with its first profile. Profiles without the label are the version ''. */
+function firstProfiles(groups: Group[], label: string): Release[] {
+  const found = new Map<string, Release>();
+  for (const { labels, first_ms: first } of groups) {
+    const release = { service: labels.service_name ?? '', value: labels[label] ?? '', first };
+    const key = JSON.stringify([release.service, release.value]);
+    if (first < (found.get(key)?.first ?? Number.POSITIVE_INFINITY)) found.set(key, release);
+  }
+  return [...found.values()].sort(byTime);
+}
+
+/** The versions of the first of `labels` that has a release. `before` holds the groups from just before the range, which begins at `start`. */
+export function pickVersions(labels: string[], groups: Group[], before: Group[], start: number): Versions {
+  const choices = labels.map((label): Versions => {
+    const all = firstProfiles([...before, ...groups], label);
+    // The oldest version of a service comes last, and so stays in the map.
+    const begins = new Map(all.map(({ service, first }) => [service, first] as const).reverse());
+    const releases = all.filter(({ service, value, first }) => value && first >= start && first > (begins.get(service) ?? first) + TOGETHER_MS);
+    return { label, found: firstProfiles(groups, label).filter(({ value }) => value), releases, tooMany: false };
+  });
+  return choices.find(({ releases }) => releases.length > 0) ?? choices.find(({ found }) => found.length > 1) ?? choices[0] ?? NONE;
+}
+
+/** A selection of one version would hide the version before it, without which a release cannot be told. */
+export function withAllVersions(selector: string): string {
+  const parsed = parseMatchers(selector);
+  return 'matchers' in parsed ? `{${parsed.matchers.filter(({ name }) => !VERSION_LABELS.includes(name)).map(formatMatcher).join(', ')}}` : selector;
+}
+
+export async function versionsOf(query: Query, call: Call): Promise<Versions> {
+  const names = await labelNames([query.selector], query, call);
+  const labels = VERSION_LABELS.filter((label) => names.includes(label));
+  if (!labels.length) return NONE;
+  const options = { groupBy: ['service_name', ...labels], limit: VERSIONS_MAX };
+  const earlier = { ...query, start: Math.max(0, query.start - LOOK_BACK_MS), end: query.start };
+  // The time before the range can be beyond the look-back limit. The oldest version in the range then counts as the one that already ran.
+  const [within, before] = await Promise.all([readings(query, options, call), readings(earlier, options, call).catch(() => null)]);
+  if ([within, before].some((report) => report && report.groups_found > report.groups.length)) return { ...NONE, label: labels[0], tooMany: true };
+  return pickVersions(labels, within.groups, before?.groups ?? [], query.start);
+}
