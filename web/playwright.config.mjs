@@ -15,7 +15,7 @@ const crossSite = {
 };
 const projects = [
   { name: 'many-services', testMatch: specs('services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'), use: { extraServices: 10_000 } },
-  { name: 'tasks', testMatch: specs('tasks', 'numbers') },
+  { name: 'tasks', testMatch: specs('tasks', 'numbers', 'rhythms', 'fleet') },
   { name: 'cross-site', ...crossSite },
   { name: 'cross-site-password', ...crossSite, use: { ...crossSite.use, storedPassword: true } },
   { name: 'sign-on', testMatch: specs('sign-on') },

@@ -24,12 +24,13 @@ export function skipWithoutSharedData(reason) {
   base.skip(true, reason);
 }
 
-/** Provides the `server` fixture. `pushProfiles(url, now)` fills the server with profiles that end at `now`. */
+/** Provides the `server` fixture. `pushProfiles(url, now, server)` fills the server with profiles that end at `now`. */
 export async function provideServer(pushProfiles, use, flags = []) {
-  const { url, stop } = await startServer({ flags: [...FAST_PUSHES, ...flags] });
+  const server = await startServer({ flags: [...FAST_PUSHES, ...flags] });
+  const { url, stop } = server;
   try {
     const seededAt = Date.now();
-    await pushProfiles(url, seededAt);
+    await pushProfiles(url, seededAt, server);
     await use({ url, ui: await uiOf(url), seededAt });
   } finally {
     await stop();

@@ -44,33 +44,48 @@ export function generateToken(tenants, rights) {
   return { token, line };
 }
 
-/** Starts a server in a temporary folder and waits until it is ready. `files` maps names to contents; flags can name them by relative path. */
-export async function startServer({ port, flags = [], files = {} } = {}) {
-  port ??= await freePort();
-  const folder = mkdtempSync(join(tmpdir(), 'flamelake-e2e-'));
-  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
-  const common = ['--target=all', '--server.http-listen-address=127.0.0.1', `--server.http-listen-port=${port}`, `--storage.filesystem.dir=${join(folder, 'data')}`];
-  const child = spawn(binary(), [...common, ...flags], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
+/** Starts the process of a server and waits until it is ready. Returns a function that kills it. */
+async function launch(url, folder, flags) {
+  const child = spawn(binary(), flags, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
   await once(child, 'spawn');
   let log = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (log = (log + data).slice(-LOG_TAIL_CHARS)));
   const closed = once(child, 'close');
   const kill = () => child.kill('SIGKILL');
   process.on('exit', kill);
-  const stop = async () => {
+  const end = async () => {
     process.off('exit', kill);
     kill();
     await closed;
-    rmSync(folder, { recursive: true, force: true });
   };
-  const url = `http://127.0.0.1:${port}`;
   const deadline = Date.now() + STEP_TIMEOUT_MS;
   while (!(await fetch(`${url}/ready`).then((answer) => answer.ok, () => false))) {
     if (Date.now() > deadline || child.exitCode !== null) {
-      await stop();
+      await end();
       throw new Error(`the server did not become ready:\n${log}`);
     }
     await new Promise((done) => setTimeout(done, 50));
   }
-  return { url, folder, stop };
+  return end;
+}
+
+/** Starts a server in a temporary folder. `files` maps names to contents; flags can name them by relative path. `restart` kills it and starts it again with its data. */
+export async function startServer({ port, flags = [], files = {} } = {}) {
+  port ??= await freePort();
+  const folder = mkdtempSync(join(tmpdir(), 'flamelake-e2e-'));
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
+  const common = ['--target=all', '--server.http-listen-address=127.0.0.1', `--server.http-listen-port=${port}`, `--storage.filesystem.dir=${join(folder, 'data')}`];
+  const url = `http://127.0.0.1:${port}`;
+  const remove = () => rmSync(folder, { recursive: true, force: true });
+  const start = () =>
+    launch(url, folder, [...common, ...flags]).catch((error) => {
+      remove();
+      throw error;
+    });
+  let end = await start();
+  const restart = async () => {
+    await end();
+    end = await start();
+  };
+  return { url, folder, restart, stop: () => end().then(remove) };
 }

@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { callees, callers, collapseRecursion, hasRecursion } from '../src/flame/build';
-import { changeBucket, diffBuckets, diffPalette, nameBuckets, oklch, packageOf, palette } from '../src/flame/color';
+import { changeBucket, diffBuckets, diffPalette, nameBuckets, oklch, palette } from '../src/flame/color';
 import { draw, drawOver, fit, shortName, withoutArguments, type Look } from '../src/flame/draw';
 import { fromFlamebearer } from '../src/flame/flamebearer';
 import { depthFirst, folded } from '../src/flame/folded';
 import { change, functions, heaviestNode, sortRows } from '../src/flame/functions';
 import { layout, nodeAt, placeOf, rectangles, type Viewport } from '../src/flame/layout';
+import { packageOf } from '../src/flame/package';
 import { move } from '../src/flame/move';
 import { asRegex, search } from '../src/flame/search';
 import { svg } from '../src/flame/svg';
@@ -67,7 +68,7 @@ describe('levels', () => {
 describe('transformations', () => {
   it('put all callees of a function together', () => {
     expect(text(callees(treeOf('m;f;x 2\nn;f;x 3\nn;f 1\nm;f;f;y 4'), treeOf('m;f;x 2\nn;f;x 3\nn;f 1\nm;f;f;y 4').names.indexOf('f')))).toBe(
-      'f 10(1)@0 / f 4(0)@1 x 5(5)@5 / y 4(4)@1',
+      'f 10(1)@0 / x 5(5)@1 y 4(4)@6',
     );
   });
 

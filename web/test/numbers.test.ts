@@ -1,159 +1,168 @@
 // Numbers that people act on: what a chart, a graph and a table say of the same profiles is one number.
+//
+// The server computes rates and averages. The cases of its rules are in `crates/values/analysis/src/reading/tests/charts.rs`.
 
-import { describe, expect, it } from 'vitest';
-import { costOf } from '../src/data/graph';
-import { asked, gridOf, rates, unfinished } from '../src/data/grid';
-import { nearestInterval, steadyGap, type Rhythm } from '../src/data/interval';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import amounts from '../../crates/values/analysis/testdata/amounts.json?raw';
+import calls from '../../crates/values/analysis/testdata/calls.json?raw';
+import packages from '../../crates/values/analysis/testdata/packages.json?raw';
+import { formatReading } from '../src/data/amount';
+import { graphOf } from '../src/data/graph';
+import { chosenKind, fromWire, kindLabel, typeFields } from '../src/data/kinds';
+import { chartOf, stepsOf, unfinished } from '../src/data/lines';
+import { readings, type Amount, type CallRow, type Reading, type Report } from '../src/data/readings';
+import { tableOf, treeOfCalls, type Source } from '../src/data/tables';
 import { fixed, step } from '../src/data/time';
-import { rateOf, totalOf } from '../src/data/totals';
+import { formatValue, partTimeText, processesText, readingText } from '../src/data/units';
 import { changeOf } from '../src/data/comparison';
 import { lastReleases } from '../src/data/releases';
-import { lines, sortServices, typesByLabel, type ServiceRow } from '../src/views/services';
-import { costsOf, sharesOf } from '../src/views/trend';
+import { callees, callers } from '../src/flame/build';
+import { functions, restOf } from '../src/flame/functions';
+import { NO_PACKAGE, packageOf } from '../src/flame/package';
+import { isCut, pathOf, type FlameTree } from '../src/flame/tree';
+import { sortServices, sparkOf, type ServiceRow } from '../src/views/services';
+import { functionSteps } from '../src/views/trend';
 import { axisTimes } from '../src/ui/axis';
 import { sortChanges } from '../src/ui/change-table';
+import { treeOf } from './trees';
 
 const CPU = 'process_cpu:cpu:nanoseconds:cpu:nanoseconds';
 const HEAP = 'memory:inuse_space:bytes:space:bytes';
 const T = 1_800_000_000_000;
 const MINUTE = 60_000;
 
-/** A profile every so many seconds. */
-const each = (seconds: number): Rhythm => ({ seconds, steady: true });
+const QUERY = { type: CPU, selector: '{}', start: T - 60 * MINUTE, end: T };
+const CALL = { tenant: '' };
 
-/** Points as the server answers them: what came after the one before, up to each. */
-function serve(profiles: { time: number; value: number }[], { start, end, step }: { start: number; end: number; step: number }): [number[], number[]] {
-  const times: number[] = [];
-  const values: number[] = [];
-  for (let at = start; at <= end; at += step * 1000) {
-    const inside = profiles.filter(({ time }) => time > at - step * 1000 && time <= at);
-    if (!inside.length) continue;
-    times.push(at);
-    values.push(inside.reduce((sum, { value }) => sum + value, 0));
-  }
-  return [times, values];
+/** An hour of one process at half a core, with a profile every 15 s. */
+const reading = (more: Partial<Reading> = {}): Reading => ({ sum: 1800e9, profiles: 240, seconds: 3600, processes: 1, measure: 'rate', value: 0.5, value_unit: 'cores', text: '', per_process: 0.5, together: 0.5, first_ms: 0, last_ms: 0, ...more });
+const amount = (value: number, whole = 1): Amount => ({ sum: value * 100, value, share: value / whole, text: '' });
+
+/** Lets the server answer with this report. Returns the parameters of the requests, with their method. */
+function serve(report: Partial<Report>): URLSearchParams[] {
+  const requests: URLSearchParams[] = [];
+  vi.stubGlobal('fetch', async (address: string, { method = 'GET', body }: RequestInit) => {
+    requests.push(new URLSearchParams(`${method === 'GET' ? address.split('?')[1] : body}&method=${method}`));
+    return Response.json({ total: reading(), unit: 'nanoseconds', ...report });
+  });
+  return requests;
 }
+afterEach(() => void vi.unstubAllGlobals());
 
-/** A process at half a core that sends a profile every so many seconds, each a little late. */
-const steady = (every: number, from: number, until: number) =>
-  Array.from({ length: Math.ceil((until - from) / every / 1000) }, (_, i) => ({ time: from + i * every * 1007 + 300, value: every * 0.5 })).filter(({ time }) => time < until);
+/** The total of each node, by its path from the root. */
+const byPath = (tree: FlameTree) => Object.fromEntries(Array.from(tree.total, (total, node) => [pathOf(tree, node).map((at) => tree.names[tree.name[at]]).join(';'), total]));
+
+describe('the cases that the server is tested with', () => {
+  it.each(JSON.parse(amounts) as { value: number; unit: string; text: string }[])('$value $unit is $text', ({ value, unit, text }) => {
+    expect(formatReading(value, unit)).toBe(text);
+    expect(formatValue(value, unit).replaceAll(' ', '')).toBe(text.replaceAll(' ', ''));
+  });
+  it.each(JSON.parse(packages) as { function: string; package: string }[])('$function is in $package', (each) => expect(packageOf(each.function) || NO_PACKAGE).toBe(each.package));
+  it.each(JSON.parse(calls) as { name: string; stacks: string[]; functions: object; function: string; callers: object; callees: object }[])('$name', (each) => {
+    const tree = treeOf(each.stacks.join('\n'));
+    expect(Object.fromEntries(functions(tree).map(({ label, self, total }) => [label, [self, total]]))).toEqual(each.functions);
+    expect(byPath(callers(tree, tree.names.indexOf(each.function)))).toEqual(each.callers);
+    expect(byPath(callees(tree, tree.names.indexOf(each.function)))).toEqual(each.callees);
+  });
+});
 
 describe('steps', () => {
-  it.each([15, 60, 120])('are flat where the load is, with a profile every %i s', (every) => {
-    const range = { start: T - 60 * MINUTE + 12_345, end: T + 12_345 };
-    const grid = gridOf(range, 240, each(every), T + 90 * MINUTE);
-    expect(grid.step % every).toBe(0);
-    const { values } = rates(grid, ...serve(steady(every, T - 120 * MINUTE, T + 60 * MINUTE), asked(grid)));
-    expect(values.length).toBeGreaterThan(14);
-    for (const value of values) expect(value).toBeGreaterThan(0.5 * 0.9);
-    for (const value of values) expect(value).toBeLessThan(0.5 * 1.1);
-    expect(values.reduce((sum, value) => sum + value, 0) / values.length).toBeCloseTo(0.5, 1);
+  it('show the values of the server, in the middle of each step', async () => {
+    serve({ step_ms: 15_000, timestamps: [T, T + 15_000], series: [0.5, 0.25] });
+    expect(await chartOf(QUERY, 240, {}, T, CALL)).toMatchObject({ step: 15, unit: 'cores', lines: [{ times: [T + 7500, T + 22_500], values: [0.5, 0.25] }] });
   });
-  it('of the past are the same after a refresh', () => {
-    const profiles = steady(15, T - 120 * MINUTE, T);
-    const at = (now: number) => {
-      const grid = gridOf({ start: now - 60 * MINUTE, end: now }, 240, each(15), now);
-      const found = rates(grid, ...serve(profiles.filter(({ time }) => time <= now), asked(grid)));
-      return new Map(found.times.map((time, i) => [time, found.values[i]]));
-    };
-    const [first, second] = [at(T - 10 * MINUTE), at(T - 10 * MINUTE + 37_000)];
-    const common = [...first].filter(([time]) => second.has(time)).slice(1, -2);
-    expect(common.length).toBeGreaterThan(100);
-    for (const [time, value] of common) expect(second.get(time)).toBeCloseTo(value, 9);
+  it('that are not over are marked', () => {
+    const report = { total: reading(), step_ms: 900_000, until_ms: T + 400_000 };
+    expect(unfinished(report, T + 400_000)).toBe(T);
+    expect(unfinished({ ...report, until_ms: T }, T + 3.6e6)).toBeNull();
+    // Two profiles of each process can be missing, also where steps are shorter than profiles.
+    expect(unfinished({ total: reading({ processes: 4 }), step_ms: 15_000, until_ms: T }, T)).toBe(T - 2 * MINUTE);
+    expect(unfinished({ ...report, total: reading({ profiles: 1, seconds: 30 }) }, T + 400_000)).toBeNull();
   });
-  it('that are not over count for their time so far, and are marked', () => {
-    const now = T + 400_000;
-    const grid = gridOf({ start: T - 12 * 3.6e6, end: now }, 72, each(15), now);
-    expect(grid.step).toBe(900);
-    const { times, values } = rates(grid, ...serve(steady(15, T - 3.6e6, now - 15_000), asked(grid)));
-    expect(values.at(-1)).toBeGreaterThan(0.4);
-    expect(times.at(-1)).toBeGreaterThan(unfinished(grid)!);
-    expect(unfinished(gridOf({ start: T - 3.6e6, end: T }, 240, each(15), T + 3.6e6))).toBeNull();
+  it('without profiles have no value, and those of an idle process have 0', () => {
+    expect(stepsOf({ timestamps: [0, 10, 20], step_ms: 10 }, [1, null, 0])).toEqual({ times: [5, 25], values: [1, 0] });
   });
-  it('without profiles have no value', () => {
-    const grid = gridOf({ start: T, end: T + 10 * MINUTE }, 10, each(15), T + 60 * MINUTE);
-    const { times } = rates(grid, ...serve([...steady(15, T, T + 2 * MINUTE), ...steady(15, T + 8 * MINUTE, T + 10 * MINUTE)], asked(grid)));
-    expect(times.some((time) => time > T + 4 * MINUTE && time < T + 7 * MINUTE)).toBe(false);
-  });
-  it('never make a long range longer: the server would refuse it', () => {
-    const range = { start: T + 777 - 24 * 3.6e6, end: T + 777 };
-    const { start, end } = asked(gridOf(range, 240, each(15), T + 777));
-    expect(end - start).toBeLessThanOrEqual(range.end - range.start);
-  });
-  it.each([15 * MINUTE, 60 * MINUTE, 24 * 60 * MINUTE])('show a single profile with its own rate, in %i ms too', (length) => {
-    const grid = gridOf({ start: T - length, end: T }, 240, { seconds: 30, steady: false }, T);
-    const { times, values } = rates(grid, ...serve([{ time: T - 5 * MINUTE, value: 30 }], asked(grid)));
-    expect(values.length).toBeGreaterThan(0);
-    for (const value of values) expect(value).toBeCloseTo(1);
-    for (const time of times) expect(Math.abs(time - (T - 5 * MINUTE))).toBeLessThanOrEqual(grid.step * 1000);
-    expect(unfinished(grid)).toBeNull();
+  it.each([1, 7, 30])('never make a range of %i days longer or shorter', async (days) => {
+    const requests = serve({});
+    const range = { start: T + 777 - days * 8.64e7, end: T + 777 };
+    await chartOf({ ...QUERY, ...range }, 240, {}, range.end, CALL);
+    expect(requests.map((each) => [Number(each.get('from')), Number(each.get('until'))])).toEqual([[range.start, range.end]]);
+    expect((range.end - range.start) / 1000 / Number(requests[0].get('step'))).toBeLessThanOrEqual(240);
   });
   it('are multiples of what is between profiles', () => {
     const hour = { start: T - 3.6e6, end: T };
     expect([step(hour, 240, 10), step(hour, 240, 120), step(hour, 240), step({ start: T - 6 * 3.6e6, end: T }, 240, 120)]).toEqual([20, 120, 15, 120]);
-    expect([nearestInterval(14.6), nearestInterval(150), nearestInterval(59), nearestInterval(9.7)]).toEqual([15, 120, 60, 10]);
-  });
-});
-
-describe('the time between profiles', () => {
-  const seconds = (...times: number[]) => times.map((time) => T + time * 1000);
-  it('is that of each process, also of one that just began', () => {
-    expect(steadyGap([seconds(0, 60, 121, 180)])).toBe(60);
-    expect(steadyGap([seconds(0, 15, 30), seconds(4, 19, 34, 49)])).toBe(15);
-  });
-  it('has no rule where people uploaded files', () => {
-    expect(steadyGap([seconds(0)])).toBe(0);
-    expect(steadyGap([seconds(0, 420)])).toBe(0);
-    expect(steadyGap([seconds(0, 420, 1200)])).toBe(0);
-    // Nor where two processes have the same labels.
-    expect(steadyGap([seconds(0, 4, 15, 19, 30, 34, 45)])).toBe(0);
   });
 });
 
 describe('a total', () => {
-  const series = (times: number[], values: number[]) => ({ labels: {}, times, values });
-  const range = { start: 0, end: 48_000 };
-  it('of a state is the mean of its profiles, however many there are', () => {
-    const found = totalOf(series([1000, 2000, 3000], [300, 100, 200]), series([1000, 2000, 3000], [100, 100, 100]), range, 1000);
-    expect(found).toMatchObject({ sum: 600, profiles: 6 });
-    expect(costOf(HEAP, found)).toEqual({ value: 100, unit: 'bytes' });
+  const state = reading({ measure: 'average', value: 2 ** 26, value_unit: 'bytes', together: 2 ** 28 });
+  it('of a state is an average, per process if there are several', () => {
+    expect([readingText(state), processesText(state)]).toEqual(['mean 64.0 MiB', '']);
+    expect([readingText({ ...state, processes: 4 }), processesText({ ...state, processes: 4 })]).toEqual(['mean 64.0 MiB per process', '4 processes, 256.0 MiB together']);
   });
-  it('of what was spent is a rate over the time that had profiles', () => {
-    const all = Array.from({ length: 48 }, (_, i) => (i + 1) * 1000);
-    expect(costOf(CPU, totalOf(series(all, all.map(() => 5e8)), undefined, range, 1000))).toEqual({ value: 0.5, unit: 'cores' });
-    // A release that ran for the last quarter costs no quarter of what it does.
-    const late = all.slice(36);
-    expect(costOf(CPU, totalOf(series(late, late.map(() => 5e8)), undefined, range, 1000)).value).toBeCloseTo(0.5);
-    // A pause is no time with profiles; profiles every fourth part are no pauses.
-    expect(totalOf(series([1000, 2000, 3000, 40_000, 41_000], [1, 1, 1, 1, 1]), undefined, range, 1000).seconds).toBe(5);
-    expect(totalOf(series(all.filter((_, i) => i % 4 === 3), Array(12).fill(1)), undefined, range, 1000).seconds).toBe(48);
+  it('of what was spent is a rate', () => {
+    const two = reading({ processes: 2, per_process: 0.25 });
+    expect([readingText(two), processesText(two)]).toEqual(['mean 0.500 cores', '2 processes, 0.250 cores each']);
   });
-  it('of one part does not know its time', () => expect(totalOf(series([5000], [30e9]), undefined, range, 1000)).toMatchObject({ sum: 30e9, seconds: 0, first: 4000, last: 5000 }));
-  it('without a time is told as a sum', () => expect(costOf(CPU, totalOf(series([5000], [30e9]), undefined, range, 1000))).toEqual({ value: 30e9, unit: 'nanoseconds' }));
-  it('of few profiles has their rate, wherever the range cuts them', () => {
-    // Two processes at half a core each, a profile every 15 s.
-    const times = [-15, -11, 0, 4, 15, 19].map((second) => second * 1000 + 1);
-    const load = series(times, times.map(() => 7.5));
-    for (const [start, end] of [[1, 16], [3, 10], [2, 18]]) expect(rateOf(load, { start: start * 1000, end: end * 1000 }, 2, 15)).toBeCloseTo(1);
-    expect(rateOf(series([5000], [30]), { start: 0, end: 8.64e7 }, 2, 30)).toBeCloseTo(1);
-    // A pause counts for nothing, a late profile makes none.
-    expect(rateOf(series([1000, 62_000, 900_000], [60, 60, 60]), { start: 0, end: 8.64e7 }, 2, 60)).toBeCloseTo(180 / 181);
+  it('without a time is told as a sum', () => expect(readingText(reading({ measure: 'sum', value: 30e9, value_unit: 'nanoseconds' }))).toBe('sum 30.0 s'));
+  it('of a group says if the group ran for only a part of the time', () => {
+    expect([3600, 3500, 1200, 45].map((seconds) => partTimeText(reading({ seconds }), reading()))).toEqual(['', '', 'ran 20 min', 'ran 45 s']);
+    expect(partTimeText({ ...state, seconds: 45 }, state)).toBe('');
   });
-  it('does not count what was before the range', () => expect(totalOf(series([0, 1000], [7, 1]), undefined, range, 1000).sum).toBe(1));
-  it('of nothing is nothing', () => expect(totalOf(undefined, undefined, range, 1000)).toMatchObject({ sum: 0, profiles: 0 }));
+  it('is requested by the name of its kind, and as a form if the selector is long', async () => {
+    const requests = serve({});
+    await readings({ ...QUERY, kind: 'cpu' }, { spans: ['a', 'b'], traces: [], limit: undefined }, CALL);
+    await readings({ ...QUERY, selector: `{pod=~"${'a|'.repeat(4000)}"}` }, {}, CALL);
+    expect([...requests[0]]).toEqual([['query', 'cpu{}'], ['from', String(QUERY.start)], ['until', String(T)], ['spanId', 'a'], ['spanId', 'b'], ['method', 'GET']]);
+    expect([requests[1].get('method'), requests[1].get('query')?.length]).toEqual(['POST', CPU.length + 8009]);
+  });
+});
+
+describe('tables', () => {
+  const source: Source = { queries: [], narrowed: {}, inSums: false };
+  const diff: Source = { ...source, sides: { leftTicks: 1, rightTicks: 4, byShare: false } };
+  const call = (depth: number, name: string, value: number): CallRow => ({ depth, function: name, self: amount(0), total: amount(value) });
+  const report = { tree: { flamebearer: { names: ['total', 'f'], levels: [[0, 8, 0, 0], [0, 8, 8, 1]] }, scale: 1 / 16 }, functions: [{ function: 'f', self: { ...amount(0.5), sum: 1800e9 }, total: amount(0.5) }] };
+  it('and their graph are in the unit of the total', async () => {
+    serve(report);
+    const { tree, unit, table } = await graphOf(QUERY, { maxNodes: 9 }, CALL);
+    expect([tree.total[1], unit, table?.rows[0].self]).toEqual([0.5, 'cores', 0.5]);
+  });
+  it('of spans are sums', async () => {
+    serve(report);
+    const { tree, unit, table } = await graphOf(QUERY, { maxNodes: 9, spans: ['a'] }, CALL);
+    expect([tree.total[1], unit, table?.rows[0].self]).toEqual([1800e9, 'nanoseconds', 1800e9]);
+  });
+  it('of a cut tree do not list the rest as a function', () => {
+    const tree = treeOf('main;f 5\nmain;other 3\nmain;f;other 2');
+    expect([isCut(tree, 2), isCut(tree, 2048), isCut(treeOf('main;f 1'), 2)]).toEqual([true, false, false]);
+    expect(functions(tree, 0, true).map(({ label, self, total }) => [label, self, total])).toEqual([['main', 0, 10], ['f', 5, 7]]);
+    expect([restOf(tree, 0), restOf(tree, 2)]).toEqual([5, 2]);
+  });
+  it('of a diff join the shares of both sides', () => {
+    const side = (name: string) => ({ functions: [{ function: 'main', self: amount(0), total: amount(9, 9) }, { function: name, self: amount(3, 6), total: amount(3, 6) }], functions_found: 2 });
+    const { rows, found } = tableOf([side('old'), side('new')], diff);
+    expect([found, rows.map(({ label, leftTotal, rightTotal }) => [label, leftTotal, rightTotal])]).toEqual([3, [['main', 1, 4], ['old', 0.5, 0], ['new', 0, 2]]]);
+  });
+  it('of calls become trees', () => {
+    const rows = [call(0, 'f', 1), call(1, 'a', 0.5), call(2, 'main', 0.5), call(1, 'b', 0.25)];
+    expect(byPath(treeOfCalls([rows], source))).toEqual({ f: 1, 'f;a': 0.5, 'f;a;main': 0.5, 'f;b': 0.25 });
+    const { sides } = treeOfCalls([rows.slice(0, 2), [call(0, 'f', 0.5), call(1, 'b', 0.25)]], diff);
+    expect([[...sides!.leftTotal], [...sides!.rightTotal]]).toEqual([[1, 0.5, 0], [2, 0, 1]]);
+  });
 });
 
 describe('functions over time', () => {
-  const found = { step: 10, times: [10_000, 20_000], totals: [400, 100], functions: [{ name: 'f', values: [200, 50] }], found: 1 };
+  const row = { function: 'f', self: amount(0.3), total: amount(0.6), self_series: [0.3, 0.3], total_series: [0.6, null] };
+  const report = { step_ms: 10_000, timestamps: [0, 10_000], series: [0.6, 0.6], functions: [row] };
   it('are parts of what each step costs', () => {
-    // The second step has profiles for a quarter of its time: the chart knows that it costs as much.
-    expect(costsOf(found, { times: [5000, 15_000], values: [0.6, 0.6] })).toMatchObject({ times: [5000, 15_000], totals: [0.6, 0.6], functions: [{ values: [0.3, 0.3] }] });
-    expect(sharesOf(found)).toEqual([0.5]);
+    expect(functionSteps(report, 'self')).toEqual({ times: [5000, 15_000], totals: [0.6, 0.6], functions: [{ name: 'f', values: [0.3, 0.3] }] });
+    expect(functionSteps(report, 'total').functions[0].values).toEqual([0.6, 0]);
   });
-  it('have no step that the chart does not know, and none without profiles', () => {
-    expect(costsOf(found, { times: [5000], values: [1] }).times).toEqual([5000]);
-    expect(costsOf({ ...found, totals: [0, 100] }, { times: [5000, 15_000], values: [1, 1] }).times).toEqual([15_000]);
-    expect(sharesOf({ ...found, totals: [0, 0], functions: [{ name: 'f', values: [0, 0] }] })).toEqual([0]);
+  it('have no step without profiles', () => {
+    expect(functionSteps({ ...report, series: [null, 0.6] }, 'self')).toEqual({ times: [15_000], totals: [0.6], functions: [{ name: 'f', values: [0.3] }] });
+    expect(functionSteps({ ...report, series: [null, null] }, 'self').times).toEqual([]);
   });
 });
 
@@ -165,14 +174,15 @@ describe('services', () => {
     expect([order('cost', false), order('cost', true), order('change', false), order('name', false), order('name', true)]).toEqual(['ceadb', 'daecb', 'cdabe', 'abcde', 'edcba']);
   });
   it('have the types of several profilers under one name', () => {
-    const types = typesByLabel(new Map([['a', [CPU, HEAP]], ['b', ['process_cpu:cpu:nanoseconds:wall:nanoseconds']]]));
-    expect(types.get('CPU')).toEqual([CPU, 'process_cpu:cpu:nanoseconds:wall:nanoseconds']);
+    const other = 'ebpf:cpu:nanoseconds::';
+    const kinds = fromWire([{ name: 'cpu', profile_types: [other, CPU] }, { name: 'memory', profile_types: [HEAP] }, { name: 'gpu:power', profile_types: ['gpu:power:joules::'] }]);
+    expect(kinds.map(({ id, label }) => [id, label])).toEqual([[CPU, 'CPU'], [HEAP, 'Memory in use'], ['gpu:power:joules::', 'gpu power']]);
+    expect([kindLabel(kinds, other), typeFields(kinds, other), typeFields(kinds, HEAP)]).toEqual(['CPU', { type: other, kind: 'cpu' }, { type: HEAP }]);
+    expect(['', HEAP, 'memory', 'a:b:c:d:e'].map((wanted) => chosenKind(kinds, wanted)?.name)).toEqual(['cpu', 'memory', 'memory', 'cpu']);
   });
   it('have a line of whole steps', () => {
-    const grid = gridOf({ start: T, end: T + 40 * MINUTE }, 40, each(60), T + 90 * MINUTE, 1);
-    const one = { labels: { service_name: 'shop' }, times: [T + 2 * MINUTE, T + 4 * MINUTE], values: [100, 200] };
-    const other = { labels: { service_name: 'shop' }, times: [T + 2 * MINUTE], values: [7] };
-    expect([...lines(grid, [[one], [other]])]).toEqual([['shop', { times: [T + MINUTE, T + 3 * MINUTE], values: [100, 200] }]]);
+    const report = { total: reading(), step_ms: 2 * MINUTE, timestamps: [T, T + 2 * MINUTE, T + 4 * MINUTE], until_ms: T + 5 * MINUTE };
+    expect(sparkOf(report, { series: [100, 200, 7] }, T + 5 * MINUTE)).toEqual({ times: [T + MINUTE, T + 3 * MINUTE], values: [100, 200] });
   });
 });
 

@@ -3,9 +3,12 @@
 import { expect, test } from '../fixtures.mjs';
 import { drawn, graph, RENDERED, SHOP } from '../page.mjs';
 
+/** The request for a flame graph. */
+const GRAPH = /\/api\/v1\/readings\?.*include=tree/;
+
 test('an older server is told apart from an empty one', async ({ open }) => {
   const page = await open(null);
-  await page.route('**/api/v1/functions**', (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
+  await page.route(/\/api\/v1\/functions|include=function_series/, (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
   await page.goto(`/?${SHOP}&pane=trend`);
   await page.getByText('This server does not support this view yet').first().waitFor();
   await page.route('**/api/v1/compare', (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
@@ -20,7 +23,7 @@ test('a slow query shows progress and can be cancelled', async ({ open }) => {
   await drawn(page);
   let release;
   const held = new Promise((done) => (release = done));
-  await page.route('**/SelectMergeStacktraces', async (route) => {
+  await page.route(GRAPH, async (route) => {
     await held;
     await route.abort().catch(() => {});
   });
@@ -33,7 +36,7 @@ test('a slow query shows progress and can be cancelled', async ({ open }) => {
   // What was there stays.
   await expect(graph(page)).toBeVisible();
   release();
-  await page.unroute('**/SelectMergeStacktraces');
+  await page.unroute(GRAPH);
   await page.getByRole('button', { name: 'Run again' }).click();
   await drawn(page);
 });
@@ -41,18 +44,18 @@ test('a slow query shows progress and can be cancelled', async ({ open }) => {
 test('a failed refresh keeps the graph, and no page of a proxy is shown', async ({ open }) => {
   const page = await open();
   await drawn(page);
-  await page.route('**/SelectMergeStacktraces', (route) => route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }));
+  await page.route(GRAPH, (route) => route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }));
   await page.keyboard.press('.');
   const told = page.getByRole('alert').filter({ hasText: 'The query failed' });
   await expect(told).toHaveText(/a proxy answered with status 502[\s\S]*still shown/, RENDERED);
   await expect(graph(page)).toBeVisible();
   await expect(page.locator('body')).not.toContainText('Bad Gateway', RENDERED);
-  await page.unroute('**/SelectMergeStacktraces');
+  await page.unroute(GRAPH);
   // One that says that all is well, and is a page all the same.
-  await page.route('**/SelectMergeStacktraces', (route) => route.fulfill({ contentType: 'text/html', body: '<html>Sign in</html>' }));
+  await page.route(GRAPH, (route) => route.fulfill({ contentType: 'text/html', body: '<html>Sign in</html>' }));
   await told.getByRole('button', { name: 'Try again' }).click();
   await page.getByText('did not come from Flamelake').first().waitFor();
-  await page.unroute('**/SelectMergeStacktraces');
+  await page.unroute(GRAPH);
   await told.getByRole('button', { name: 'Try again' }).click();
   await told.waitFor({ state: 'detached' });
   await drawn(page);
@@ -73,7 +76,9 @@ test('an error of the server is shown with its words', async ({ open }) => {
   const page = await open(`${SHOP}&from=now-30d&until=now-20d`);
   await page.getByText('No profiles').first().waitFor();
   // A range that the server refuses: its words, and a way out.
+  await page.route('**/LabelValues', (route) => route.fulfill({ status: 400, json: { code: 'invalid_argument', message: 'the query time range exceeds the limit' } }), { times: 1 });
   await page.goto(`/?${SHOP}&from=now-3d`);
+  await page.getByText('the query time range exceeds the limit').first().waitFor();
   await page.getByText('The server refused the request').first().waitFor();
   await page.getByRole('button', { name: 'Last hour' }).click();
   await drawn(page);

@@ -62,5 +62,5 @@ export function typeFields(kinds: readonly Kind[], id: string): { type: string; 
 /** The kind that a view of all services shows: the one that the link names, or else the usual one. */
 export function chosenKind(kinds: readonly Kind[], wanted: string): Kind | undefined {
   const ids = kinds.flatMap(({ types }) => types);
-  return kindOf(kinds, (wanted && closestType(ids, wanted)) || preferredType(ids));
+  return kinds.find(({ name }) => name === wanted) ?? kindOf(kinds, (wanted && closestType(ids, wanted)) || preferredType(ids));
 }

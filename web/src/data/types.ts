@@ -21,7 +21,7 @@ const KNOWN: Record<string, string> = {
   'memory:alloc_space': 'Memory allocated',
   'memory:alloc_objects': 'Objects allocated',
   'memory:alloc_in_new_tlab_bytes': 'Memory allocated',
-  'memory:alloc_in_new_tlab_objects': 'Objects allocated',
+  'memory:alloc_in_new_tlab_objects': 'Objects allocated in a new TLAB',
   'goroutine:goroutine': 'Goroutines',
   'goroutines:goroutine': 'Goroutines',
   'mutex:contentions': 'Mutex contentions',
@@ -31,15 +31,9 @@ const KNOWN: Record<string, string> = {
   'wall:wall': 'Wall clock',
 };
 
-/** The name of a common type. */
-export function knownLabel(id: string): string | undefined {
-  const { name, sampleType } = parseType(id);
-  return KNOWN[`${name}:${sampleType}`];
-}
-
 export function typeLabel(id: string): string {
   const { name, sampleType } = parseType(id);
-  return knownLabel(id) ?? `${name} ${sampleType.replaceAll('_', ' ')}`.trim();
+  return KNOWN[`${name}:${sampleType}`] ?? `${name} ${sampleType.replaceAll('_', ' ')}`.trim();
 }
 
 /** What people look at first, in this order. */

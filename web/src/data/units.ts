@@ -22,7 +22,7 @@ export function readingText({ measure, value, value_unit: unit, processes }: Rea
   return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${measure === 'average' && processes >= SEVERAL ? ' per process' : ''}`;
 }
 
-/** `4 processes, 0.420 cores each`, `4 processes, 256 MiB together`; '' for one process. */
+/** `4 processes, 0.420 cores each`, `4 processes, 256.0 MiB together`; '' for one process. */
 export function processesText({ measure, value_unit: unit, processes, per_process: each, together }: Reading): string {
   if (measure === 'sum' || processes < SEVERAL) return '';
   return `${Number(processes.toFixed(processes < 10 ? 1 : 0))} processes, ${measure === 'average' ? `${formatValue(together, unit)} together` : `${formatValue(each, unit)} each`}`;

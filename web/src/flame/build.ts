@@ -49,17 +49,6 @@ export class Builder {
     }
   }
 
-  /** Adds the whole value of a source's node. */
-  addTotal(node: number, from: number): void {
-    const sides = this.source.sides;
-    this.self[node] += this.source.total[from];
-    if (sides) {
-      this.left[node] += sides.leftTotal[from];
-      this.right[node] += sides.rightTotal[from];
-      this.confirmed[node] += sides.confirmed?.total[from] ?? 0;
-    }
-  }
-
   /** Adds an own value. In a diff, `side` 0 is the left one. */
   addValue(node: number, value: number, side: number): void {
     this.self[node] += value;
@@ -127,30 +116,25 @@ export class Builder {
   }
 }
 
-/** Nodes named `name` with no such node above them. */
-function topmost(tree: FlameTree, name: number): number[] {
-  const inside = new Uint8Array(tree.x.length);
-  const found: number[] = [];
-  for (let node = 0; node < tree.x.length; node++) {
-    const parent = tree.parent[node];
-    if (parent >= 0 && inside[parent]) inside[node] = 1;
-    else if (tree.name[node] === name) {
-      inside[node] = 1;
-      found.push(node);
-    }
-  }
-  return found;
-}
+// Callers and callees follow the server's rule for recursion. Direct repeats of a function are one frame, and each stack is split at its innermost
+// call of the function. So every stack counts once, and both trees have the function's total.
 
 /** What `name` calls, all places where it is called put together. */
 export function callees(tree: FlameTree, name: number): FlameTree {
   const builder = new Builder(tree.names, tree, name);
-  const map = new Int32Array(tree.x.length).fill(-1);
-  for (const node of topmost(tree, name)) map[node] = 0;
-  for (let node = 0; node < tree.x.length; node++) {
+  const owners = innermostCalls(tree, name);
+  // A node that only leads to a further call has no cost below this one, and must not become a bar.
+  const isNeeded = new Uint8Array(tree.x.length);
+  for (let node = tree.x.length - 1; node > 0; node--) {
+    if (tree.self[node] !== 0) isNeeded[node] = 1;
+    if (isNeeded[node] && owners[node] !== node) isNeeded[tree.parent[node]] = 1;
+  }
+  const map = new Int32Array(tree.x.length);
+  for (let node = 1; node < tree.x.length; node++) {
+    if (owners[node] < 0 || !isNeeded[node]) continue;
     const parent = tree.parent[node];
-    if (map[node] < 0 && parent >= 0 && map[parent] >= 0) map[node] = builder.child(map[parent], tree.name[node]);
-    if (map[node] >= 0) builder.addSelf(map[node], node);
+    if (owners[node] !== node) map[node] = tree.name[parent] === tree.name[node] ? map[parent] : builder.child(map[parent], tree.name[node]);
+    builder.addSelf(map[node], node);
   }
   return builder.finish();
 }
@@ -158,12 +142,28 @@ export function callees(tree: FlameTree, name: number): FlameTree {
 /** Who calls `name`, upside down: the root is the function, its children are its callers. The virtual root is left out. */
 export function callers(tree: FlameTree, name: number): FlameTree {
   const builder = new Builder(tree.names, tree, name);
-  for (const node of topmost(tree, name)) {
-    let at = 0;
-    for (let up = tree.parent[node]; up > 0; up = tree.parent[up]) at = builder.child(at, tree.name[up]);
-    builder.addTotal(at, node);
+  const owners = innermostCalls(tree, name);
+  /** For each call, the end of its path of callers. */
+  const ends = new Map<number, number>();
+  for (let node = 1; node < tree.x.length; node++) {
+    const call = owners[node];
+    if (call < 0 || tree.self[node] === 0) continue;
+    let end = ends.get(call);
+    if (end === undefined) {
+      end = 0;
+      for (let below = call, up = tree.parent[call]; up > 0; below = up, up = tree.parent[up]) if (tree.name[up] !== tree.name[below]) end = builder.child(end, tree.name[up]);
+      ends.set(call, end);
+    }
+    builder.addSelf(end, node);
   }
   return builder.finish();
+}
+
+/** For each node, the nearest node named `name` on its way to the root, itself included; -1 if there is none. */
+function innermostCalls(tree: FlameTree, name: number): Int32Array {
+  const owners = new Int32Array(tree.x.length).fill(-1);
+  for (let node = 1; node < tree.x.length; node++) owners[node] = tree.name[node] === name ? node : owners[tree.parent[node]];
+  return owners;
 }
 
 /** The same tree with the heaviest of siblings on the left. */

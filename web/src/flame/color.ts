@@ -2,6 +2,7 @@
 //
 // Hues come from the package of a function; in a diff, from the change of its share.
 
+import { packageOf } from './package';
 import { hashText, wholes, type FlameTree } from './tree';
 
 export type Theme = 'light' | 'dark';
@@ -9,34 +10,6 @@ export type ColorBy = 'package' | 'function' | 'diff';
 
 /** `Cart$$Lambda$12/0x0000000800c8d440.apply` → `Cart$$Lambda….apply`: the number and the address of a class that Java made up differ in each process. */
 export const withoutAddress = (name: string): string => name.replace(/(?:\$\d+)?[/.+]0x[0-9a-f]{8,}(?=\.)/, '…');
-
-/** The part of a function's name that its team would call a package. */
-export function packageOf(name: string): string {
-  let text = withoutAddress(name.trim());
-  // Go: a/b/c.(*T).Method; Java: a/b/C.method or a.b.C.method; Rust and C++: a::b::c; Python and Node: path/file.py:function.
-  const space = text.search(/[ (<[]/);
-  if (space > 0 && !text.startsWith('(')) text = text.slice(0, space);
-  const file = text.match(/^(.*\.(?:py|js|ts|mjs|cjs|jsx|tsx|rb|php|cs))(?::|$)/);
-  if (file) return directory(file[1]);
-  if (text.includes('::')) {
-    const parts = text.replace(/^_?</, '').split('::');
-    return parts[0];
-  }
-  const slash = text.lastIndexOf('/');
-  const dot = text.indexOf('.', slash + 1);
-  // A class stands in its package, which Java writes with slashes too.
-  if (slash >= 0 && /[A-Z]/.test(text[slash + 1] ?? '')) return text.slice(0, slash);
-  if (slash >= 0) return dot > 0 ? text.slice(0, dot) : text.slice(0, slash);
-  if (dot < 0) return text.startsWith('[') ? text : '';
-  const parts = text.split('.');
-  // Java has a class and a method behind its package; Go has one name, or a type and a method.
-  return parts.length > 3 ? parts.slice(0, -2).join('.') : parts[0];
-}
-
-function directory(path: string): string {
-  const slash = path.lastIndexOf('/');
-  return slash > 0 ? path.slice(0, slash) : path;
-}
 
 /** Buckets of hues; bars of a bucket are drawn in one go. */
 export const HUES = 18;

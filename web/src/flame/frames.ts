@@ -4,7 +4,7 @@
 // `@runtime` in place of a name stands for all that a language's runtime does, `@package:name` for a package.
 
 import { Builder, collapseRecursion } from './build';
-import { packageOf } from './color';
+import { packageOf } from './package';
 import type { FlameTree } from './tree';
 
 export type FrameRule = { how: 'merge' | 'drop' | 'keep'; what: string };

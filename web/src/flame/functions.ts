@@ -54,6 +54,8 @@ export function restOf(tree: FlameTree, root: number): number {
 function nestedNodes(tree: FlameTree, root: number): Uint8Array {
   const nested = new Uint8Array(tree.x.length);
   const counts = new Int32Array(tree.names.length);
+  // The virtual root is not a call, although a function may have its name.
+  if (root === 0) counts[tree.name[0]] = -1;
   // Depth first without a stack of calls: children of a node are neighbours, `next` is where each node's walk goes on.
   const first = new Int32Array(tree.x.length).fill(-1);
   const sibling = new Int32Array(tree.x.length).fill(-1);

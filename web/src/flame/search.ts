@@ -1,6 +1,6 @@
 // Search in a flame graph: which functions match, and which share of the whole they are.
 
-import { packageOf } from './color';
+import { NO_PACKAGE, packageOf } from './package';
 import type { FlameTree } from './tree';
 
 export interface Found {
@@ -32,7 +32,7 @@ export function matcher(query: string): ((name: string) => boolean) | null {
   }
   if (text.startsWith(PACKAGE)) {
     const wanted = text.slice(PACKAGE.length);
-    return (name) => packageOf(name) === wanted;
+    return (name) => (packageOf(name) || NO_PACKAGE) === wanted;
   }
   const lower = text.toLowerCase();
   return (name) => name.toLowerCase().includes(lower);

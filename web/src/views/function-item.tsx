@@ -12,8 +12,8 @@ import { preferredType, typeLabel } from '../data/types';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { formatCount, formatShare, formatValue } from '../data/units';
-import { packageOf } from '../flame/color';
 import { shortName } from '../flame/draw';
+import { packageOf } from '../flame/package';
 import { Icon } from '../ui/icons';
 
 /** Services beside a function before the rest is a number. */

@@ -138,10 +138,10 @@ export function Functions({ range }: { range: Instants }) {
               <li key={row.package} className="ranked">
                 <div className="function-name">
                   <p>
-                    <b>{row.package || '(no package)'}</b>
+                    <b>{row.package}</b>
                   </p>
                   <Cost amount={row.self} unit={unit} services={row.services} />
-                  <button type="button" className="button quiet" disabled={!row.package} aria-label={`Graph of ${row.package}`} title="Find its functions in the flame graph of all services" onClick={() => update({ ...OF_SERVICE, view: 'explore', service: ALL, type: query.type, pane: 'both', search: `package:${row.package}` })}>
+                  <button type="button" className="button quiet" aria-label={`Graph of ${row.package}`} title="Find its functions in the flame graph of all services" onClick={() => update({ ...OF_SERVICE, view: 'explore', service: ALL, type: query.type, pane: 'both', search: `package:${row.package}` })}>
                     <span>Graph</span>
                   </button>
                 </div>
