@@ -97,7 +97,7 @@ def peak(path: str, small: bytes, large: bytes) -> int:
         process = subprocess.Popen(
             [exercised.binary(), "--target=all", f"--storage.filesystem.dir={scratch}", "--server.http-listen-address=127.0.0.1",
              f"--server.http-listen-port={port}", "--server.grpc-listen-port=0", "--log.level=error", "--validation.max-profile-size-bytes=0",
-             "--validation.reject-older-than=0"], stdout=subprocess.DEVNULL)
+             "--validation.reject-older-than=0", "--retention-period=0"], stdout=subprocess.DEVNULL)
         try:
             url = f"http://127.0.0.1:{port}"
             if not exercised.is_ready(url, process):

@@ -20,7 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 
 UPLOADS, UPLOAD_BYTES = 40, 30_000_000
-# A server takes 16,000 stacks in a profile, by default.
+# Even the smallest of these servers accepts this number of stacks in a profile.
 STACKS = 15_000
 LOADGEN = pathlib.Path(os.environ.get("FLAMELAKE_LOADGEN", pathlib.Path(exercised.binary()).with_name("flamelake-loadgen")))
 

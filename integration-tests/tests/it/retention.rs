@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame};
 use flamelake_integration_tests::faults::files;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
@@ -20,10 +20,19 @@ async fn old_profiles_are_hidden_and_their_blocks_deleted() -> anyhow::Result<()
         "compactor.cleanup-interval=200ms",
         "catalog.delete-delay=1s",
     ]);
-    let server = Server::start(options).await?;
+    let mut server = Server::start(options).await?;
     let now = now_ns();
+    let refusal = push_cpu(&server.client(), "old", "main;old 1", now - 3 * DAY_NS).await.err().context("a refusal")?;
+    ensure!(format!("{refusal:#}").contains("kept for 2d (retention_period)"), "{refusal:#}");
+    let discarded = server.client().get_text("/api/v1/discarded").await?;
+    ensure!(discarded.contains("not_in_ingestion_window"), "{discarded}");
+    // The profile is stored under a longer retention, which is then shortened.
+    server.set_flags(&["retention-period=9d".to_owned()]);
+    server.restart().await?;
     push_cpu(&server.client(), "old", "main;old 1", now - 3 * DAY_NS).await?;
     server.flush().await?;
+    server.set_flags(&[]);
+    server.restart().await?;
     push_cpu(&server.client(), "new", "main;new 2", now - DAY_NS).await?;
     let range = Range { start_ms: (now - 10 * DAY_NS) / 1_000_000, end_ms: now / 1_000_000 };
     let tree = flame(&server.client(), "{}", range).await?;

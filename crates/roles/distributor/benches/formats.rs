@@ -41,7 +41,8 @@ impl IngesterAppendApi for NullIngester {
 
 fn limits() -> Limits {
     let zero = std::time::Duration::ZERO;
-    let mut limits = Limits { ingestion_rate_mb: 0.0, reject_older_than: zero, ..Limits::default() };
+    let mut limits =
+        Limits { ingestion_rate_mb: 0.0, reject_older_than: zero, retention_period: zero, ..Limits::default() };
     limits.max_profile_size_bytes = 64 << 20;
     limits
 }

@@ -25,7 +25,12 @@ impl IngesterAppendApi for NullIngester {
 }
 
 fn distributor() -> Arc<Distributor> {
-    let limits = Limits { ingestion_rate_mb: 0.0, reject_older_than: std::time::Duration::ZERO, ..Limits::default() };
+    let limits = Limits {
+        ingestion_rate_mb: 0.0,
+        reject_older_than: std::time::Duration::ZERO,
+        retention_period: std::time::Duration::ZERO,
+        ..Limits::default()
+    };
     let deps = DistributorDeps {
         clock: FakeClock::default().shared(),
         limits: Arc::new(Arc::new(limits)),

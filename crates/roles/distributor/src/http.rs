@@ -55,9 +55,9 @@ struct IngestResponse {
     stored: usize,
     /// Messages about skipped profiles and skipped parts of profiles.
     skipped: Vec<String>,
-    /// Messages about stored profiles whose values are easily misread.
+    /// Messages about stored profiles whose values or times are easily misread.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<&'static str>,
+    warnings: Vec<String>,
 }
 
 impl IngestResponse {
@@ -108,9 +108,9 @@ impl Distributor {
                 )
             })?;
         let (service, bytes) = (source.app.app.clone(), body.len() as u64);
-        let DecodedBody { mut series, mut idle, skipped } =
+        let DecodedBody { mut series, mut idle, skipped, mut warnings } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
-        let warnings = self.report_cumulative(tenant, &series).into_iter().collect();
+        warnings.extend(self.report_cumulative(tenant, &series).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in series.iter_mut().chain(&mut idle) {
             // The label has done its work, and must not count against the limit of labels.

@@ -37,6 +37,14 @@ pub(crate) fn prepare(mut labels: Pairs, sessions_max: u64) -> Pairs {
     labels
 }
 
+/// Returns prepared labels with the session label as the client sent it.
+pub(crate) fn with_session(labels: &Pairs, session: (String, String)) -> Pairs {
+    let others = labels.iter().filter(|(name, _)| name != label_name::SESSION_ID);
+    let mut labels: Pairs = others.cloned().chain([session]).collect();
+    labels.sort();
+    labels
+}
+
 /// Maps session ids to at most `sessions_max` distinct values. Removes the label if `sessions_max` is 0 or the id is not 16 hex digits.
 fn cap_sessions(labels: &mut Pairs, sessions_max: u64) {
     labels.retain_mut(|(name, value)| {

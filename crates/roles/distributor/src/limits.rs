@@ -1,5 +1,7 @@
 //! The limits of one tenant, converted to plain bytes and counts for the push path.
 
+use std::time::Duration;
+
 use flamelake_config::Limits;
 use flamelake_formats::DecodeLimits;
 use flamelake_pprof::ProfileLimits;
@@ -20,6 +22,8 @@ pub(crate) struct PushLimits {
     pub(crate) labels: LabelLimits,
     /// Maximum number of active series.
     pub(crate) series_max: usize,
+    /// How long profiles are kept.
+    pub(crate) retention: Duration,
 }
 
 impl PushLimits {
@@ -64,6 +68,7 @@ impl From<&Limits> for PushLimits {
                 sanitizes: !limits.disable_label_sanitization,
             },
             series_max: limits.max_global_series_per_tenant,
+            retention: limits.retention_period,
         }
     }
 }
@@ -73,7 +78,7 @@ pub(crate) fn decode_limits(limits: &Limits) -> DecodeLimits {
     let or_all = |limit: usize, all: usize| if limit == 0 { all } else { limit };
     // Small enough for every size and count to fit into 32 bits.
     const ALL: usize = 1 << 30;
-    let ns = |time: std::time::Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
+    let ns = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
     let body_bytes_max = usize::try_from(PushLimits::from(limits).body_bytes_max).unwrap_or(ALL);
     DecodeLimits {
         bytes_max: or_all(PushLimits::from(limits).profile_bytes_max(), ALL).min(ALL),
@@ -82,7 +87,11 @@ pub(crate) fn decode_limits(limits: &Limits) -> DecodeLimits {
         depth_max: ALL,
         name_bytes_max: or_all(limits.max_profile_symbol_value_length, ALL),
         body_bytes_max: or_all(body_bytes_max, ALL).min(ALL),
-        age_max_ns: ns(limits.reject_older_than),
+        age_max_ns: [limits.reject_older_than, limits.retention_period]
+            .into_iter()
+            .filter(|age| !age.is_zero())
+            .min()
+            .map_or(0, ns),
         ahead_max_ns: ns(limits.reject_newer_than),
     }
 }

@@ -7,9 +7,11 @@
 //! Steps do not update metrics. They record what they find in a [`Tally`], which `outcome.rs` counts once. To add a rule, add a step.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::AppendFrame;
+use flamelake_config::format_duration;
 use flamelake_formats::Content;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::Frame;
@@ -25,7 +27,7 @@ use crate::metrics::Metrics;
 use crate::outcome::{DroppedData, NotStored, Tally};
 use crate::profile_id::ProfileIdentity;
 use crate::rate_limit::{RateLimiter, binary_units};
-use crate::request::{Job, Request};
+use crate::request::{Job, Recording, Request};
 use crate::service_version::ServiceVersion;
 use crate::usage::SamplingDecision;
 
@@ -97,6 +99,7 @@ impl Passage<'_> {
         self.limit_rate()?;
         let decision = self.sample(hash)?;
         let language = self.validate()?;
+        self.check_retention(time_ns)?;
         self.repair(language);
         self.drop_types()?;
         let samples = self.normalise(&decision)?;
@@ -146,7 +149,12 @@ impl Passage<'_> {
 
     fn limit_rate(&self) -> Result<(), NotStored> {
         let (rate, bytes) = (self.request.limits.rate, self.tally.bytes);
-        if self.tools.limiter.allow(&self.request.tenant, rate, bytes) {
+        let allow = |bytes| self.tools.limiter.allow(&self.request.tenant, rate, bytes);
+        let (bytes, is_allowed) = match &self.request.recording {
+            Some(Recording { bytes, is_allowed }) => (*bytes, *is_allowed.get_or_init(|| allow(*bytes))),
+            None => (bytes, allow(bytes)),
+        };
+        if is_allowed {
             return Ok(());
         }
         let (limit, size) = (binary_units(rate.bytes_per_second), binary_units(bytes as f64));
@@ -172,6 +180,22 @@ impl Passage<'_> {
         let language = self.decoder.language(&self.job.labels);
         self.decoder.validate(&self.request.limits.at(self.tools.clock.unix_nanos()))?;
         Ok(language)
+    }
+
+    /// Refuses a profile that no query would ever show. A profile without a time is current.
+    fn check_retention(&self, time_ns: i64) -> Result<(), NotStored> {
+        let retention = self.request.limits.retention;
+        let age = Duration::from_nanos(self.tools.clock.unix_nanos().saturating_sub(time_ns).max(0).unsigned_abs());
+        if time_ns <= 0 || retention.is_zero() || age <= retention {
+            return Ok(());
+        }
+        let message = format!(
+            "the profile is {} old, but profiles are kept for {} (retention_period), so no query would show it: raise the \
+             retention first, or send newer profiles",
+            format_duration(Duration::from_secs(age.as_secs())),
+            format_duration(retention)
+        );
+        Err(PushError::Rejected { reason: Reason::NotInIngestionWindow, message }.into())
     }
 
     fn repair(&mut self, language: Language) {
@@ -286,7 +310,8 @@ impl Passage<'_> {
 
     /// Derives the id from what the client sent, so that an ingester recognises a retry.
     fn identify(&self, time_ns: i64) -> ProfileId {
-        let Job { id, labels, repeat, .. } = self.job;
+        let Job { id, labels, sent_labels, repeat, .. } = self.job;
+        let labels = sent_labels.as_ref().unwrap_or(labels);
         let (tenant, content) = (&self.request.tenant, self.decoder.content());
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }

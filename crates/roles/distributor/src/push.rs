@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_api::roles::AppendRequest;
 use flamelake_config::Limits;
-use flamelake_model::{Coded, ErrorCode, StatusError, TenantId};
+use flamelake_model::{Coded, ErrorCode, StatusError, TenantId, label_name};
 use futures::{StreamExt as _, stream};
 use tracing::Instrument as _;
 use xxhash_rust::xxh3::xxh3_128;
@@ -20,7 +20,7 @@ use crate::labels;
 use crate::prepare::PreparedProfile;
 use crate::refusals::{self, DiscardReport};
 use crate::relabel::PushRules;
-use crate::request::{Job, Request};
+use crate::request::{Job, Recording, Request};
 use crate::route::to_client_error;
 use crate::{Distributor, PushBatch, RawProfile};
 
@@ -72,7 +72,9 @@ impl Distributor {
         if jobs.is_empty() {
             return Err(StatusError::from_coded(&PushError::NoProfiles));
         }
-        let request = Arc::new(Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules)));
+        let mut request = Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules));
+        request.recording = Recording::of(&jobs);
+        let request = Arc::new(request);
         let _inflight = self.reserve(&request, &jobs)?;
         let names: Vec<ProfileRef> = jobs.iter().map(ProfileRef::of).collect();
         let span = tracing::trace_span!(target: "flamelake::span", "decode", profiles = jobs.len());
@@ -221,11 +223,22 @@ fn jobs(batch: PushBatch, limits: &Limits) -> Vec<Job> {
         if one.profiles.is_empty() {
             continue;
         }
+        let session = one.labels.iter().find(|(name, id)| name == label_name::SESSION_ID && !id.is_empty()).cloned();
         let labels = Arc::new(labels::prepare(one.labels, limits.max_sessions_per_series as u64));
+        let sent_labels = session.map(|session| Arc::new(labels::with_session(&labels, session)));
         for profile in one.profiles {
             let RawProfile { content, id } = profile;
-            let repeat = if is_alone { 0 } else { repeats.count(&labels, &id, content.hash()) };
-            jobs.push(Job { series, id, content, labels: Arc::clone(&labels), repeat, is_alone });
+            let repeat =
+                if is_alone { 0 } else { repeats.count(sent_labels.as_ref().unwrap_or(&labels), &id, content.hash()) };
+            jobs.push(Job {
+                series,
+                id,
+                content,
+                labels: Arc::clone(&labels),
+                sent_labels: sent_labels.clone(),
+                repeat,
+                is_alone,
+            });
         }
     }
     jobs

@@ -1,7 +1,7 @@
 //! The profiles of one push before they are prepared, and the state that they share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use flamelake_config::Limits;
 use flamelake_formats::Content;
@@ -23,10 +23,31 @@ pub(crate) struct Job {
     pub(crate) content: Content,
     /// The series labels, sorted and always including a service name.
     pub(crate) labels: Arc<labels::Pairs>,
+    /// The labels with the client's own `__session_id__`, if it sent one. They tell equal profiles of different processes apart.
+    pub(crate) sent_labels: Option<Arc<labels::Pairs>>,
     /// The number of equal profiles earlier in the request.
     pub(crate) repeat: u64,
     /// Whether this is the only profile of the request.
     pub(crate) is_alone: bool,
+}
+
+/// The profiles that were decoded from one recording. They pass the rate limit together. Otherwise, the first chunks of a long recording
+/// would use up the burst at each attempt, and the later ones would never be stored.
+#[derive(Debug)]
+pub(crate) struct Recording {
+    pub(crate) bytes: u64,
+    /// The decision of the rate limit, which the first profile makes for all.
+    pub(crate) is_allowed: OnceLock<bool>,
+}
+
+impl Recording {
+    /// Recognises the profiles of a recording by the id that its decoder gives to all of them.
+    pub(crate) fn of(jobs: &[Job]) -> Option<Self> {
+        let [first, _, ..] = jobs else { return None };
+        let is_part = |job: &Job| job.id == first.id && !job.id.is_empty() && matches!(job.content, Content::Tables(_));
+        let bytes = || jobs.iter().map(|job| job.content.bytes() + labels::bytes(&job.labels) as u64).sum();
+        jobs.iter().all(is_part).then(|| Self { bytes: bytes(), is_allowed: OnceLock::new() })
+    }
 }
 
 /// The state that the profiles of one request share.
@@ -36,6 +57,7 @@ pub(crate) struct Request {
     pub(crate) limits: PushLimits,
     pub(crate) rules: PushRules,
     pub(crate) usage: UsageRules,
+    pub(crate) recording: Option<Recording>,
     /// The number of profiles decompressed so far.
     profiles: AtomicU64,
     /// Their uncompressed bytes.
@@ -45,7 +67,15 @@ pub(crate) struct Request {
 impl Request {
     pub(crate) fn new(tenant: TenantId, limits: &Limits, rules: PushRules) -> Self {
         let (profiles, bytes) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { tenant, limits: PushLimits::from(limits), rules, usage: UsageRules::new(limits), profiles, bytes }
+        Self {
+            tenant,
+            limits: PushLimits::from(limits),
+            rules,
+            usage: UsageRules::new(limits),
+            recording: None,
+            profiles,
+            bytes,
+        }
     }
 
     /// Estimates the uncompressed size of a profile from the last four bytes of its gzip stream, capped at the size limit.

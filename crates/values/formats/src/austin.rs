@@ -49,6 +49,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
     };
     let interval_us = header_value("interval").and_then(|interval| interval.parse().ok()).unwrap_or(0_i64);
+    let duration_us = header_value("duration").and_then(|duration| duration.parse().ok()).unwrap_or(0_i64);
     let mut skipped = SkippedParts::default();
     let mut freed = 0_usize;
     let new = || Stacks::new(limits, text.len());
@@ -80,7 +81,10 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     let mut series = Vec::new();
     for (kind, stacks, per_value) in [("wall", wall, NS_PER_US), ("cpu", cpu, NS_PER_US), ("alloc_space", memory, 1)] {
         let kind = TextType::of_suffix(kind)?;
-        let (head, _) = kind.head(source, Some(interval_us.saturating_mul(NS_PER_US)));
+        let (mut head, _) = kind.head(source, Some(interval_us.saturating_mul(NS_PER_US)));
+        if head.duration_nanos == 0 {
+            head.duration_nanos = duration_us.max(0).saturating_mul(NS_PER_US);
+        }
         let tables = stacks.into_tables(&head, per_value)?;
         series.extend(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)));
     }

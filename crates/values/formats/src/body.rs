@@ -13,6 +13,7 @@ use crate::stacks::Stacks;
 use crate::text::{is_text, text};
 use crate::text_type::TextType;
 use crate::unpack::{is_zstd_or_lz4, unpacked};
+use crate::window::move_into_window;
 use crate::{
     DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, cpuprofile, flamebearer, folded, jfr,
     multipart, perf_script, pprof, speedscope, stackprof, tree,
@@ -55,6 +56,9 @@ pub fn decode(
     } else {
         decode_file(body, stated, Attachments::default(), source, limits)?
     };
+    if !source.has_time {
+        move_into_window(&mut decoded, source.from_ns, limits);
+    }
     if decoded.series.is_empty() && decoded.skipped.is_empty() && !body.is_empty() {
         decoded.skipped.push("the profile holds no samples".to_owned());
     }
@@ -240,10 +244,6 @@ fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody 
 /// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
 fn stacks_to_series(stacks: Stacks, per_count: i64, source: &RequestParams) -> Result<DecodedBody, FormatError> {
     let (service, kind) = TextType::of(&source.app.app);
-    // Per-span profiles belong to an older protocol and no query reads them, so drop them.
-    if source.app.labels.get("profile_id").is_some_and(|id| !id.is_empty()) {
-        return Ok(DecodedBody::default());
-    }
     let (head, factor) = kind.head(source, source.period_ns());
     let series = |tables| vec![source.series_of_app(service, kind.name, &[], tables)];
     Ok(match stacks.into_tables_of(&head, factor, per_count)? {

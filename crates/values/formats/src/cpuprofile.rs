@@ -170,7 +170,7 @@ pub(crate) fn series(
     let (mut head, _) = kind.head(source, Some((INTERVAL_US * NS_PER_US) as i64));
     if let Some(start_ns) = start.map(|start| (start * NS_PER_US) as i64) {
         let end_ns = end.map_or(start_ns, |end| (end * NS_PER_US) as i64);
-        head.time_nanos = source.time_of((start_ns, end_ns), limits).0;
+        head.time_nanos = source.time_of((start_ns, end_ns)).0;
         head.duration_nanos = if end_ns > start_ns { end_ns - start_ns } else { head.duration_nanos };
     }
     let tables = stacks.into_tables(&head, 1)?;

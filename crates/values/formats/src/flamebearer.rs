@@ -61,7 +61,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     let kind = if metadata.name.is_empty() { "samples" } else { short(&metadata.name) };
     let (service, stated) = TextType::split_suffix(&source.app.app);
     let own = TextType::of_suffix(kind).ok().or(stated);
-    let (time_nanos, duration_nanos) = source.time_of(time_range(&document.timeline), limits);
+    let (time_nanos, duration_nanos) = source.time_of(time_range(&document.timeline));
     let head = ProfileHead {
         sample_types: vec![(kind.to_owned(), unit.to_owned())],
         time_nanos,

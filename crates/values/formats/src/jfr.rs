@@ -16,20 +16,24 @@ mod plan;
 mod pools;
 mod profiles;
 mod reader;
+mod schedule;
 #[cfg(test)]
 pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;
 
+use flamelake_pprof::DecodeError;
+
 use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::broken;
+use crate::jfr::schedule::Schedule;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
-/// Decodes one series per kind of profile in the recording. `labels` is the form part of that name. An unfinished tail is skipped and
-/// reported.
+/// Decodes one profile per chunk and kind of profile, or per kind if [`Schedule`] keeps the recording together. `labels` is the form part
+/// of that name. An unfinished tail is skipped and reported.
 pub(crate) fn series(
     body: &[u8],
     labels: Option<&[u8]>,
@@ -41,7 +45,10 @@ pub(crate) fn series(
     }
     let labels = labels.map(LabelsSnapshot::parse).transpose()?.unwrap_or_default();
     let mut profiles = Profiles::new(source, &labels, limits);
-    let (mut rest, mut time_ns, mut unfinished) = (body, None, 0);
+    let (mut schedule, mut series) = (Schedule::new(body, source), Vec::new());
+    let (mut rest, mut has_chunk, mut unfinished) = (body, false, 0);
+    // Each chunk lists its stacks once, but several kinds may use them.
+    let (mut bytes, bytes_max) = (0, body.len().saturating_add(limits.bytes_max).saturating_mul(4));
     while !rest.is_empty() {
         let before = rest.len();
         let Some(raw) = RawChunk::split(&mut rest)? else {
@@ -57,8 +64,16 @@ pub(crate) fn series(
             }
             result => result?,
         }
-        let (start, end) = raw.time_ns();
-        time_ns = Some(time_ns.map_or((start, end), |(first, last): (i64, i64)| (first.min(start), last.max(end))));
+        has_chunk = true;
+        if let Some(time) = schedule.add(&raw) {
+            let finished = profiles.take_series(time)?;
+            bytes +=
+                finished.iter().flat_map(|one| &one.profiles).map(|one| one.content.bytes() as usize).sum::<usize>();
+            if bytes > bytes_max {
+                return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
+            }
+            series.extend(finished);
+        }
         if !RawChunk::starts(rest) {
             // An open chunk is followed by events that its header does not cover yet.
             if raw.is_open() {
@@ -68,12 +83,14 @@ pub(crate) fn series(
             return broken("behind a chunk stands something else");
         }
     }
-    let Some(time_ns) = time_ns else {
+    if !has_chunk {
         return Err(FormatError::malformed(
             "the recording is unfinished: it has no complete chunk; stop it, or copy it with `jcmd PID JFR.dump`",
         ));
-    };
-    let series = profiles.into_series(time_ns)?;
+    }
+    if let Some(time) = schedule.finish() {
+        series.extend(profiles.take_series(time)?);
+    }
     // An agent, which always states the time, sends empty recordings when the program is idle. A user who uploads a file needs to know that
     // it is empty.
     if series.is_empty() && !source.has_time {
@@ -85,6 +102,7 @@ pub(crate) fn series(
     let message = format!("the recording is unfinished: what its last {unfinished} bytes hold was left out");
     Ok(DecodedBody {
         series,
+        idle: profiles.idle,
         skipped: if unfinished > 0 { vec![message] } else { Vec::new() },
         ..DecodedBody::default()
     })

@@ -13,6 +13,7 @@ mod multipart;
 mod text;
 mod json;
 mod skipped;
+mod window;
 mod stacks;
 mod text_type;
 mod austin;
@@ -106,20 +107,13 @@ impl RequestParams {
     }
 
     /// Start and duration of a profile whose file states its first and last moment. The query string takes precedence over the file. A
-    /// file gets the current time if it is outside the tenant's window, or if its clock counts from the boot of its machine.
-    pub(crate) fn time_of(&self, (start_ns, end_ns): (i64, i64), limits: DecodeLimits) -> (i64, i64) {
+    /// file gets the current time if its clock counts from the boot of its machine.
+    pub(crate) fn time_of(&self, (start_ns, end_ns): (i64, i64)) -> (i64, i64) {
+        let own_ns = end_ns.saturating_sub(start_ns).max(0);
         if self.has_time || start_ns < YEAR_2001_NS {
-            return (self.from_ns, self.duration_ns());
+            return (self.from_ns, Some(self.duration_ns()).filter(|stated| *stated > 0).unwrap_or(own_ns));
         }
-        // Stay a little within the limit, because the push path checks the age a moment later.
-        let oldest_ns = self.from_ns.saturating_sub(limits.age_max_ns - limits.age_max_ns / 60);
-        let newest_ns = self.from_ns.saturating_add(limits.ahead_max_ns);
-        let is_taken = |time_ns: &i64| {
-            (limits.age_max_ns == 0 || *time_ns >= oldest_ns) && (limits.ahead_max_ns == 0 || *time_ns <= newest_ns)
-        };
-        // If a long recording has just ended, its end may be recent enough although its start is not.
-        let time_ns = [start_ns, end_ns].into_iter().find(is_taken).unwrap_or(self.from_ns);
-        (time_ns, end_ns.saturating_sub(start_ns).max(0))
+        (start_ns, own_ns)
     }
 
     /// Builds a series with one profile. `service` applies unless the client names a service. `more` holds the format's own labels.

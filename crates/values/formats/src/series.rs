@@ -14,6 +14,8 @@ pub struct DecodedBody {
     pub idle: Vec<PushSeries>,
     /// Messages for the client about data that was skipped.
     pub skipped: Vec<String>,
+    /// Messages for the client about data that is stored differently than it was sent.
+    pub warnings: Vec<String>,
 }
 
 impl From<Vec<PushSeries>> for DecodedBody {

@@ -82,6 +82,12 @@ impl Profile<'_> {
     fn start(&self) -> f64 {
         self.start.unwrap_or_default().0
     }
+
+    /// Samplers such as py-spy count from 0 to the sum of a thread's samples. The recording then lasted at least as long as its busiest
+    /// thread, or as the request says.
+    fn omits_idle_time(&self) -> bool {
+        self.start() == 0.0 && self.kind.0.trim().eq_ignore_ascii_case("sampled")
+    }
 }
 
 /// The type of a profile's values, and the factor that converts a weight to that type's unit.
@@ -162,10 +168,10 @@ impl Timing {
     }
 
     /// Overrides the header's period, time and duration wherever the file provides them.
-    fn apply_to(self, head: &mut ProfileHead, source: &RequestParams, limits: DecodeLimits) {
+    fn apply_to(self, head: &mut ProfileHead, source: &RequestParams) {
         let Self { period, start, end } = self;
         head.period = period.max(head.period);
-        head.time_nanos = source.time_of((start, end), limits).0;
+        head.time_nanos = source.time_of((start, end)).0;
         head.duration_nanos = if end > start { end - start } else { head.duration_nanos };
     }
 }
@@ -188,8 +194,12 @@ pub(crate) fn series(
     let (service, stated) = TextType::split_suffix(&source.app.app);
     let mut groups: Vec<Vec<(Measure, &Profile<'_>)>> = Vec::new();
     let mut known = HashMap::new();
+    let mut longest_ns = if source.has_time { source.duration_ns() } else { 0 };
     for profile in &file.profiles {
         let measure = Measure::of(&profile.unit.0, stated, source)?;
+        if measure.timed && profile.omits_idle_time() {
+            longest_ns = longest_ns.max((profile.end.unwrap_or_default().0 * measure.factor) as i64);
+        }
         let group = *known.entry((&*profile.name.0, measure.kind)).or_insert(groups.len());
         match groups.get_mut(group) {
             Some(group) => group.push((measure, profile)),
@@ -212,7 +222,10 @@ pub(crate) fn series(
             measure.read(profile, &mut timing, &mut frames, &mut stacks)?;
         }
         let mut head = measure.head(source);
-        timing.apply_to(&mut head, source, limits);
+        timing.apply_to(&mut head, source);
+        if measure.timed && first.omits_idle_time() {
+            head.duration_nanos = head.duration_nanos.max(longest_ns);
+        }
         if let Some(tables) = stacks.into_tables(&head, 1)? {
             let labels = [("profile_name", &*first.name.0)];
             series.push(source.series_of_app(service, measure.kind.name, &labels, tables));

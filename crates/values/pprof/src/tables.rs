@@ -69,6 +69,21 @@ impl Tables {
         self.profile.samples.len()
     }
 
+    /// When the profile began, in nanoseconds since the epoch.
+    pub fn time_ns(&self) -> i64 {
+        self.profile.time_nanos
+    }
+
+    /// Moves the profile in time. The time is not part of the content hash.
+    pub fn set_time_ns(&mut self, time_ns: i64) {
+        self.profile.time_nanos = time_ns;
+    }
+
+    /// The profile's duration in nanoseconds; 0 = unknown.
+    pub fn duration_ns(&self) -> i64 {
+        self.profile.duration_nanos
+    }
+
     /// A hash of the content that is stable across machines and releases.
     pub fn content_hash(&self) -> u128 {
         self.content_hash

@@ -241,7 +241,7 @@ impl Push {
     }
 
     fn explain(&self, error: CallError) -> anyhow::Error {
-        let old = matches!(&error, CallError::Refused { message, .. } if message.contains("too old") || message.contains("window"));
+        let old = matches!(&error, CallError::Refused { message, .. } if ["too old", "window", "retention_period"].iter().any(|words| message.contains(words)));
         let error = anyhow::Error::from(error);
         if old && !self.now {
             error.context("the profile is too old for this server: use --now to store it as taken now")

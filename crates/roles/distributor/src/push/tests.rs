@@ -305,7 +305,9 @@ async fn both_ends_of_the_window_are_outside() {
 
 #[tokio::test]
 async fn a_window_can_be_switched_off() {
-    let harness = Harness::limited(|limits| limits.reject_older_than = Duration::ZERO);
+    let harness = Harness::limited(|limits| {
+        (limits.reject_older_than, limits.retention_period) = (Duration::ZERO, Duration::ZERO)
+    });
     harness.push_one(cpu().folded("main 1").time_ns(1).gzip()).await.unwrap();
     assert!(harness.push_one(cpu().folded("main 1").time_ns(NOW + HOUR).gzip()).await.is_err());
 }
@@ -603,10 +605,12 @@ async fn what_sampling_keeps_says_so() {
 async fn golden_pushes_get_their_status() {
     let Some(shared) = flamelake_testkit::shared_dir("golden_pushes_get_their_status") else { return };
     let harness = Harness::limited(|limits| {
-        limits.reject_older_than = Duration::ZERO;
+        (limits.reject_older_than, limits.retention_period) = (Duration::ZERO, Duration::ZERO);
         limits.reject_newer_than = Duration::ZERO;
         limits.ingestion_rate_mb = 1000.0;
         limits.ingestion_burst_size_mb = 2000.0;
+        // The recorded server had this limit, and one push exceeds it.
+        limits.max_profile_stacktrace_samples = 16_000;
     });
     let mut pushed = 0;
     for scenario in std::fs::read_dir(shared.join("golden")).unwrap() {
@@ -634,7 +638,7 @@ async fn golden_pushes_get_their_status() {
 async fn profiles_of_the_corpus_pass() {
     let Some(shared) = flamelake_testkit::shared_dir("profiles_of_the_corpus_pass") else { return };
     let harness = Harness::limited(|limits| {
-        limits.reject_older_than = Duration::ZERO;
+        (limits.reject_older_than, limits.retention_period) = (Duration::ZERO, Duration::ZERO);
         limits.ingestion_rate_mb = 0.0;
         limits.max_profile_stacktrace_samples = 0;
     });

@@ -18,6 +18,8 @@ use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// Maximum number of frame names to reserve at once for one kind.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
+/// Maximum number of empty profiles of a recording. A tiny chunk can cause one for each kind.
+const IDLE_MAX: usize = 4096;
 
 /// The profiles under construction, and the pending samples of the current chunk.
 #[derive(Debug)]
@@ -30,6 +32,8 @@ pub(crate) struct Profiles<'a> {
     chunk: HashMap<(Tally, i64, Context), [i64; 2], foldhash::fast::RandomState>,
     present: TallyPresence,
     writers: BTreeMap<Kind, Writer>,
+    /// Empty profiles for the kinds that were recorded but had no events.
+    pub(crate) idle: Vec<PushSeries>,
 }
 
 #[derive(Debug)]
@@ -52,6 +56,7 @@ impl<'a> Profiles<'a> {
             chunk,
             present: TallyPresence::default(),
             writers,
+            idle: Vec::new(),
         }
     }
 
@@ -170,14 +175,16 @@ impl<'a> Profiles<'a> {
         Ok(())
     }
 
-    /// Finishes the profiles. `time_ns` is the start and end of the recording.
-    pub(crate) fn into_series(self, time_ns: (i64, i64)) -> Result<Vec<PushSeries>, FormatError> {
-        let Self { source, settings, writers, limits, .. } = self;
-        let (time_nanos, duration_nanos) = source.time_of(time_ns, limits);
-        let event = settings.event();
+    /// Finishes the profiles of the chunks so far, with this start and duration. Later chunks start new ones.
+    pub(crate) fn take_series(
+        &mut self,
+        (time_nanos, duration_nanos): (i64, i64),
+    ) -> Result<Vec<PushSeries>, FormatError> {
+        let (source, writers) = (self.source, std::mem::take(&mut self.writers));
+        let event = self.settings.event();
         let more: &[(&str, &str)] = &[("jfr_event", event)];
         let more = if event.is_empty() { &[] } else { more };
-        let series = writers.into_iter().map(|(kind, Writer { tables, period, .. })| {
+        let finish = |kind: Kind, tables: TablesBuilder, period| -> Result<PushSeries, FormatError> {
             let naming = kind.naming(event);
             let owned = |(kind, unit): (&str, &str)| (kind.to_owned(), unit.to_owned());
             let tables = tables.finish(&ProfileHead {
@@ -189,8 +196,12 @@ impl<'a> Profiles<'a> {
                 has_mapping: true,
             })?;
             Ok(source.series_of_app(&source.app.app, naming.name, more, tables))
-        });
-        series.collect()
+        };
+        let idle = self.settings.enabled().filter(|kind| !writers.contains_key(kind));
+        for kind in idle.take(IDLE_MAX - self.idle.len()) {
+            self.idle.push(finish(kind, TablesBuilder::new(self.limits.bytes_max), 0)?);
+        }
+        writers.into_iter().map(|(kind, writer)| finish(kind, writer.tables, writer.period)).collect()
     }
 }
 

@@ -3,6 +3,10 @@
 //! These events may come after the samples that they apply to, and a chunk may omit settings from earlier chunks. Samples are therefore
 //! weighted only when their whole chunk has been read, using the latest settings.
 
+use std::collections::BTreeSet;
+
+use crate::jfr::kind::Kind;
+
 /// The default intervals of async-profiler and its forks.
 const CPU_INTERVAL_NS: i64 = 10_000_000;
 const WALL_INTERVAL_NS: i64 = 50_000_000;
@@ -16,6 +20,8 @@ pub(crate) struct Settings {
     interval: Option<i64>,
     /// Interval of the wall-clock samples that are taken in addition to `event`, in nanoseconds. 0 = the profiler's default.
     wall: Option<i64>,
+    /// The kinds whose events are switched on.
+    enabled: BTreeSet<Kind>,
 }
 
 impl Settings {
@@ -32,8 +38,19 @@ impl Settings {
             | ("profiler.WallClockSample" | "datadog.MethodSample", "interval") => {
                 self.wall = interval(value).or(self.wall);
             }
+            (_, "enabled") => match kind_of(class) {
+                Some(kind) if value == "true" => self.enabled.extend([kind]),
+                Some(kind) => self.enabled.retain(|other| *other != kind),
+                None => {}
+            },
             _ => {}
         }
+    }
+
+    /// The kinds that are recorded. If one of them has no events, the program was idle in that respect.
+    pub(crate) fn enabled(&self) -> impl Iterator<Item = Kind> {
+        let main = if self.counted().is_some() { Kind::Counter } else { Kind::Cpu };
+        self.enabled.iter().map(move |kind| if *kind == Kind::Cpu { main } else { *kind })
     }
 
     pub(crate) fn event(&self) -> &str {
@@ -83,6 +100,29 @@ impl Settings {
     }
 }
 
+/// The kind that an event type measures all the time. Live objects are not among them, because they are reported only now and then.
+fn kind_of(class: &str) -> Option<Kind> {
+    Some(match class {
+        "jdk.ExecutionSample" => Kind::Cpu,
+        "jdk.ObjectAllocationInNewTLAB" => Kind::InTlab,
+        "jdk.ObjectAllocationOutsideTLAB" => Kind::OutsideTlab,
+        "jdk.ObjectAllocationSample" => Kind::AllocSample,
+        "profiler.Malloc" => Kind::Malloc,
+        "jdk.JavaMonitorEnter" => Kind::Lock,
+        "jdk.ThreadPark" => Kind::Park,
+        "jdk.JavaMonitorWait" => Kind::Wait,
+        "jdk.ThreadSleep" => Kind::Sleep,
+        "jdk.VirtualThreadPinned" => Kind::Pinned,
+        "jdk.FileRead" => Kind::FileRead,
+        "jdk.FileWrite" => Kind::FileWrite,
+        "jdk.FileForce" => Kind::FileForce,
+        "jdk.SocketRead" => Kind::SocketRead,
+        "jdk.SocketWrite" => Kind::SocketWrite,
+        "jdk.JavaExceptionThrow" => Kind::Exception,
+        _ => return None,
+    })
+}
+
 /// The period that the JDK really samples at. Datadog's agent requests 9 ms, but the sampler's rounds are at least 10 ms apart.
 fn effective_period(period_ns: i64) -> i64 {
     if (9_000_000..10_000_000).contains(&period_ns) { 10_000_000 } else { period_ns }
@@ -109,6 +149,18 @@ fn interval(text: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_latest_switch_of_an_event_decides_whether_its_kind_is_recorded() {
+        let mut settings = Settings::default();
+        for class in ["jdk.ExecutionSample", "jdk.JavaMonitorEnter", "jdk.ThreadPark", "jdk.OldObjectSample"] {
+            settings.set(class, "enabled", "true");
+        }
+        settings.set("jdk.ThreadPark", "enabled", "false");
+        assert_eq!(settings.enabled().collect::<Vec<_>>(), [Kind::Cpu, Kind::Lock]);
+        settings.set("", "event", "cycles");
+        assert_eq!(settings.enabled().next(), Some(Kind::Counter));
+    }
 
     #[test]
     fn intervals_as_profilers_write_them() {

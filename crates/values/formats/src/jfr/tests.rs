@@ -261,7 +261,9 @@ fn a_recording_is_filed_when_it_was_made() {
     const HOUR: i64 = 3600 * 1000 * MS;
     let now = |now_ns| RequestParams { from_ns: now_ns, until_ns: now_ns, has_time: false, ..source("a") };
     let time = |source: &RequestParams| {
-        let Summary { time_ns, duration_ns, .. } = only(&Chunk::default().samples(1, "STATE_RUNNABLE").bytes(), source);
+        let body = Chunk::default().samples(1, "STATE_RUNNABLE").bytes().into();
+        let Summary { time_ns, duration_ns, .. } =
+            summary(&crate::decode(&body, "", None, source, limits()).unwrap().series[0]);
         (time_ns, duration_ns)
     };
     assert_eq!(time(&now(START_NS + HOUR / 2)), (START_NS, DURATION_NS));
@@ -272,6 +274,31 @@ fn a_recording_is_filed_when_it_was_made() {
     assert_eq!(time(&now(START_NS + HOUR / 60 * 59 + DURATION_NS / 2)), (START_NS + DURATION_NS, DURATION_NS));
     let said = RequestParams { from_ns: 7, until_ns: 9, ..source("a") };
     assert_eq!(time(&said), (7, 2));
+}
+
+#[test]
+fn each_chunk_of_a_long_recording_has_its_own_time() {
+    const MINUTE: i64 = 60_000 * MS;
+    let chunk = |number: i64| {
+        let mut bytes = Chunk::default().samples(number as usize + 1, "STATE_RUNNABLE").bytes();
+        bytes[32..40].copy_from_slice(&(START_NS + 2 * number * MINUTE).to_be_bytes());
+        bytes[40..48].copy_from_slice(&((number + 1) * 1000 * MS).to_be_bytes());
+        bytes
+    };
+    let recording = [chunk(0), chunk(1), chunk(2)].concat();
+    // Each profile as its minute after `origin`, its duration in seconds, and its samples.
+    let stored = |source: &RequestParams, origin: i64| -> Vec<[i64; 3]> {
+        let all = series(&recording, None, source, limits()).unwrap();
+        let row =
+            |one: Summary| [(one.time_ns - origin) / MINUTE, one.duration_ns / 1000 / MS, one.totals[CPU] / 10 / MS];
+        all.iter().map(summary).map(row).collect()
+    };
+    let (from_ns, apart) = (source("a").from_ns, [[0, 1, 1], [2, 2, 2], [4, 3, 3]]);
+    assert_eq!(stored(&RequestParams { has_time: false, ..source("a") }, START_NS), apart);
+    assert_eq!(stored(&RequestParams { until_ns: from_ns + 5 * MINUTE, ..source("a") }, from_ns), apart);
+    // The chunks do not fit into the stated range, or the request states only a moment.
+    assert_eq!(stored(&RequestParams { until_ns: from_ns + MINUTE, ..source("a") }, from_ns), [[0, 60, 6]]);
+    assert_eq!(stored(&RequestParams { is_now: true, ..source("a") }, from_ns), [[0, 6, 6]]);
 }
 
 #[test]

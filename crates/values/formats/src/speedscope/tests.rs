@@ -149,13 +149,27 @@ fn old_and_odd_files_are_read() {
 }
 
 #[test]
+fn a_thread_that_was_mostly_idle_lasts_as_long_as_the_recording() {
+    let quiet = sampled_in("seconds", "[[0]]", "[1]");
+    let busy = quiet.replace(r#""endValue":1"#, r#""endValue":4"#).replace("[1]", "[4]");
+    let busy = busy.replacen(r#""name":""#, r#""name":"busy "#, 1);
+    let seconds = |source: &RequestParams| {
+        let series = series(file(&format!("{quiet},{busy}")).as_bytes(), source, limits()).unwrap();
+        series.iter().map(|one| crate::tests::frames(one)[0].duration_ns / 1_000_000_000).collect::<Vec<_>>()
+    };
+    let asked = source("s");
+    assert_eq!(seconds(&RequestParams { has_time: false, ..source("s") }), [4, 4]);
+    assert_eq!(seconds(&RequestParams { until_ns: asked.from_ns + 15_000_000_000, ..asked }), [15, 15]);
+}
+
+#[test]
 fn the_file_says_when_and_how_often() {
     let now = 1_795_359_600.0;
     let profile = sampled_in("seconds", "[[0],[0]]", "[0.002,0.004]");
     let head = |start: f64, source: &RequestParams| {
         let profile = profile
             .replace(r#""startValue":0,"endValue":1"#, &format!(r#""startValue":{start},"endValue":{}"#, start + 5.0));
-        let series = series(file(&profile).as_bytes(), source, limits()).unwrap();
+        let series = crate::decode(&file(&profile).into(), "", None, source, limits()).unwrap().series;
         let frame = &crate::tests::frames(&series[0])[0];
         (frame.time_ns, frame.duration_ns, frame.period)
     };

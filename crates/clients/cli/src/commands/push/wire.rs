@@ -37,6 +37,8 @@ enum ResponseFormat {
 struct IngestResponse {
     stored: u64,
     skipped: Vec<String>,
+    #[serde(default)]
+    warnings: Vec<String>,
 }
 
 /// OTLP's `ExportProfilesServiceResponse`.
@@ -130,10 +132,10 @@ impl Post {
         let refused = |message| Err(CallError::Refused { code: "invalid_argument".to_owned(), message });
         if self.answer == ResponseFormat::Ingest {
             return match parse_ingest_response(&answer).context("cannot read the server's response")? {
-                IngestResponse { stored: 0, skipped } => {
+                IngestResponse { stored: 0, skipped, .. } => {
                     refused(format!("the server stored nothing: {}", skipped.join("; ")))
                 }
-                IngestResponse { skipped, .. } => Ok(skipped),
+                IngestResponse { skipped, warnings, .. } => Ok([skipped, warnings].concat()),
             };
         }
         match self.answer.rejected(answer).context("cannot read the server's response")? {
@@ -146,7 +148,7 @@ impl Post {
 /// Parses the response of `/ingest`. An empty body means that everything was stored.
 fn parse_ingest_response(answer: &[u8]) -> anyhow::Result<IngestResponse> {
     if answer.is_empty() {
-        return Ok(IngestResponse { stored: 1, skipped: Vec::new() });
+        return Ok(IngestResponse { stored: 1, skipped: Vec::new(), warnings: Vec::new() });
     }
     Ok(serde_json::from_slice(answer)?)
 }

@@ -1,0 +1,63 @@
+//! Decides which chunks of a recording become one profile, and at which time it is stored.
+
+use crate::jfr::chunk::RawChunk;
+use crate::{RequestParams, YEAR_2001_NS};
+
+/// Maximum number of profiles per kind. A recording with more chunks has several in each profile.
+const PROFILES_MAX: usize = 1000;
+/// A recording of at most this length is one profile if the request states its time, as agents do.
+const SHORT_NS: i64 = 60_000_000_000;
+
+/// Collects the times of consecutive chunks until they make a profile.
+#[derive(Debug)]
+pub(crate) struct Schedule<'a> {
+    source: &'a RequestParams,
+    chunks_per_profile: usize,
+    /// What to add to the times of chunks. `None` if the whole recording is one profile.
+    offset_ns: Option<i64>,
+    pending: Vec<(i64, i64)>,
+}
+
+impl<'a> Schedule<'a> {
+    /// Plans from the headers of the chunks. A broken header ends the list, and is reported when the chunks are read.
+    pub(crate) fn new(mut recording: &[u8], source: &'a RequestParams) -> Self {
+        let chunks = std::iter::from_fn(|| RawChunk::split(&mut recording).ok().flatten());
+        let (count, first, end) = chunks
+            .map(|chunk| chunk.time_ns())
+            .fold((0_usize, i64::MAX, i64::MIN), |(count, first, last), (start, end)| {
+                (count + 1, first.min(start), last.max(end))
+            });
+        let (span, stated) = (end.saturating_sub(first), source.duration_ns());
+        let offset_ns = if count < 2 || first < YEAR_2001_NS {
+            None
+        } else if source.has_time {
+            // The chunks are laid out within the stated range if they fit into it.
+            let fits = span > SHORT_NS && span <= stated.saturating_add(stated / 20);
+            fits.then(|| source.from_ns.saturating_sub(first))
+        } else {
+            Some(0)
+        };
+        let chunks_per_profile = if offset_ns.is_some() { count.div_ceil(PROFILES_MAX) } else { usize::MAX };
+        Self { source, chunks_per_profile, offset_ns, pending: Vec::new() }
+    }
+
+    /// Adds a chunk. If it completes a profile, returns the profile's start and duration.
+    pub(crate) fn add(&mut self, chunk: &RawChunk<'_>) -> Option<(i64, i64)> {
+        self.pending.push(chunk.time_ns());
+        if self.pending.len() < self.chunks_per_profile { None } else { self.finish() }
+    }
+
+    /// Returns the start and duration of the chunks that are not in a profile yet, if there are any.
+    pub(crate) fn finish(&mut self) -> Option<(i64, i64)> {
+        let chunks = std::mem::take(&mut self.pending);
+        let start = chunks.iter().map(|(start, _)| *start).min()?;
+        let end = chunks.iter().map(|(_, end)| *end).max()?;
+        // Pauses between chunks are not part of the duration, and neither is their overlap.
+        let recorded = chunks.iter().map(|(start, end)| end.saturating_sub(*start)).fold(0, i64::saturating_add);
+        let duration = recorded.min(end.saturating_sub(start));
+        Some(match self.offset_ns {
+            Some(offset) => (start.saturating_add(offset), duration),
+            None => self.source.time_of((start, start.saturating_add(duration))),
+        })
+    }
+}
