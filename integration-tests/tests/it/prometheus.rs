@@ -1,5 +1,7 @@
 //! Profile data can be queried with PromQL: by Grafana's Prometheus data source, by `promtool`, and by a Prometheus with alert rules.
 
+mod numbers;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

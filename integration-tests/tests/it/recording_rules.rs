@@ -11,6 +11,7 @@ use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::prometheus::{Prometheus, Samples};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request};
+use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
 const UPSERT: &str = "settings.v1.RecordingRulesService/UpsertRecordingRule";
@@ -167,6 +168,56 @@ async fn each_window_has_the_value_of_select_series_whatever_is_killed() -> anyh
         }
     }
     ensure!(server.metric("flamelake_rules_samples_total").await? > 0.0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_rule_records_the_average_of_a_state() -> anyhow::Result<()> {
+    let Some(prometheus) = Prometheus::start("a_rule_records_the_average_of_a_state").await? else { return Ok(()) };
+    let server = Server::start(options(&prometheus)).await?;
+    let client = server.tenant("a");
+    // The metric, what it records, its function and its group-by label, and the value of each series.
+    type Case<'a> = (&'a str, &'a str, Option<&'a str>, Option<&'a str>, &'a [(&'a str, f64)]);
+    let cases: [Case<'_>; 7] = [
+        ("heap_sum", "sum", None, None, &[("", 2400.0)]),
+        ("heap_average", "average", None, None, &[("", 300.0)]),
+        ("heap_together", "together", None, None, &[("", 600.0)]),
+        ("heap_handlers", "average", None, Some("handler"), &[("handler=export,", 100.0), ("", 200.0)]),
+        ("load_average", "average", Some("load"), None, &[("", 100.0)]),
+        ("load_together", "together", Some("load"), None, &[("", 200.0)]),
+        ("load_pods", "average", Some("load"), Some("pod"), &[("pod=a,", 200.0), ("pod=b,", 0.0)]),
+    ];
+    for (metric, record, function, group_by, _) in cases {
+        let matcher = format!(r#"{{__profile_type__="memory:inuse_space:bytes:space:bytes",__record__="{record}"}}"#);
+        let filter = function.map(|name| json!({"functionName": {"functionName": name}}));
+        let group_by = Vec::from_iter(group_by);
+        let rule =
+            json!({"metricName": metric, "matchers": [matcher], "groupBy": group_by, "stacktraceFilter": filter});
+        create(&client, &rule).await?;
+    }
+    let (status, body) = client.json(UPSERT, &rule("cpu_average", &[r#"{__record__="average"}"#], &[])).await?;
+    ensure!(status == 400 && body.to_string().contains("is an amount"), "{status} {body}");
+
+    // The profiles are dated ahead, so that all of them arrive before their window is evaluated.
+    let end_ms = (now_ns() / 1_000_000 / (STEP * 1000) + 3) * STEP * 1000;
+    for (pod, cache, loads) in [("a", 100, [800, 0, 0, 0]), ("b", 300, [0; 4])] {
+        let heap = |(load, before_ms): (i64, i64)| {
+            let heap = ProfileBuilder::heap().stack("main;cache", &[1, 1, 1, cache]);
+            let heap = heap.sample("main;load", &[0, 0, load.min(1), load], |sample| {
+                sample.label("handler", "export");
+            });
+            (heap.time_ns((end_ms - before_ms) * 1_000_000).gzip(), "")
+        };
+        let labels = [("__name__", "memory"), ("service_name", "ruled"), ("pod", pod), ("__delta__", "false")];
+        let profiles = loads.into_iter().zip([1500, 1000, 500, 0]).map(heap).collect();
+        push(&client, &push_request(&labels, profiles)).await??;
+    }
+    for (metric, _, _, _, values) in cases {
+        let series = |(labels, value): &(&str, f64)| (format!("{labels}tenant=a"), vec![(end_ms, *value)]);
+        let (got, want) =
+            (wait_for_sample(&prometheus, metric, end_ms).await?, values.iter().map(series).collect::<Samples>());
+        ensure!(got == want, "{metric}: got {got:?}, want {want:?}");
+    }
     Ok(())
 }
 

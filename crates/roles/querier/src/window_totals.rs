@@ -1,9 +1,12 @@
-//! Answers the queries of recording rules: the sum of all profiles in one time window.
+//! Answers the queries of recording rules: the sum of all profiles in one time window, or their [average](averages).
+
+mod averages;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{GroupTotal, WindowQuery, WindowTotals};
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialFunctionSeries, PartialTimeSeries};
+use flamelake_model::recording_rule::RuleValue;
 
 use crate::Querier;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
@@ -15,6 +18,7 @@ impl WindowTotals for Querier {
         let caller = Caller { tenants: vec![query.tenant.clone()], utf8_label_names: true };
         let asked = async {
             match query.function.clone() {
+                _ if query.value != RuleValue::Sum => Box::pin(self.averages(&caller, &query)).await,
                 None => Box::pin(self.totals(&caller, &query)).await,
                 Some(function) => Box::pin(self.totals_of(function, &caller, &query)).await,
             }

@@ -10,7 +10,7 @@ use flamelake_model::StatusError;
 use crate::ast::{Expr, VectorSelector};
 use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
-use crate::values::{Budget, RangeSeries, Series, Steps, Value, Vector};
+use crate::values::{Budget, Layout, RangeSeries, Series, Steps, Value, Vector};
 
 /// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
@@ -87,7 +87,7 @@ impl Evaluator<'_> {
         let mut all = Vec::with_capacity(data.len());
         for series in data {
             self.budget.check()?;
-            let mut window = Window::new(&series.points, plan.window_ms);
+            let mut window = Window::of(series, plan.window_ms);
             let values: Vec<Option<f64>> = if plan.times.count == 1 {
                 vec![read(window.at(plan.times.start)); steps.count]
             } else {
@@ -154,5 +154,10 @@ impl Evaluator<'_> {
 /// Converts a series with one value per step to timestamped samples.
 fn points(series: &Series, steps: Steps) -> RangeSeries {
     let points = steps.iter().zip(&series.values).filter_map(|(at, value)| Some((at, (*value)?)));
-    RangeSeries { name: series.name.clone(), labels: series.labels.clone(), points: points.collect() }
+    RangeSeries {
+        name: series.name.clone(),
+        labels: series.labels.clone(),
+        points: points.collect(),
+        layout: Layout::Samples,
+    }
 }

@@ -7,6 +7,7 @@ use crate::calendar;
 use crate::kind::Kind;
 use crate::kind::Kind::{Range, Scalar, Text, Vector};
 use crate::over_time::OverTime;
+use crate::trend::Trend;
 
 /// The signature and implementation of a PromQL function.
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub(crate) enum Body {
     Calendar(fn(&DateTime<Utc>) -> u32),
     /// Applied to the samples of each window.
     OverTime(OverTime),
+    /// Applied to the samples of each window that has at least two.
+    Trend(Trend),
     QuantileOverTime,
     AbsentOverTime,
     Absent,
@@ -60,12 +63,16 @@ const fn over_time(name: &'static str, body: OverTime) -> Function {
     function(name, &[Range], Vector, Body::OverTime(body))
 }
 
+const fn trend(name: &'static str, body: Trend) -> Function {
+    function(name, &[Range], Vector, Body::Trend(body))
+}
+
 const fn calendar(name: &'static str, body: fn(&DateTime<Utc>) -> u32) -> Function {
     Function { optional: 1, ..function(name, &[Vector], Vector, Body::Calendar(body)) }
 }
 
 /// Sorted by name.
-static FUNCTIONS: [Function; 58] = [
+static FUNCTIONS: [Function; 62] = [
     math("abs", f64::abs),
     function("absent", &[Vector], Vector, Body::Absent),
     function("absent_over_time", &[Range], Vector, Body::AbsentOverTime),
@@ -88,10 +95,13 @@ static FUNCTIONS: [Function; 58] = [
     calendar("day_of_year", calendar::day_of_year),
     calendar("days_in_month", calendar::days_in_month),
     math("deg", f64::to_degrees),
+    trend("delta", Trend::Delta),
+    trend("deriv", Trend::Slope),
     math("exp", f64::exp),
     math("floor", f64::floor),
     calendar("hour", calendar::hour),
-    over_time("increase", OverTime::Sum),
+    trend("idelta", Trend::LastDelta),
+    over_time("increase", OverTime::Increase),
     Function {
         optional: 1,
         repeats_last: true,
@@ -107,6 +117,7 @@ static FUNCTIONS: [Function; 58] = [
     calendar("minute", calendar::minute),
     calendar("month", calendar::month),
     function("pi", &[], Scalar, Body::Pi),
+    function("predict_linear", &[Range, Scalar], Vector, Body::Trend(Trend::Prediction)),
     over_time("present_over_time", OverTime::Present),
     function("quantile_over_time", &[Scalar, Range], Vector, Body::QuantileOverTime),
     math("rad", f64::to_radians),
@@ -133,7 +144,7 @@ static FUNCTIONS: [Function; 58] = [
 /// Prometheus functions that are not supported, with the reason or an alternative.
 const REFUSED: [(&[&str], &str); 5] = [
     (
-        &["irate", "idelta", "delta", "deriv", "predict_linear", "double_exponential_smoothing", "holt_winters"],
+        &["irate", "double_exponential_smoothing", "holt_winters"],
         "a profile's value is an amount, not a counter that grows: take rate() or increase(), or compare with an offset, as \
          rate(x[5m]) - rate(x[5m] offset 5m)",
     ),

@@ -16,15 +16,16 @@ mod values;
 mod eval;
 mod calendar;
 mod over_time;
+mod trend;
 mod query;
 pub mod document;
 
 pub use ast::{Query, Span};
 pub use parse::{SPAN_MS_MAX, parse, parse_duration, parse_selector};
-pub use plan::{LOOKBACK_MS, LabelProjection};
+pub use plan::{Demand, LOOKBACK_MS, LabelProjection, Nature, Usage};
 pub use query::{QueryRequest, Sample, answer, samples};
 pub use source::{LoadRequest, SeriesSource};
-pub use values::{Point, RangeSeries, Steps, check_samples, execution_error};
+pub use values::{Layout, Point, Presence, RangeSeries, Steps, check_samples, execution_error};
 
 #[cfg(test)]
 mod tests;

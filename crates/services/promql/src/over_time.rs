@@ -2,11 +2,12 @@
 //!
 //! `rate` and `increase` differ from Prometheus, because profiles are not cumulative counters. Each value covers only the duration of its
 //! own profile. The increase is therefore the sum of the window's values, and the rate is that sum divided by the window's length in
-//! seconds. Nothing is extrapolated.
+//! seconds. Nothing is extrapolated here. For a rate, a source that knows the time for which each value stands returns the amount of each
+//! window instead of single values.
 
 use flamelake_model::StatusError;
 
-use crate::values::{Budget, Point, RangeSeries, Series, Steps, Vector};
+use crate::values::{Budget, Layout, Point, Presence, RangeSeries, Series, Steps, Vector};
 
 /// A function that reduces the samples of a non-empty window to one value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub(crate) enum OverTime {
     Present,
     StdDev,
     StdVar,
+    /// The sum, for amounts only.
+    Increase,
     /// The sum divided by the window's length in seconds.
     Rate,
 }
@@ -27,19 +30,19 @@ pub(crate) enum OverTime {
 impl OverTime {
     /// Whether the result stays the same if samples are first summed into buckets of time.
     pub(crate) fn allows_bucket_sums(self) -> bool {
-        matches!(self, Self::Sum | Self::Rate | Self::Present)
+        matches!(self, Self::Sum | Self::Increase | Self::Rate | Self::Present)
     }
 
     /// Whether summing series before the function gives the same result as summing them afterwards.
     pub(crate) fn is_linear(self) -> bool {
-        matches!(self, Self::Sum | Self::Rate)
+        matches!(self, Self::Sum | Self::Increase | Self::Rate)
     }
 
     fn apply(self, points: &[Point], range_ms: i64) -> Option<f64> {
         let last = points.last()?.1;
         let values = || points.iter().map(|(_, value)| *value);
         Some(match self {
-            Self::Sum => sum(values()),
+            Self::Sum | Self::Increase => sum(values()),
             Self::Rate => sum(values()) / (range_ms as f64 / 1000.0),
             Self::Avg => mean(values(), points.len()),
             Self::Min => values().fold(f64::NAN, min_ignoring_nan),
@@ -91,13 +94,19 @@ impl Windows {
     /// The samples in the last window. An instant query has only that one.
     pub(crate) fn last(&self) -> Vec<RangeSeries> {
         let within = |series: &RangeSeries| {
-            let points = Window::new(&series.points, self.range_ms).at(self.ends.last());
+            let points = Window::of(series, self.range_ms).at(self.ends.last());
             RangeSeries { points: points.into(), ..series.clone() }
         };
         self.series.iter().map(within).filter(|series| !series.points.is_empty()).collect()
     }
 
-    fn columns(
+    /// The end of the window of the step with this index.
+    pub(crate) fn end(&self, step: usize) -> i64 {
+        if self.ends.count == 1 { self.ends.start } else { self.ends.at(step) }
+    }
+
+    /// Applies `of` to the index of each step and the samples of its window.
+    pub(crate) fn columns(
         &self,
         steps: Steps,
         budget: &Budget,
@@ -105,7 +114,7 @@ impl Windows {
     ) -> Result<Vec<Series>, StatusError> {
         let mut all = Vec::new();
         for series in &self.series {
-            let mut windows = Window::new(&series.points, self.range_ms);
+            let mut windows = Window::of(series, self.range_ms);
             let mut values = Vec::with_capacity(steps.count);
             if self.ends.count == 1 {
                 let points = windows.at(self.ends.start);
@@ -129,13 +138,23 @@ impl Windows {
 pub(crate) struct Window<'a> {
     points: &'a [Point],
     range_ms: i64,
+    presence: Option<&'a Presence>,
     from: usize,
     to: usize,
 }
 
 impl<'a> Window<'a> {
-    pub(crate) fn new(points: &'a [Point], range_ms: i64) -> Self {
-        Self { points, range_ms, from: 0, to: 0 }
+    fn new(points: &'a [Point], range_ms: i64) -> Self {
+        Self { points, range_ms, presence: None, from: 0, to: 0 }
+    }
+
+    /// A window that respects the layout of the series.
+    pub(crate) fn of(series: &'a RangeSeries, range_ms: i64) -> Self {
+        match &series.layout {
+            Layout::Samples => Self::new(&series.points, range_ms),
+            Layout::Filled(presence) => Self { presence: Some(presence), ..Self::new(&series.points, range_ms) },
+            Layout::WindowAmounts => Self::new(&series.points, 1),
+        }
     }
 
     /// The samples in `(end - range, end]`. `end` must not decrease from one call to the next.
@@ -144,8 +163,12 @@ impl<'a> Window<'a> {
             let rest = self.points.get(from..).unwrap_or_default();
             from + rest.iter().take_while(|(at, _)| *at <= until).count()
         };
+        let after = end.saturating_sub(self.range_ms);
         self.to = ahead(self.to, end);
-        self.from = ahead(self.from, end.saturating_sub(self.range_ms));
+        self.from = ahead(self.from, after);
+        if self.presence.is_some_and(|presence| !presence.covers(after, end)) {
+            return &[];
+        }
         self.points.get(self.from..self.to).unwrap_or_default()
     }
 }
@@ -221,6 +244,21 @@ mod tests {
             sums.push(window.at(end).iter().map(|(_, value)| *value).sum::<f64>());
         }
         assert_eq!(sums, [0.0, 1.0, 1.0, 2.0, 4.0, 8.0, 0.0, 0.0]);
+    }
+
+    #[test]
+    fn the_layout_decides_what_a_window_holds() {
+        let sums = |layout: Layout| {
+            let points = [(10, 0.0), (20, 5.0), (30, 0.0), (40, 0.0), (50, 0.0)].into();
+            let series = RangeSeries { name: None, labels: Default::default(), points, layout };
+            let mut window = Window::of(&series, 20);
+            [10, 20, 30, 40, 50].map(|end| OverTime::Sum.apply(window.at(end), 20))
+        };
+        let filled = |unless| Layout::Filled(Presence { observed: [20].into(), unless });
+        assert_eq!(sums(Layout::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(Layout::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(filled(None)), [None, Some(5.0), Some(5.0), None, None]);
+        assert_eq!(sums(filled(Some([20, 50].into()))), [Some(0.0), Some(5.0), Some(5.0), Some(0.0), None]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ use flamelake_model::StatusError;
 
 use crate::ast::{Aggregate, Aggregator, At, Call, Expr, Grouping, Query, Shift, Subquery, VectorSelector};
 use crate::functions::Body;
+use crate::kind::Kind;
 use crate::over_time::OverTime;
 use crate::values::Steps;
 
@@ -48,6 +49,62 @@ pub(crate) struct SelectorPlan {
     /// The width of the buckets into which samples are summed, or `None` for single samples. The last bucket ends at `times.last()`.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: LabelProjection,
+    pub(crate) usage: Usage,
+}
+
+/// What the values of a series mean. Only the source knows this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Nature {
+    /// Each value belongs to its own span of time, and values add up.
+    Amount,
+    /// Each value is a level at one moment.
+    State,
+}
+
+/// A function that is meaningful only for values of one nature. The source refuses or leaves out other series.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Demand {
+    /// The name of the function.
+    pub function: &'static str,
+    /// The nature that it needs.
+    pub nature: Nature,
+}
+
+/// What a query does with the samples of a selector.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Set if the values reach a function that needs a certain nature.
+    pub demand: Option<Demand>,
+    /// Whether the selector is the argument of `rate`, which needs only the amount of each window.
+    pub is_rate: bool,
+    /// Whether the selector is inside a subquery, which combines the results of many windows.
+    pub in_subquery: bool,
+}
+
+impl Usage {
+    /// The usage of the arguments of a call.
+    fn within(self, call: &Call) -> Self {
+        let own = |nature| Some(Demand { function: call.function.name, nature });
+        let demand = match call.function.body {
+            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(Nature::Amount),
+            Body::Trend(_) => own(Nature::State),
+            // These keep the nature of their argument.
+            Body::Math(_)
+            | Body::Clamp
+            | Body::ClampMax
+            | Body::ClampMin
+            | Body::Round
+            | Body::LabelReplace
+            | Body::LabelJoin
+            | Body::OverTime(OverTime::Avg | OverTime::Min | OverTime::Max | OverTime::Last) => self.demand,
+            _ => None,
+        };
+        Self { demand, is_rate: matches!(call.function.body, Body::OverTime(OverTime::Rate)), ..self }
+    }
+
+    fn demanding_if(self, keeps_nature: bool) -> Self {
+        Self { demand: self.demand.filter(|_| keeps_nature), ..self }
+    }
 }
 
 /// The evaluation times of one subquery.
@@ -85,7 +142,7 @@ impl Plan {
     pub(crate) fn new(query: &Query, scope: Scope) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
-        planner.walk(&query.root, scope.steps)?;
+        planner.walk(&query.root, scope.steps, Usage::default())?;
         let unplanned = || StatusError::internal("a selector was not planned");
         Ok(Self {
             selectors: planner.selectors.into_iter().collect::<Option<_>>().ok_or_else(unplanned)?,
@@ -101,35 +158,39 @@ struct Planner {
 }
 
 impl Planner {
-    fn walk(&mut self, expr: &Expr, steps: Steps) -> Result<(), StatusError> {
+    fn walk(&mut self, expr: &Expr, steps: Steps, usage: Usage) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
-            Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps),
+            Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
             Expr::Instant(selector) => {
-                self.selector(selector, steps, self.scope.lookback_ms, None, LabelProjection::All);
+                self.selector(selector, steps, self.scope.lookback_ms, None, LabelProjection::All, usage);
                 Ok(())
             }
             Expr::Range(selector, range_ms) => {
-                self.selector(selector, steps, *range_ms, None, LabelProjection::All);
+                self.selector(selector, steps, *range_ms, None, LabelProjection::All, usage);
                 Ok(())
             }
-            Expr::Subquery(subquery) => self.subquery(subquery, steps),
+            Expr::Subquery(subquery) => {
+                self.subquery(subquery, steps, Usage { is_rate: false, in_subquery: true, ..usage })
+            }
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
-                    self.sums(selector, steps, range_ms, LabelProjection::All);
+                    self.sums(selector, steps, range_ms, LabelProjection::All, usage.within(call));
                     Ok(())
                 }
-                _ => call.arguments.iter().try_for_each(|argument| self.walk(argument, steps)),
+                _ => call.arguments.iter().try_for_each(|argument| self.walk(argument, steps, usage.within(call))),
             },
-            Expr::Aggregate(aggregate) => self.aggregate(aggregate, steps),
+            Expr::Aggregate(aggregate) => self.aggregate(aggregate, steps, usage),
             Expr::Binary(binary) => {
-                self.walk(&binary.left, steps)?;
-                self.walk(&binary.right, steps)
+                // The result of two vectors, such as a share, need not have the nature of either.
+                let has_scalar = binary.left.kind() == Kind::Scalar || binary.right.kind() == Kind::Scalar;
+                self.walk(&binary.left, steps, usage.demanding_if(has_scalar))?;
+                self.walk(&binary.right, steps, usage.demanding_if(has_scalar))
             }
         }
     }
 
-    fn aggregate(&mut self, aggregate: &Aggregate, steps: Steps) -> Result<(), StatusError> {
+    fn aggregate(&mut self, aggregate: &Aggregate, steps: Steps, usage: Usage) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
             && let Some((selector, range_ms)) = window_sum(call, OverTime::is_linear)
@@ -138,18 +199,19 @@ impl Planner {
                 Grouping::By(names) => LabelProjection::Only(names.clone()),
                 Grouping::Without(names) => LabelProjection::AllBut(names.clone()),
             };
-            self.sums(selector, steps, range_ms, labels);
+            self.sums(selector, steps, range_ms, labels, usage.within(call));
             return Ok(());
         }
         if let Some(parameter) = &aggregate.parameter {
-            self.walk(parameter, steps)?;
+            self.walk(parameter, steps, usage)?;
         }
-        self.walk(&aggregate.expr, steps)
+        let counts = matches!(aggregate.op, Aggregator::Count | Aggregator::CountValues | Aggregator::Group);
+        self.walk(&aggregate.expr, steps, usage.demanding_if(!counts))
     }
 
-    fn sums(&mut self, selector: &VectorSelector, steps: Steps, range_ms: i64, labels: LabelProjection) {
+    fn sums(&mut self, selector: &VectorSelector, steps: Steps, range_ms: i64, labels: LabelProjection, usage: Usage) {
         let times = self.shifted(selector.shift, steps);
-        self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels);
+        self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels, usage);
     }
 
     fn selector(
@@ -159,14 +221,15 @@ impl Planner {
         window_ms: i64,
         bucket_ms: Option<i64>,
         labels: LabelProjection,
+        usage: Usage,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {
-            *slot = Some(SelectorPlan { selector: selector.clone(), times, window_ms, bucket_ms, labels });
+            *slot = Some(SelectorPlan { selector: selector.clone(), times, window_ms, bucket_ms, labels, usage });
         }
     }
 
-    fn subquery(&mut self, subquery: &Subquery, steps: Steps) -> Result<(), StatusError> {
+    fn subquery(&mut self, subquery: &Subquery, steps: Steps, usage: Usage) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
         // Subquery steps are multiples of the step since the epoch. Take the first one after the exclusive start of the first window.
@@ -181,7 +244,7 @@ impl Planner {
         if let Some(slot) = self.subqueries.get_mut(subquery.id) {
             *slot = Some(SubqueryPlan { inner, ends, range_ms: subquery.range_ms });
         }
-        self.walk(&subquery.expr, inner)
+        self.walk(&subquery.expr, inner, usage)
     }
 
     fn shifted(&self, shift: Shift, steps: Steps) -> Steps {
@@ -255,6 +318,29 @@ mod tests {
         let scope = Scope { steps, lookback_ms: LOOKBACK_MS, push_down: true };
         let error = Plan::new(&parse("max_over_time(x[30d:1s])").unwrap(), scope).unwrap_err();
         assert!(error.message.contains("larger step"), "{error}");
+    }
+
+    #[test]
+    fn a_selector_learns_which_function_its_values_reach() {
+        for (query, function, is_rate, in_subquery) in [
+            ("avg_over_time(x[5m])", None, false, false),
+            ("sum(rate(x[5m]))", Some("rate"), true, false),
+            ("increase(x[5m])", Some("increase"), false, false),
+            ("predict_linear(x[1h], 60)", Some("predict_linear"), false, false),
+            ("rate((sum(x) / 1e6)[5m:])", Some("rate"), false, true),
+            ("deriv(max_over_time(x[5m])[1h:])", Some("deriv"), false, true),
+            ("deriv(sum(rate(x[5m]))[1h:])", Some("rate"), true, true),
+            ("deriv(sum_over_time(x[5m])[1h:])", None, false, true),
+            ("delta(count(x)[1h:])", None, false, true),
+            ("delta((x / y)[1h:])", None, false, true),
+        ] {
+            for push_down in [true, false] {
+                let scope = Scope { steps: Steps::once(10_000_000), lookback_ms: LOOKBACK_MS, push_down };
+                let usage = Plan::new(&parse(query).unwrap(), scope).unwrap().selectors[0].usage;
+                let found = (usage.demand.map(|demand| demand.function), usage.is_rate, usage.in_subquery);
+                assert_eq!(found, (function, is_rate, in_subquery), "{query}");
+            }
+        }
     }
 
     #[test]

@@ -5,8 +5,8 @@ use flamelake_model::selector::Matcher;
 use flamelake_model::{Answer, StatusError};
 
 use crate::eval::Data;
-use crate::plan::{LabelProjection, Plan, SelectorPlan};
-use crate::values::{RangeSeries, check_samples};
+use crate::plan::{LabelProjection, Plan, SelectorPlan, Usage};
+use crate::values::{RangeSeries, Steps, check_samples};
 
 /// A request for the samples in `(after, until]`.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,12 +21,24 @@ pub struct LoadRequest {
     pub until: i64,
     /// Width of the buckets in which samples are added up. The last bucket ends at `until`. 1 = single samples.
     pub bucket_ms: i64,
+    /// The ends of the windows that the query evaluates. The first window starts at `after`.
+    pub ends: Steps,
+    /// What the query does with the samples.
+    pub usage: Usage,
+}
+
+impl LoadRequest {
+    /// The length of each window in milliseconds.
+    pub fn window_ms(&self) -> i64 {
+        self.ends.start - self.after
+    }
 }
 
 /// A store of series.
 #[async_trait]
 pub trait SeriesSource: Send + Sync {
-    /// Returns each matching series once, with its samples in order of time.
+    /// Returns the matching series, with their samples in order of time. `labels` and `bucket_ms` only permit a source to add up samples:
+    /// it may return more labels and finer samples.
     async fn load(&self, load: &LoadRequest) -> Result<Answer<Vec<RangeSeries>>, StatusError>;
 }
 
@@ -65,5 +77,7 @@ fn load(plan: &SelectorPlan) -> LoadRequest {
         after: plan.times.start - plan.window_ms,
         until: plan.times.last(),
         bucket_ms: plan.bucket_ms.unwrap_or(1),
+        ends: plan.times,
+        usage: plan.usage,
     }
 }

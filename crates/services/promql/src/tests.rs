@@ -33,3 +33,8 @@ fn functions() {
 fn over_time() {
     check(include_str!("tests/over_time.txt"));
 }
+
+#[test]
+fn trends() {
+    check(include_str!("tests/trends.txt"));
+}

@@ -45,7 +45,8 @@ impl Steps {
         self.at(self.count - 1)
     }
 
-    pub(crate) fn iter(self) -> impl Iterator<Item = i64> {
+    /// Iterates over the times of all steps.
+    pub fn iter(self) -> impl Iterator<Item = i64> {
         (0..self.count).map(move |index| self.at(index))
     }
 
@@ -93,6 +94,39 @@ pub struct RangeSeries {
     pub labels: Labels,
     /// In order of time, at most one per millisecond.
     pub points: Arc<[Point]>,
+    /// How the points make up a window.
+    pub layout: Layout,
+}
+
+/// How the points of a [`RangeSeries`] make up a window.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Layout {
+    /// A window has the points in `(end - range, end]`.
+    #[default]
+    Samples,
+    /// As with `Samples`, but the source has filled gaps with zeros, and the series does not exist in every window.
+    Filled(Presence),
+    /// Each point is the amount of the whole window that ends at its time. A source may return this only for
+    /// [`Usage::is_rate`](crate::Usage::is_rate).
+    WindowAmounts,
+}
+
+/// The windows in which a series with filled gaps exists. This depends only on the content of each window, so that instant and range queries
+/// agree.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Presence {
+    /// The times of the samples that were not filled in, ascending. The series exists in each window that has one of them.
+    pub observed: Arc<[i64]>,
+    /// If set, the series also exists in each window that has none of these ascending times.
+    pub unless: Option<Arc<[i64]>>,
+}
+
+impl Presence {
+    /// Whether the series exists in the window `(after, until]`.
+    pub fn covers(&self, after: i64, until: i64) -> bool {
+        let any = |times: &[i64]| times.get(times.partition_point(|at| *at <= after)).is_some_and(|at| *at <= until);
+        any(&self.observed) || self.unless.as_deref().is_some_and(|times| !any(times))
+    }
 }
 
 impl Vector {

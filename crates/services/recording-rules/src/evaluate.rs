@@ -127,7 +127,7 @@ impl Evaluator {
         span: Span,
         accept_gaps: bool,
     ) -> Result<Vec<GroupTotal>, StatusError> {
-        let RuleQuery { profile_type, selector } =
+        let RuleQuery { profile_type, selector, value } =
             rule.spec.query().map_err(|error| StatusError::from_coded(&error))?;
         let query = WindowQuery {
             tenant: tenant.clone(),
@@ -135,6 +135,7 @@ impl Evaluator {
             selector,
             function: rule.spec.function.clone(),
             group_by: rule.spec.group_by.clone(),
+            value,
             start_ms: span.start_ms,
             end_ms: span.end_ms,
         };

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::selector::{MatchOp, Matcher, Selector};
-use crate::{Coded, ErrorCode, ProfileType, label_name};
+use crate::{Coded, ErrorCode, ProfileType, is_state, label_name};
 
 const METRIC_NAME_BYTES_MAX: usize = 256;
 const MATCHERS_MAX: usize = 64;
@@ -22,6 +22,10 @@ const FUNCTION_BYTES_MAX: usize = 64 << 10;
 const STATIC_RULES_MAX: usize = 1000;
 /// The prefix of the ids of configured rules. No ULID starts with it.
 const STATIC_ID: &str = "static-";
+
+/// The name of the matcher that chooses a [`RuleValue`]. It is a matcher and not a field, because older releases and existing clients keep
+/// matchers when they rewrite a rule. An older release finds no series with this label, so it never writes a sum in place of an average.
+const RECORD: &str = "__record__";
 
 /// Why a rule is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,8 +61,52 @@ pub struct RuleSpec {
 pub struct RuleQuery {
     /// The profile type to read.
     pub profile_type: ProfileType,
-    /// All matchers except the one for the profile type.
+    /// All matchers except those for the profile type and the value.
     pub selector: Selector,
+    /// What is recorded for each window.
+    pub value: RuleValue,
+}
+
+/// What a rule records for each window.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RuleValue {
+    /// The sum of all profiles.
+    #[default]
+    Sum,
+    /// The average state of one process.
+    Average,
+    /// The average state of all processes added up.
+    Together,
+}
+
+impl RuleValue {
+    /// Reads the value from the matchers of a rule.
+    fn parse(matchers: &[Matcher], profile_type: &ProfileType) -> Result<Self, RecordingRuleError> {
+        let mut choices = matchers.iter().filter(|matcher| matcher.name() == RECORD).map(|one| (one.op(), one.value()));
+        let value = match (choices.next(), choices.next()) {
+            (None | Some((MatchOp::Equal, "sum")), None) => return Ok(Self::Sum),
+            (Some((MatchOp::Equal, "average")), None) => Self::Average,
+            (Some((MatchOp::Equal, "together")), None) => Self::Together,
+            _ => {
+                return Err(invalid(format!(
+                    "a rule may have one matcher on {RECORD}, with = and the value \"sum\", \"average\" or \"together\""
+                )));
+            }
+        };
+        // A client can declare other types to be states, so only the evaluation can refuse those.
+        let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
+        if is_amount && !is_state(&profile_type.to_string()) {
+            return Err(Self::refusal(profile_type));
+        }
+        Ok(value)
+    }
+
+    /// The error for a rule that averages amounts.
+    pub fn refusal(profile_type: &ProfileType) -> RecordingRuleError {
+        invalid(format!(
+            "only a state, such as memory in use, has an average, and {profile_type} is an amount: remove the matcher on {RECORD}"
+        ))
+    }
 }
 
 impl RuleSpec {
@@ -151,8 +199,9 @@ impl RuleSpec {
             return Err(invalid(format!("the matchers must name exactly one profile type, as {example}")));
         };
         let profile_type = ProfileType::parse(found.value()).map_err(|error| invalid(error.to_string()))?;
-        let rest = all.matchers().iter().filter(|matcher| !is_type(matcher)).cloned().collect();
-        Ok(RuleQuery { profile_type, selector: Selector::from_matchers(rest) })
+        let value = RuleValue::parse(all.matchers(), &profile_type)?;
+        let rest = all.matchers().iter().filter(|matcher| !is_type(matcher) && matcher.name() != RECORD);
+        Ok(RuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
     }
 
     /// The labels of one output series. `group` has an optional value for each name in `group_by`.
@@ -280,6 +329,24 @@ mod tests {
         assert_eq!(turned, rules);
         // The id is stored in the bucket, so it must never change.
         assert_eq!(StaticRules::new([rule("m")]).unwrap().iter().next().unwrap().0, "static-e32c0312e323e43b");
+    }
+
+    #[test]
+    fn a_matcher_chooses_what_is_recorded() {
+        let query = |kind: &str, more: &str| {
+            let matchers = vec![format!(r#"{{__profile_type__="memory:{kind}:bytes:space:bytes",pod="a"{more}}}"#)];
+            let query = RuleSpec { matchers, ..rule("m") }.query().map_err(|error| error.to_string())?;
+            assert_eq!(query.selector.to_string(), r#"{pod="a"}"#);
+            Ok::<_, String>(query.value)
+        };
+        assert_eq!(query("inuse_space", ""), Ok(RuleValue::Sum));
+        assert_eq!(query("alloc_space", r#",__record__="sum""#), Ok(RuleValue::Sum));
+        assert_eq!(query("inuse_space", r#",__record__="average""#), Ok(RuleValue::Average));
+        assert_eq!(query("declared", r#",__record__="together""#), Ok(RuleValue::Together));
+        assert!(query("alloc_space", r#",__record__="average""#).unwrap_err().contains("is an amount"));
+        for bad in [r#",__record__="mean""#, r#",__record__=~"average""#, r#",__record__="sum",__record__="average""#] {
+            assert!(query("inuse_space", bad).unwrap_err().contains("one matcher on __record__"), "{bad}");
+        }
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub(super) async fn federate(
         let query = promql::parse(text).map_err(|error| invalid("match[]", &error.message))?;
         requests.push(state.build_request(&call, query, steps, true)?);
     }
-    let source = ProfileSource { querier: &state.querier, caller: &call.caller };
+    let source = ProfileSource::new(&state.querier, &call.caller);
     let work = async {
         let (mut samples, mut set_aside) = (Samples::new(), Vec::new());
         for request in requests {

@@ -62,12 +62,13 @@ fn json_response(text: String) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// Builds a success response with warnings about excluded or truncated data. Excluded data is also listed in `x-flamelake-partial`.
-fn answer(data: &str, set_aside: &[String], cut: bool) -> Response {
+/// Builds a success response with `warnings` and those about excluded or truncated data. Excluded data is also listed in `x-flamelake-partial`.
+fn answer(data: &str, set_aside: &[String], cut: bool, warnings: Vec<String>) -> Response {
     let gaps = set_aside.iter().map(|gap| format!("the answer leaves out {gap}"));
     let too_old = RangeCut::recorded().map(|cut| cut.to_string());
     let cut = cut.then(|| "results truncated due to limit".to_owned());
-    let warnings: Vec<String> = gaps.chain(too_old).chain(cut).map(|warning| json_text(&warning)).collect();
+    let warnings: Vec<String> =
+        gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| json_text(&warning)).collect();
     let mut response = if warnings.is_empty() {
         document(data)
     } else {
@@ -119,10 +120,10 @@ async fn evaluate(
     // Parse first, so that an invalid query takes no slot in the queue.
     let query = parse(call.params.get("query")).map_err(query_param_error)?;
     let request = state.build_request(call, query, steps, instant)?;
-    let source = ProfileSource { querier: &state.querier, caller: &call.caller };
+    let source = ProfileSource::new(&state.querier, &call.caller);
     let work = promql::answer(&source, request, limit);
     let Answer { value: Document { data, is_cut }, set_aside } = state.run(call, method, Box::pin(work)).await?;
-    Ok(answer(&data, &set_aside, is_cut))
+    Ok(answer(&data, &set_aside, is_cut, source.warnings()))
 }
 
 async fn label_names(
@@ -182,7 +183,7 @@ fn list_response(
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
     let entries: Vec<String> = strings.value.iter().take(limit).map(|text| write(text)).collect();
-    Ok(answer(&format!("[{}]", entries.join(",")), &strings.set_aside, strings.value.len() > limit))
+    Ok(answer(&format!("[{}]", entries.join(",")), &strings.set_aside, strings.value.len() > limit, Vec::new()))
 }
 
 async fn metadata(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, document};
+use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, Steps, Usage, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -147,8 +147,16 @@ async fn load_function_series(
     // Loading reads one extra bucket before the range. Several short buckets keep that overhead small.
     let (start, end) = (range.start().0, range.end().0);
     let bucket_ms = (end - start) / BUCKETS + 1;
-    let load = LoadRequest { matchers: Vec::new(), labels, after: end - bucket_ms * BUCKETS, until: end, bucket_ms };
-    ProfileSource { querier, caller }.load_metric(&selected, &load).await
+    let load = LoadRequest {
+        matchers: Vec::new(),
+        labels,
+        after: end - bucket_ms * BUCKETS,
+        until: end,
+        bucket_ms,
+        ends: Steps::once(end),
+        usage: Usage::default(),
+    };
+    ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }
 
 fn answer(all: BTreeSet<String>, set_aside: Vec<String>) -> Answer<Vec<String>> {

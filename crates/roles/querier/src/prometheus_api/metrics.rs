@@ -50,6 +50,11 @@ impl Metric {
         self != Self::Profile
     }
 
+    /// Whether an exposed label holds the name of the function, and so is not a stored label.
+    pub(crate) fn is_function_label(self, shown: &str) -> bool {
+        self.has_function() && shown == FUNCTION
+    }
+
     /// Returns the name under which a stored label is exposed, or `None` if the label is hidden.
     pub(crate) fn shown(self, stored: &str) -> Option<String> {
         match stored {

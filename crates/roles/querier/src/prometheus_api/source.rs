@@ -1,13 +1,20 @@
-//! Reads the samples of PromQL queries from profiles.
+//! Reads the samples of PromQL queries from profiles. [`states`] and [`rates`] add what the pushes of each process say about them.
 
 mod functions;
+mod natures;
+mod pushes;
+mod rates;
+mod states;
+
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery};
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, SeriesSource, check_samples};
+use flamelake_promql::{LabelProjection, Layout, LoadRequest, Nature, RangeSeries, SeriesSource, check_samples};
+use parking_lot::Mutex;
 
-use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
+use super::metrics::{Metric, SelectedMetric, select};
 use crate::Querier;
 use crate::service::{Answer, Caller};
 
@@ -17,27 +24,83 @@ const LABELS_MAX: usize = 256;
 /// The stored profiles of one caller's tenants, as a source of PromQL series.
 #[derive(Debug)]
 pub(crate) struct ProfileSource<'a> {
-    pub(crate) querier: &'a Querier,
-    pub(crate) caller: &'a Caller,
+    querier: &'a Querier,
+    caller: &'a Caller,
+    warnings: Mutex<BTreeSet<String>>,
 }
 
 #[async_trait]
 impl SeriesSource for ProfileSource<'_> {
     async fn load(&self, load: &LoadRequest) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
-        let (mut all, mut samples) = (Answer::<Vec<RangeSeries>>::default(), 0_usize);
+        let mut all = Answer::default();
         for selected in select(&load.matchers)? {
-            let Answer { value, set_aside } = self.load_metric(&selected, load).await?;
-            samples += value.iter().map(|series| series.points.len()).sum::<usize>();
-            check_samples(samples, self.querier.promql_samples_max())?;
-            all.value.extend(value);
-            all.set_aside.extend(set_aside);
+            self.load_types(&selected, load, &mut all).await?;
         }
         Ok(all)
     }
 }
 
-impl ProfileSource<'_> {
-    /// Reads one metric. `selected` replaces the matchers of `load`.
+impl<'a> ProfileSource<'a> {
+    pub(crate) fn new(querier: &'a Querier, caller: &'a Caller) -> Self {
+        Self { querier, caller, warnings: Mutex::default() }
+    }
+
+    /// Returns what a reader must know about the series that were loaded so far.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.warnings.lock().iter().cloned().collect()
+    }
+
+    fn warn(&self, warning: String) {
+        self.warnings.lock().insert(warning);
+    }
+
+    /// Adds the series of one metric to `all`. Each profile type is read as its nature and the query require.
+    async fn load_types(
+        &self,
+        selected: &SelectedMetric,
+        load: &LoadRequest,
+        all: &mut Answer<Vec<RangeSeries>>,
+    ) -> Result<(), StatusError> {
+        self.querier.range_cut(self.caller, load.after, load.until);
+        let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
+        let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
+        let Answer { value: mut natures, set_aside } = self.natures(selected, range).await?;
+        all.set_aside.extend(set_aside);
+        match load.usage.demand {
+            Some(demand) => {
+                natures::apply_demand(&mut natures, demand)?.into_iter().for_each(|warning| self.warn(warning))
+            }
+            None if natures.values().all(|nature| *nature == Nature::Amount) => {
+                return self.add(all, self.load_metric(selected, load).await?);
+            }
+            None => {}
+        }
+        for (id, nature) in natures {
+            let selector = selected.selector.clone().with_equal(label_name::PROFILE_TYPE, &id);
+            let selected = SelectedMetric { selector, ..selected.clone() };
+            let part = match (ProfileType::parse(&id), nature) {
+                (Ok(kind), Nature::State) => Box::pin(self.states(&selected, &kind, load)).await?,
+                (Ok(kind), Nature::Amount) if load.usage.is_rate => {
+                    Box::pin(self.rates(&selected, &kind, load)).await?
+                }
+                (Ok(kind), Nature::Amount) if load.usage.demand.is_some() => {
+                    self.check_increase(&selected, &kind, load).await?;
+                    self.load_metric(&selected, load).await?
+                }
+                _ => self.load_metric(&selected, load).await?,
+            };
+            self.add(all, part)?;
+        }
+        Ok(())
+    }
+
+    fn add(&self, all: &mut Answer<Vec<RangeSeries>>, part: Answer<Vec<RangeSeries>>) -> Result<(), StatusError> {
+        all.value.extend(part.value);
+        all.set_aside.extend(part.set_aside);
+        check_samples(all.value.iter().map(|series| series.points.len()).sum(), self.querier.promql_samples_max())
+    }
+
+    /// Reads the stored values of one metric. `selected` replaces the matchers of `load`.
     pub(super) async fn load_metric(
         &self,
         selected: &SelectedMetric,
@@ -45,23 +108,40 @@ impl ProfileSource<'_> {
     ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
         let names = self.group_by(selected.metric, load, &selection).await?;
+        let mut answer = self.read(selected, load, selection, &names.value).await?;
+        answer.set_aside.extend(names.set_aside);
+        Ok(answer)
+    }
+
+    /// Reads the buckets after the start of the selection. `names` has the stored and the exposed name of each label to group by.
+    async fn read(
+        &self,
+        selected: &SelectedMetric,
+        load: &LoadRequest,
+        selection: Selection,
+        names: &[(String, String)],
+    ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         if selected.metric.has_function() {
-            let mut answer = self.functions(selected, load, selection, &names.value).await?;
-            answer.set_aside.extend(names.set_aside);
-            return Ok(answer);
+            return self.functions(selected, load, selection, names).await;
         }
         let query = TimeSeriesQuery {
             selection,
             filter: SampleFilter::default(),
-            group_by: names.value.iter().map(|(stored, _)| stored.clone()).collect(),
+            group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
             step_ms: load.bucket_ms,
             exemplars: ExemplarKind::None,
         };
         let first = query.selection.range.start();
         let answer = self.querier.time_series(self.caller, query).await?;
-        let series = answer.value.into_iter().map(|part| series(selected.metric, &names.value, part, first));
-        let value = series.filter(|series| !series.points.is_empty()).collect();
-        Ok(Answer { value, set_aside: answer.set_aside.into_iter().chain(names.set_aside).collect() })
+        let series = answer.value.into_iter().map(|part| series(selected.metric, names, part, first));
+        Ok(Answer { value: series.filter(|series| !series.points.is_empty()).collect(), set_aside: answer.set_aside })
+    }
+
+    /// Returns the part of an inclusive range that is within the look-back limit, if there is one.
+    fn visible_range(&self, start: i64, end: i64) -> Option<TimeRange> {
+        let lookback = self.querier.limits(self.caller).lookback;
+        let oldest = if lookback.is_zero() { start } else { self.querier.now().before(lookback).0 };
+        TimeRange::new(TimestampMs(start.max(oldest)), TimestampMs(end)).ok()
     }
 
     /// Returns the profiles to read. The range starts one bucket early, because the first bucket of a grid is closed at both ends and has
@@ -69,6 +149,7 @@ impl ProfileSource<'_> {
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
     fn selection(&self, selected: &SelectedMetric, load: &LoadRequest) -> Option<Selection> {
+        self.querier.range_cut(self.caller, load.after, load.until);
         let lookback = self.querier.limits(self.caller).lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
@@ -93,7 +174,7 @@ impl ProfileSource<'_> {
         let mut names = Answer::<Vec<(String, String)>>::default();
         match &load.labels {
             LabelProjection::Only(shown) => {
-                let stored = shown.iter().filter(|name| !(metric.has_function() && *name == FUNCTION));
+                let stored = shown.iter().filter(|name| !metric.is_function_label(name));
                 let stored = stored.map(|name| (metric.stored(name).to_owned(), name.clone()));
                 names.value = stored.filter(|(stored, _)| metric.shown(stored).is_some()).collect();
             }
@@ -137,5 +218,6 @@ fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, f
         name: Some(metric.name().into()),
         labels: Labels::from_pairs(labels),
         points: points.map(|point| (point.timestamp.0, point.sum as f64)).collect(),
+        layout: Layout::Samples,
     }
 }

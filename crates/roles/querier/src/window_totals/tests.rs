@@ -96,6 +96,7 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
         selector: Selector::all(),
         function: function.map(str::to_owned),
         group_by: vec!["pod".to_owned()],
+        value: RuleValue::Sum,
         start_ms: now_ms - 60_000,
         end_ms: now_ms,
     };

@@ -32,6 +32,10 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Resu
             evaluator.map(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(&date))))?
         }
         Body::OverTime(what) => evaluator.windows(argument(0)?)?.over_time(what, steps, evaluator.budget)?,
+        Body::Trend(trend) => {
+            let ahead = if call.arguments.len() > 1 { scalar(1)? } else { Vec::new() };
+            trend.evaluate(&evaluator.windows(argument(0)?)?, &ahead, steps, evaluator.budget)?
+        }
         Body::QuantileOverTime => evaluator.windows(argument(1)?)?.quantile(&scalar(0)?, steps, evaluator.budget)?,
         Body::AbsentOverTime => {
             let any = evaluator.windows(argument(0)?)?.any(steps, evaluator.budget)?;

@@ -8,7 +8,7 @@ use flamelake_model::{Answer, Labels, StatusError, label_name};
 
 use crate::plan::LabelProjection;
 use crate::source::{LoadRequest, SeriesSource};
-use crate::values::{Point, RangeSeries};
+use crate::values::{Layout, Point, RangeSeries};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
@@ -46,9 +46,13 @@ impl SeriesSource for MemorySource {
                 group.entry(edge).and_modify(|sum| *sum += value).or_insert(*value);
             }
         }
-        let series = groups.into_iter().filter(|(_, points)| !points.is_empty()).map(|((name, labels), points)| {
-            RangeSeries { name: Some(name.into()), labels, points: points.into_iter().collect() }
-        });
+        let series =
+            groups.into_iter().filter(|(_, points)| !points.is_empty()).map(|((name, labels), points)| RangeSeries {
+                name: Some(name.into()),
+                labels,
+                points: points.into_iter().collect(),
+                layout: Layout::Samples,
+            });
         Ok(Answer { value: series.collect(), set_aside: Vec::new() })
     }
 }

@@ -59,6 +59,7 @@ fn prometheus_says_the_same() {
         include_str!("aggregations.txt"),
         include_str!("functions.txt"),
         include_str!("over_time.txt"),
+        include_str!("trends.txt"),
     ];
     for (number, text) in texts.into_iter().enumerate() {
         let tests: String = read(text).iter().map(unit_test).collect();

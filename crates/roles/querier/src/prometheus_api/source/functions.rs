@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_analysis::goroutines;
 use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
 };
 use flamelake_model::query::{SampleFilter, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries};
+use flamelake_promql::{LabelProjection, Layout, LoadRequest, RangeSeries};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -26,9 +27,12 @@ impl ProfileSource<'_> {
         names: &[(String, String)],
     ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let first = selection.range.start();
+        // As in tables, a goroutine belongs to the innermost function outside the runtime. Totals keep the runtime's functions.
+        let own_type = selection.profile_type.as_ref().filter(|_| selected.metric == Metric::FunctionSelf);
+        let leaf_skips = own_type.map(|kind| goroutines::leaf_skips(&kind.to_string())).unwrap_or_default();
         let query = FunctionSeriesQuery {
             selection,
-            filter: SampleFilter::default(),
+            filter: SampleFilter { leaf_skips, ..SampleFilter::default() },
             functions: function_match(&selected.function)?,
             group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
             step_ms: load.bucket_ms,
@@ -88,6 +92,7 @@ fn series(
             name: Some(metric.name().into()),
             labels,
             points: sums.into_iter().map(|(at, sum)| (at, sum as f64)).collect(),
+            layout: Layout::Samples,
         })
         .collect()
 }

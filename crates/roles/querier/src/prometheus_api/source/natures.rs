@@ -1,0 +1,103 @@
+//! Finds the profile types of a selector, tells amounts from states, and keeps each from the functions that would misread it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_analysis::reading::Measure;
+use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::{ProfileType, StatusError, TimeRange, is_state, label_name};
+use flamelake_promql::{Demand, Nature, execution_error};
+
+use super::{ProfileSource, selection_of};
+use crate::prometheus_api::metrics::SelectedMetric;
+use crate::service::Answer;
+
+/// The nature of each profile type, by its id.
+pub(super) type Natures = BTreeMap<String, Nature>;
+
+impl ProfileSource<'_> {
+    /// Returns the types of the selected series. A type that the selector names is included even if all its profiles are empty.
+    pub(super) async fn natures(
+        &self,
+        selected: &SelectedMetric,
+        range: TimeRange,
+    ) -> Result<Answer<Natures>, StatusError> {
+        let selection = selection_of(selected, range);
+        let Answer { value: ids, mut set_aside } = match selection.profile_type.as_ref().map(ToString::to_string) {
+            Some(id) => {
+                let ids = selection.selector.admits(label_name::PROFILE_TYPE, &id).then_some(id);
+                Answer { value: ids.into_iter().collect(), set_aside: Vec::new() }
+            }
+            None => self.type_ids(selection.clone()).await?,
+        };
+        let by_name = |id: &str| if is_state(id) { Nature::State } else { Nature::Amount };
+        let mut natures: Natures = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
+        if natures.values().all(|nature| *nature == Nature::State) {
+            return Ok(Answer { value: natures, set_aside });
+        }
+        // Few clients declare states. Label queries find their types, and only the survey can tell which of them are meant.
+        let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
+        let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
+        set_aside.extend(declaring.set_aside);
+        for (id, nature) in &mut natures {
+            if let (Nature::Amount, true, Ok(kind)) = (*nature, declaring.value.contains(id), ProfileType::parse(id))
+                && self.survey(selected, &kind, range, None).await?.value.readings.total().measure == Measure::Average
+            {
+                *nature = Nature::State;
+            }
+        }
+        Ok(Answer { value: natures, set_aside })
+    }
+
+    async fn type_ids(&self, selection: Selection) -> Result<Answer<BTreeSet<String>>, StatusError> {
+        let name = label_name::PROFILE_TYPE.to_owned();
+        self.querier.strings(self.caller, PartialQuery::LabelValues { selection, name }).await
+    }
+}
+
+/// Removes the types that a function cannot be applied to, and returns a warning about them. Fails if no other type remains.
+pub(super) fn apply_demand(natures: &mut Natures, demand: Demand) -> Result<Option<String>, StatusError> {
+    let Demand { function, nature } = demand;
+    let Some(id) = natures.iter().find(|(_, own)| **own != nature).map(|(id, _)| id.clone()) else { return Ok(None) };
+    natures.retain(|_, own| *own == nature);
+    let (others, advice) = match nature {
+        Nature::Amount => (
+            "states",
+            "a state does not add up over time: use avg_over_time() for its level, or deriv() for its growth",
+        ),
+        Nature::State => (
+            "amounts",
+            "each value covers only its own profile: use rate() or increase(), or compare with an offset, as \
+             rate(x[5m]) - rate(x[5m] offset 5m)",
+        ),
+    };
+    if natures.is_empty() {
+        return Err(execution_error(format!(
+            "function {function}() is not supported for {others} such as {id}, because {advice}"
+        )));
+    }
+    Ok(Some(format!("{function}() leaves out {others} such as {id}: select one profile_type")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_function_gets_only_the_types_that_it_can_read() {
+        let both = || Natures::from([("cpu".to_owned(), Nature::Amount), ("heap".to_owned(), Nature::State)]);
+        let rate = Demand { function: "rate", nature: Nature::Amount };
+        let deriv = Demand { function: "deriv", nature: Nature::State };
+        for (first, kept, warning, second, refusal) in [
+            (rate, "cpu", "rate() leaves out states such as heap", deriv, "use rate() or increase()"),
+            (deriv, "heap", "deriv() leaves out amounts such as cpu", rate, "use avg_over_time()"),
+        ] {
+            let mut natures = both();
+            assert!(apply_demand(&mut natures, first).unwrap().unwrap().starts_with(warning));
+            assert_eq!(natures.keys().collect::<Vec<_>>(), [kept]);
+            assert_eq!(apply_demand(&mut natures, first).unwrap(), None);
+            assert!(apply_demand(&mut natures, second).unwrap_err().message.contains(refusal));
+        }
+        assert_eq!(apply_demand(&mut Natures::new(), rate).unwrap(), None);
+    }
+}

@@ -1,0 +1,81 @@
+//! The processes behind the series of one metric and profile type, and when they pushed.
+
+use flamelake_analysis::reading::Process;
+use flamelake_model::process::SampleLabels;
+use flamelake_model::query::Selection;
+use flamelake_model::selector::Selector;
+use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
+
+use super::ProfileSource;
+use crate::prometheus_api::metrics::SelectedMetric;
+use crate::service::Answer;
+use crate::survey::{Survey, SurveyInput};
+
+/// The pushes of all processes that a selector matches, including those in which the selected series are absent.
+#[derive(Clone, Debug)]
+pub(super) struct Pushes {
+    pub(super) selected: SelectedMetric,
+    pub(super) profile_type: String,
+    /// Empty if there are no profiles, and also while a member of an older release cannot report its pushes.
+    pub(super) processes: Vec<Process>,
+    pub(super) sample_labels: SampleLabels,
+}
+
+impl ProfileSource<'_> {
+    /// Reads the pushes in a range. No stint crosses a multiple of `step_ms`.
+    pub(super) async fn pushes(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        range: TimeRange,
+        step_ms: Option<i64>,
+    ) -> Result<Answer<Pushes>, StatusError> {
+        let survey = self.survey(selected, profile_type, range, step_ms).await?;
+        Ok(survey.map(|survey| Pushes {
+            selected: selected.clone(),
+            profile_type: profile_type.to_string(),
+            processes: survey.readings.processes().to_vec(),
+            sample_labels: survey.readings.sample_labels().clone(),
+        }))
+    }
+
+    /// Surveys the profiles of one type that the selector matches.
+    pub(super) async fn survey(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        range: TimeRange,
+        step_ms: Option<i64>,
+    ) -> Result<Answer<Survey>, StatusError> {
+        let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
+        let selector = Selector::from_matchers(others.cloned().collect());
+        let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
+        let input = SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms };
+        Box::pin(self.querier.survey(self.caller, &input)).await
+    }
+}
+
+impl Pushes {
+    /// Returns the stored labels of the process that sent a series with these exposed labels.
+    pub(super) fn process_of(&self, exposed: &Labels) -> Labels {
+        let metric = self.selected.metric;
+        let own = exposed.iter().filter(|label| !metric.is_function_label(&label.name));
+        self.sample_labels.process_of(&Labels::from_pairs(own.map(|label| (metric.stored(&label.name), &label.value))))
+    }
+
+    /// Returns the exposed labels of the series of a process that has no sample labels, or `None` if the selector excludes that series.
+    pub(super) fn plain_series(&self, process: &Labels) -> Option<Labels> {
+        // The survey has applied the matchers on the server's own labels, which a process does not keep.
+        let mut matchers = self.selected.selector.matchers().iter().filter(|matcher| !matcher.name().starts_with("__"));
+        matchers
+            .all(|matcher| matcher.matches_value(process.value_or_empty(matcher.name())))
+            .then(|| self.exposed(process))
+    }
+
+    /// Returns the exposed labels of a process, with the profile type.
+    pub(super) fn exposed(&self, process: &Labels) -> Labels {
+        let mut stored = LabelsBuilder::from_labels(process);
+        stored.set(label_name::PROFILE_TYPE, &self.profile_type);
+        self.selected.metric.exposed_labels(&stored.build())
+    }
+}

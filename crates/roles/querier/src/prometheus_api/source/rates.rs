@@ -1,0 +1,299 @@
+//! Loads amounts for `rate`. Each profile is weighed by the time that it stands for, as in all other readings (docs/concepts.md#rate).
+//!
+//! Values are read per process and per cell of time, and [`windows`] spreads them over the windows of the query. Cells are at multiples of
+//! their length since 1970, so queries with different steps see the same cells.
+
+mod windows;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use flamelake_analysis::reading::{Process, Stint};
+use flamelake_model::{ErrorCode, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_promql::{Layout, LoadRequest, Point, RangeSeries, Span, check_samples};
+
+use self::windows::{Cohort, Spans, Windows};
+use super::pushes::Pushes;
+use super::{ProfileSource, selection_of};
+use crate::merge::off_reactor;
+use crate::prometheus_api::metrics::SelectedMetric;
+use crate::service::{Answer, merge_set_aside};
+
+const SECOND: i64 = 1000;
+const MINUTE: i64 = 60 * SECOND;
+const HOUR: i64 = 60 * MINUTE;
+
+/// Up to this length of the range, every push is read by itself.
+const SINGLE_PUSHES_MS: i64 = 3 * HOUR;
+/// The lengths of cells. The longer ones hold whole rollups.
+const CELLS_MS: [i64; 10] =
+    [SECOND, 5 * SECOND, 15 * SECOND, 30 * SECOND, MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 6 * HOUR, 24 * HOUR];
+/// The number of cells per window to aim for.
+const CELLS_PER_WINDOW: i64 = 12;
+/// Beyond this number of cells in the range, cells grow up to the length of the window.
+const CELLS_MAX: i64 = 3000;
+/// `increase` warns if profiles measured less than this part of the time that they stand for.
+const MEASURED_MIN: f64 = 0.9;
+
+/// How far around its windows a rate looks for pushes: an earlier one can reach into a window, and a later one ends the time of the last.
+pub(super) fn margin_ms(load: &LoadRequest) -> i64 {
+    load.window_ms().clamp(15 * MINUTE, HOUR)
+}
+
+/// How finely the values are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Resolution {
+    cell_ms: i64,
+    /// If false, the processes that share a series of the result are weighed together.
+    by_process: bool,
+}
+
+impl Resolution {
+    /// Returns the resolution to use, and a coarser one for when its values exceed a limit.
+    fn choices(load: &LoadRequest) -> [Self; 2] {
+        let (window, length) = (load.window_ms(), load.until - load.after);
+        let at_most = |ms: i64| CELLS_MS.into_iter().rfind(|cell| *cell <= ms).unwrap_or(SECOND);
+        let few_enough = CELLS_MS.into_iter().find(|cell| length / cell <= CELLS_MAX).unwrap_or(i64::MAX);
+        let fine = at_most(window / CELLS_PER_WINDOW).max(few_enough).min(at_most(window));
+        let coarse = at_most(load.ends.step.max(window / 4)).max(fine);
+        let cell_ms = if length <= SINGLE_PUSHES_MS { 1 } else { fine };
+        [Self { cell_ms, by_process: true }, Self { cell_ms: coarse, by_process: false }]
+    }
+}
+
+impl ProfileSource<'_> {
+    /// Loads the amount of each window for one type of amounts. Without durations or known pushes, it loads plain sums instead.
+    pub(super) async fn rates(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        load: &LoadRequest,
+    ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
+        for resolution in Resolution::choices(load) {
+            match self.window_amounts(selected, profile_type, load, resolution).await {
+                Ok(Some(answer)) => {
+                    if !resolution.by_process {
+                        self.warn(format!(
+                            "rate() is approximate, because there are too many values to weigh each one: they are averaged over {}",
+                            Span(resolution.cell_ms)
+                        ));
+                    }
+                    return Ok(answer);
+                }
+                Ok(None) => return self.load_metric(selected, load).await,
+                Err(error) if error.code == ErrorCode::ResourceExhausted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.warn(
+            "rate() is the plain sum divided by the window, because there are too many profiles to read their durations: add \
+             matchers, or use a larger step"
+                .to_owned(),
+        );
+        self.load_metric(selected, load).await
+    }
+
+    /// Warns if a plain sum falls short of what the processes used, judging by the end of the range.
+    pub(super) async fn check_increase(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        load: &LoadRequest,
+    ) -> Result<(), StatusError> {
+        let Some(range) = self.visible_range(load.after.max(load.until - HOUR), load.until) else { return Ok(()) };
+        let pushes = self.pushes(selected, profile_type, range, None).await?.value;
+        let timed =
+            || pushes.processes.iter().flat_map(|process| &process.stints).filter(|stint| stint.duration_ns > 0);
+        let measured_ms: f64 = timed().map(|stint| stint.duration_ns as f64 / 1e6).sum();
+        let held_ms: f64 = timed().map(|stint| stint.held_ms() as f64).sum();
+        if measured_ms < held_ms * MEASURED_MIN {
+            self.warn(format!(
+                "increase() adds up what the profiles measured, and they cover only {:.0} % of the time: multiply rate() by the \
+                 seconds of the window to estimate the whole",
+                100.0 * measured_ms / held_ms
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if no profile is known to have a duration.
+    async fn window_amounts(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        load: &LoadRequest,
+        resolution: Resolution,
+    ) -> Result<Option<Answer<Vec<RangeSeries>>>, StatusError> {
+        let (cell_ms, margin) = (resolution.cell_ms, margin_ms(load));
+        // Values are read in whole cells, so the pushes must be too.
+        let visible = self.visible_range(load.after - margin - cell_ms, cell_end(load.until + margin, cell_ms));
+        let whole =
+            |range: TimeRange| TimeRange::new(TimestampMs(cell_end(range.start().0 - 1, cell_ms) + 1), range.end());
+        let Some(range) = visible.and_then(|range| whole(range).ok()) else { return Ok(None) };
+        let Answer { value: pushes, set_aside } = self.pushes(selected, profile_type, range, Some(cell_ms)).await?;
+        if pushes.processes.iter().flat_map(|process| &process.stints).all(|stint| stint.duration_ns <= 0) {
+            return Ok(None);
+        }
+        let (now, ends, window_ms) = (self.querier.now().0.0, load.ends, load.window_ms());
+        let (pushes, spans, windows) = off_reactor(move || {
+            let spans = Spans::new(&pushes.processes, now);
+            let windows = Windows::new(ends, window_ms, &spans);
+            (pushes, spans, windows)
+        })
+        .await?;
+        let Some((first_ms, last_ms)) = spans.pushes_within(&windows) else {
+            return Ok(Some(Answer { value: Vec::new(), set_aside }));
+        };
+
+        let (after, until) = (cell_end(first_ms, cell_ms) - cell_ms, cell_end(last_ms, cell_ms));
+        let Ok(range) = TimeRange::new(TimestampMs(after), TimestampMs(until)) else { return Ok(None) };
+        let (metric, selection) = (selected.metric, selection_of(selected, range));
+        let mut names = self.group_by(metric, load, &selection).await?;
+        let mut set_aside = merge_set_aside(set_aside, std::mem::take(&mut names.set_aside));
+        let sample_labels = pushes.sample_labels.names();
+        // The survey has the total of each process, which spares a second pass over the profiles.
+        let has_totals =
+            !metric.has_function() && names.value.iter().all(|(stored, _)| !sample_labels.contains(stored.as_str()));
+        let keys = cohort_names(&pushes, &names.value, resolution.by_process || has_totals);
+        let mut values = Vec::new();
+        if !has_totals {
+            let group_by: BTreeSet<_> = names.value.iter().chain(&keys).cloned().collect();
+            let cells = LoadRequest { bucket_ms: cell_ms, ..load.clone() };
+            let answer = self.read(selected, &cells, selection, &Vec::from_iter(group_by)).await?;
+            (values, set_aside) = (answer.value, merge_set_aside(set_aside, answer.set_aside));
+        }
+
+        let unwanted = keys.iter().filter(|key| !names.value.contains(key)).map(|(_, shown)| shown.clone()).collect();
+        let weighing = Weighing {
+            keys: keys.into_iter().map(|(stored, _)| stored).collect(),
+            wanted: names.value.into_iter().map(|(_, shown)| shown).collect(),
+            unwanted,
+            has_totals,
+            cell_ms,
+            samples_max: self.querier.promql_samples_max(),
+        };
+        let value = off_reactor(move || weighing.series(&pushes, &spans, &windows, values)).await??;
+        Ok(Some(Answer { value, set_aside }))
+    }
+}
+
+/// Returns the last millisecond of the cell that contains a time.
+fn cell_end(time_ms: i64, cell_ms: i64) -> i64 {
+    (time_ms.div_euclid(cell_ms) + 1) * cell_ms - 1
+}
+
+/// Returns the stored and the exposed name of each label that tells cohorts apart. A cohort is the processes that are weighed together.
+fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) -> Vec<(String, String)> {
+    let all: BTreeSet<&str> =
+        pushes.processes.iter().flat_map(|process| &process.labels).map(|label| &*label.name).collect();
+    // The name of the service is always needed, because each service has its own sample labels.
+    let is_key = |name: &&str| {
+        by_process || *name == label_name::SERVICE_NAME || wanted.iter().any(|(stored, _)| stored == name)
+    };
+    let named = |stored: &str| {
+        let shown = if stored.starts_with("__") { stored.to_owned() } else { pushes.selected.metric.shown(stored)? };
+        Some((stored.to_owned(), shown))
+    };
+    all.into_iter().filter(is_key).filter_map(named).collect()
+}
+
+/// Turns the values of cells into the amounts of windows.
+#[derive(Debug)]
+struct Weighing {
+    /// The stored names of the labels that identify a cohort.
+    keys: Vec<String>,
+    /// The exposed names of the labels that the query needs, except `function`.
+    wanted: Vec<String>,
+    /// The exposed names of the labels that were read only to find the cohort.
+    unwanted: Vec<String>,
+    /// Whether the sums of the stints are the values.
+    has_totals: bool,
+    cell_ms: i64,
+    samples_max: usize,
+}
+
+/// The values that one cohort contributes to a series, each at the end of its cell.
+type Contribution<'a> = (&'a Cohort, Arc<[Point]>);
+
+impl Weighing {
+    fn series(
+        &self,
+        pushes: &Pushes,
+        spans: &Spans,
+        windows: &Windows,
+        values: Vec<RangeSeries>,
+    ) -> Result<Vec<RangeSeries>, StatusError> {
+        let mut members: BTreeMap<Labels, Vec<usize>> = BTreeMap::new();
+        for (index, process) in pushes.processes.iter().enumerate() {
+            members.entry(process.labels.only(&self.keys)).or_default().push(index);
+        }
+        let cohorts: BTreeMap<Labels, Cohort> =
+            members.into_iter().map(|(key, members)| (key, spans.cohort(&members, self.cell_ms))).collect();
+        let mut contributions: BTreeMap<Labels, Vec<Contribution<'_>>> = BTreeMap::new();
+        for series in values {
+            // A process without a cohort began to push after the survey.
+            if let Some(cohort) = cohorts.get(&pushes.process_of(&series.labels).only(&self.keys)) {
+                contributions.entry(series.labels.without(&self.unwanted)).or_default().push((cohort, series.points));
+            }
+        }
+        for process in pushes.processes.iter().filter(|_| !pushes.selected.metric.has_function()) {
+            let points = self.totals(pushes, process);
+            if let Some(cohort) = cohorts.get(&process.labels.only(&self.keys)).filter(|_| !points.is_empty()) {
+                let labels = pushes.exposed(&process.labels).only(&self.wanted);
+                contributions.entry(labels).or_default().push((cohort, points));
+            }
+        }
+        let name: Arc<str> = pushes.selected.metric.name().into();
+        let (mut all, mut samples) = (Vec::new(), 0);
+        for (labels, parts) in contributions {
+            let cells = parts.iter().flat_map(|(cohort, points)| points.iter().map(move |point| (*cohort, *point)));
+            let points = windows.amounts(cells);
+            samples += points.len();
+            check_samples(samples, self.samples_max)?;
+            if !points.is_empty() {
+                let name = Some(Arc::clone(&name));
+                all.push(RangeSeries { name, labels, points: points.into(), layout: Layout::WindowAmounts });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the totals of a process that were not read as values. Those of empty profiles give an idle process the rate 0.
+    fn totals(&self, pushes: &Pushes, process: &Process) -> Arc<[Point]> {
+        let keeps_zeros = pushes.plain_series(&process.labels).is_some();
+        let is_needed = |stint: &&Stint| if stint.sum == 0 { keeps_zeros } else { self.has_totals };
+        let stints = process.stints.iter().filter(is_needed);
+        stints.map(|stint| (cell_end(stint.first_ms, self.cell_ms), stint.sum as f64)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_promql::{LabelProjection, Steps, Usage};
+
+    use super::*;
+
+    #[test]
+    fn cells_grow_with_the_range_but_not_beyond_the_window_unless_they_must() {
+        const DAY: i64 = 24 * HOUR;
+        for (length, step, window, expected) in [
+            (0, 1, 5 * MINUTE, [1, MINUTE]),
+            (HOUR, 15 * SECOND, 5 * MINUTE, [1, MINUTE]),
+            (6 * HOUR, MINUTE, 5 * MINUTE, [15 * SECOND, MINUTE]),
+            (0, 1, DAY, [HOUR, 6 * HOUR]),
+            (30 * DAY, HOUR, HOUR, [15 * MINUTE, HOUR]),
+            (30 * DAY, HOUR, 5 * MINUTE, [5 * MINUTE, HOUR]),
+        ] {
+            let load = LoadRequest {
+                matchers: Vec::new(),
+                labels: LabelProjection::All,
+                after: -window,
+                until: length,
+                bucket_ms: 1,
+                ends: Steps::new(0, length, step),
+                usage: Usage::default(),
+            };
+            assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");
+        }
+    }
+}

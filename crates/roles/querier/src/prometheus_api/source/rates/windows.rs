@@ -1,0 +1,364 @@
+//! Spreads the values of profiles over the time that they stand for, and adds up what falls into each window.
+//!
+//! Nothing here depends on which processes share a series, so the rates of pods that come and go add up.
+
+use std::collections::{BTreeMap, HashMap};
+
+use flamelake_analysis::reading::{Process, Stint};
+use flamelake_model::label_name;
+use flamelake_promql::{Point, Steps};
+
+/// How long after its end a profile may arrive before its process counts as stopped.
+const DELIVERY_MS: i64 = 15_000;
+/// A new process replaces an old one even if it began this much before the old one ended.
+const HANDOVER_MS: i64 = 1000;
+/// Pushes fill a window even if they fall short of it by one part in this many, because intervals vary a little.
+const JITTER_PARTS: i64 = 50;
+/// If a cohort has more stints in one cell, they are replaced by their average. This bounds the work per value.
+const PORTIONS_MAX: usize = 16;
+/// Amounts are added as integers in units of 2^-40. The amount of a window then does not depend on where other windows cut it.
+const FIXED_ONE: f64 = (1_u64 << 40) as f64;
+
+/// A stint, and the time `(from, until]` over which its value is spread.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    first_ms: i64,
+    last_ms: i64,
+    from: i64,
+    until: i64,
+    /// The end without the time for which a profile is still awaited.
+    known_until: i64,
+    /// The time in which the value accrued.
+    measured_ms: f64,
+    sum: i64,
+}
+
+impl Span {
+    fn of(stint: &Stint) -> Self {
+        let Stint { first_ms, last_ms, sum, .. } = *stint;
+        // Profiles without a duration count in full at their own times.
+        let is_timed = stint.held_ms() > 0;
+        let (from, until) = if is_timed { (stint.from_ms, stint.until_ms) } else { (first_ms - 1, last_ms) };
+        // Durations are whole nanoseconds. Rounding to them removes the error of the weight, so that round rates stay round.
+        let measured_ms = ((until - from) as f64 * 1e6 / stint.weight).round().max(1.0) / 1e6;
+        Self { first_ms, last_ms, from, until, known_until: until, measured_ms, sum }
+    }
+
+    /// The amount for the whole time, per unit of the value.
+    fn weight(&self) -> f64 {
+        (self.until - self.from) as f64 / self.measured_ms
+    }
+
+    /// Replaces the spans of one process by a single one with the same amount. There must be at least one.
+    fn join(spans: &[Self]) -> Self {
+        let from = spans.iter().fold(i64::MAX, |from, span| from.min(span.from));
+        let until = spans.iter().fold(i64::MIN, |until, span| until.max(span.until));
+        let sum = spans.iter().fold(0_i64, |sum, span| sum.wrapping_add(span.sum));
+        let measured_ms = (until - from) as f64 / mean(spans, Self::weight);
+        Self { from, until, measured_ms, sum, ..spans[0] }
+    }
+}
+
+/// Returns the part of the spans' total that each one has.
+fn shares(spans: &[Span]) -> impl Iterator<Item = (&Span, f64)> {
+    let size = |span: &Span| (span.sum as f64).abs();
+    let total: f64 = spans.iter().map(size).sum();
+    spans.iter().map(move |span| (span, if total > 0.0 { size(span) / total } else { 1.0 / spans.len() as f64 }))
+}
+
+/// Averages a property of spans by their totals.
+fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
+    shares(spans).map(|(span, share)| of(span) * share).sum()
+}
+
+/// The spans of each process, in the order of the processes.
+#[derive(Debug)]
+pub(super) struct Spans(Vec<Vec<Span>>);
+
+impl Spans {
+    /// A profile arrives only after its end. Until the next one is overdue, a process keeps its last rate, or every graph would drop at the
+    /// present. That does not apply to a single profile, or once a new process of the service has taken over.
+    pub(super) fn new(processes: &[Process], now_ms: i64) -> Self {
+        let mut newest_starts: HashMap<&str, i64> = HashMap::new();
+        for process in processes {
+            let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
+            *newest = process.stints.first().map_or(*newest, |stint| stint.first_ms.max(*newest));
+        }
+        let spans = |process: &Process| {
+            let mut spans: Vec<Span> = process.stints.iter().map(Span::of).collect();
+            if let (Some(span), Some(stint)) = (spans.last_mut(), process.stints.last()) {
+                let duration_ms = stint.duration_ns / 1_000_000 / stint.pushes.max(1) as i64;
+                let overdue = span.until.saturating_add(duration_ms + DELIVERY_MS);
+                let is_periodic = stint.duration_ns > 0 && (stint.pushes > 1 || process.stints.len() > 1);
+                let is_replaced = newest_starts[service_of(process)] >= span.until - HANDOVER_MS;
+                if is_periodic && !is_replaced && now_ms < overdue {
+                    span.until = overdue;
+                }
+            }
+            spans
+        };
+        Self(processes.iter().map(spans).collect())
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &Span> + Clone {
+        self.0.iter().flatten()
+    }
+
+    /// Returns the times of the first and the last push that reach into the range of the windows.
+    pub(super) fn pushes_within(&self, windows: &Windows) -> Option<(i64, i64)> {
+        let (start, end) = (*windows.edges.first()?, *windows.edges.last()?);
+        let within = self.iter().filter(|span| span.until > start && span.from < end);
+        Some((within.clone().map(|span| span.first_ms).min()?, within.map(|span| span.last_ms).max()?))
+    }
+
+    /// Combines the processes with these indices.
+    pub(super) fn cohort(&self, members: &[usize], cell_ms: i64) -> Cohort {
+        let cell_of = |span: &Span| span.first_ms.div_euclid(cell_ms);
+        let mut cells: BTreeMap<i64, Vec<&[Span]>> = BTreeMap::new();
+        for index in members {
+            for spans in self.0[*index].chunk_by(|span, next| cell_of(span) == cell_of(next)) {
+                cells.entry(cell_of(&spans[0])).or_default().push(spans);
+            }
+        }
+        let portions = cells.into_iter().flat_map(|(cell, spans)| Portion::of_cell(cell, &spans)).collect();
+        Cohort { cell_ms, portions }
+    }
+}
+
+fn service_of(process: &Process) -> &str {
+    process.labels.value_or_empty(label_name::SERVICE_NAME)
+}
+
+/// A part of the value of a cell. Each millisecond in `(from, until]` gets the value divided by `divisor`.
+#[derive(Clone, Copy, Debug)]
+struct Portion {
+    cell: i64,
+    from: i64,
+    until: i64,
+    divisor: f64,
+}
+
+impl Portion {
+    /// Divides a value among the spans of each process in its cell, in proportion to their totals.
+    fn of_cell(cell: i64, processes: &[&[Span]]) -> Vec<Self> {
+        let mut spans = processes.concat();
+        if spans.len() > PORTIONS_MAX {
+            spans = processes.iter().map(|spans| Span::join(spans)).collect();
+        }
+        if spans.len() <= PORTIONS_MAX {
+            let portion = |(span, share): (&Span, f64)| Self {
+                cell,
+                from: span.from,
+                until: span.until,
+                divisor: span.measured_ms / share,
+            };
+            return shares(&spans).map(portion).collect();
+        }
+        let origin = spans[0].from;
+        let from = origin + mean(&spans, |span| (span.from - origin) as f64).round() as i64;
+        let length = mean(&spans, |span| (span.until - span.from) as f64).round().max(1.0);
+        vec![Self { cell, from, until: from + length as i64, divisor: length / mean(&spans, Span::weight) }]
+    }
+
+    /// Returns the amount up to a time, in fixed point.
+    fn accrued(&self, value: f64, time_ms: i64) -> i128 {
+        let elapsed = time_ms.clamp(self.from, self.until) - self.from;
+        (value * elapsed as f64 / self.divisor * FIXED_ONE) as i128
+    }
+}
+
+/// Processes whose values are known only as one sum per cell.
+#[derive(Debug)]
+pub(super) struct Cohort {
+    cell_ms: i64,
+    /// Sorted by cell.
+    portions: Vec<Portion>,
+}
+
+impl Cohort {
+    fn portions_at(&self, time_ms: i64) -> impl Iterator<Item = &Portion> {
+        let cell = time_ms.div_euclid(self.cell_ms);
+        let first = self.portions.partition_point(|portion| portion.cell < cell);
+        self.portions[first..].iter().take_while(move |portion| portion.cell == cell)
+    }
+}
+
+/// The windows of a query.
+#[derive(Debug)]
+pub(super) struct Windows {
+    /// The starts and ends of all windows, ascending.
+    edges: Vec<i64>,
+    /// For each window, its step and the indices of its two edges.
+    windows: Vec<(i64, usize, usize)>,
+}
+
+impl Windows {
+    /// A window that begins before the first profile moves forward if the profiles in it fill its length. Five profiles of a minute thus
+    /// give their full rate in a window of five minutes, wherever the first one begins.
+    pub(super) fn new(ends: Steps, window_ms: i64, spans: &Spans) -> Self {
+        let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
+        let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
+        let start_of = |end: i64| {
+            let start = end - window_ms;
+            let begun = by_start.partition_point(|(from, _)| *from <= start);
+            let is_covered = by_start[..begun].last().is_some_and(|(_, until)| *until > start);
+            let reach = by_push[..by_push.partition_point(|(at, _)| *at <= end)].last();
+            match (by_start.get(begun), reach) {
+                (Some((first, _)), Some((_, reach)))
+                    if !is_covered && reach - first >= window_ms - window_ms / JITTER_PARTS =>
+                {
+                    start.max((reach - window_ms).min(*first))
+                }
+                _ => start,
+            }
+        };
+        let starts: Vec<i64> = ends.iter().map(start_of).collect();
+        let mut edges: Vec<i64> = starts.iter().flat_map(|start| [*start, start + window_ms]).collect();
+        edges.sort_unstable();
+        edges.dedup();
+        let index = |time_ms: i64| edges.partition_point(|edge| *edge < time_ms);
+        let windows =
+            ends.iter().zip(starts).map(|(end, start)| (end, index(start), index(start + window_ms))).collect();
+        Self { edges, windows }
+    }
+
+    /// Returns the amount of each window that the values reach, at the time of its step. A value has any time within its cell.
+    pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, Point)>) -> Vec<Point> {
+        // For each edge, the amount and the number of portions since the previous edge.
+        let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
+        for (cohort, (time_ms, value)) in values {
+            for portion in cohort.portions_at(time_ms) {
+                let first = self.edges.partition_point(|edge| *edge <= portion.from).max(1);
+                for edge in (first..self.edges.len()).take_while(|edge| self.edges[edge - 1] < portion.until) {
+                    let [before, after] = [edge - 1, edge].map(|edge| portion.accrued(value, self.edges[edge]));
+                    sums[edge] = (sums[edge].0.wrapping_add(after.wrapping_sub(before)), sums[edge].1 + 1);
+                }
+            }
+        }
+        let mut running = (0_i128, 0_u64);
+        for sum in &mut sums {
+            running = (running.0.wrapping_add(sum.0), running.1 + sum.1);
+            *sum = running;
+        }
+        let amount = |&(step, start, end): &(i64, usize, usize)| {
+            (sums[end].1 > sums[start].1).then(|| (step, sums[end].0.wrapping_sub(sums[start].0) as f64 / FIXED_ONE))
+        };
+        self.windows.iter().filter_map(amount).collect()
+    }
+}
+
+/// Sorts pairs by their first number, and replaces each second number by the largest so far.
+fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
+    let mut pairs: Vec<(i64, i64)> = pairs.collect();
+    pairs.sort_unstable();
+    let mut largest = i64::MIN;
+    for (_, value) in &mut pairs {
+        largest = largest.max(*value);
+        *value = largest;
+    }
+    pairs
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_analysis::reading::{self, Readings, Scope};
+    use flamelake_model::coverage::{Burst, Coverage, GroupSums, ProcessCoverage};
+    use flamelake_model::process::SampleLabels;
+    use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
+
+    use super::*;
+
+    /// A time long after all pushes, in seconds.
+    const LATER: i64 = 100_000;
+
+    /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
+    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessCoverage {
+        let bursts =
+            (start..end).step_by(interval as usize).map(|at| Burst::of_push(at * 1000, duration * 1_000_000_000));
+        let bursts: Vec<Burst> = bursts.collect();
+        let sums = (0..bursts.len() as u32).map(|at| (at, duration * 1000)).collect();
+        ProcessCoverage { labels: Labels::default(), bursts, groups: vec![GroupSums { group: Vec::new(), sums }] }
+    }
+
+    fn survey(processes: &[ProcessCoverage]) -> Readings {
+        let scope = Scope {
+            profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
+            steps: reading::Steps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
+            group_by: Vec::new(),
+            sample_labels: SampleLabels::default(),
+        };
+        Readings::new(vec![Coverage { processes: processes.to_vec(), ..Coverage::new(1) }], scope)
+    }
+
+    /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
+    fn rates(processes: &[ProcessCoverage], ends: Steps, window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
+        let readings = survey(processes);
+        let processes = readings.processes();
+        let spans = Spans::new(processes, now * 1000);
+        let all: Vec<usize> = (0..processes.len()).collect();
+        let cohorts: Vec<Cohort> =
+            all.iter().map(|at| spans.cohort(if cell_ms == 1 { &all[*at..=*at] } else { &all[..] }, cell_ms)).collect();
+        let values = processes.iter().zip(&cohorts).flat_map(|(process, cohort)| {
+            process.stints.iter().map(move |stint| (cohort, (stint.first_ms, stint.sum as f64)))
+        });
+        let amounts = Windows::new(ends, window * 1000, &spans).amounts(values);
+        amounts.into_iter().map(|(_, amount)| amount / (window * 1000) as f64).collect()
+    }
+
+    fn rate(processes: &[ProcessCoverage], end: i64, window: i64, now: i64) -> Option<f64> {
+        rates(processes, Steps::once(end * 1000), window, now, 1).first().copied()
+    }
+
+    #[test]
+    fn every_rhythm_gives_the_same_rate_in_every_window() {
+        let ends = Steps::new(400_000, 1_200_000, 7001);
+        for (interval, duration) in [(10, 10), (15, 15), (60, 60), (60, 10), (15, 5)] {
+            for window in [1, 47, 90, 300] {
+                let found = rates(&[process(0, 1200, interval, duration)], ends, window, LATER, 1);
+                assert_eq!(found, vec![1.0; ends.count], "{duration} s every {interval} s in {window} s");
+            }
+        }
+    }
+
+    #[test]
+    fn processes_that_follow_each_other_add_up() {
+        let (old, new) = (process(0, 630, 10, 10), process(630, 1230, 60, 10));
+        let ends = Steps::new(300_000, 1_200_000, 5000);
+        assert_eq!(rates(&[old.clone(), new], ends, 300, LATER, 1), vec![1.0; ends.count]);
+        let old = [old];
+        assert_eq!([900, 930].map(|end| rate(&old, end, 300, LATER)), [Some(0.1), None]);
+    }
+
+    #[test]
+    fn a_process_keeps_its_rate_only_while_its_next_profile_is_awaited() {
+        let running = [process(0, 600, 60, 60)];
+        assert_eq!(rate(&running, 660, 300, 660), Some(1.0));
+        assert_eq!(rate(&running, 660, 300, 675), Some(0.8));
+        assert_eq!(rate(&[process(0, 600, 60, 60), process(600, 660, 60, 60)], 665, 300, 665), Some(295.0 / 300.0));
+        assert_eq!(rate(&[process(600, 630, 30, 30)], 640, 300, 640), Some(0.1));
+    }
+
+    #[test]
+    fn profiles_that_fill_a_window_give_their_full_rate() {
+        assert_eq!(rate(&[process(0, 300, 60, 60)], 240, 300, LATER), Some(1.0));
+        assert_eq!(rate(&[process(0, 600, 60, 60)], 150, 300, LATER), Some(0.5));
+    }
+
+    #[test]
+    fn a_profile_without_a_duration_counts_at_its_own_time() {
+        let mut mixed = process(0, 120, 60, 60);
+        mixed.bursts[1] = Burst::of_push(60_000, 0);
+        let mixed = [mixed];
+        assert_eq!([59, 60, 70].map(|end| rate(&mixed, end, 10, LATER)), [Some(1.0), Some(7.0), None]);
+    }
+
+    #[test]
+    fn a_large_cohort_keeps_the_rate_of_its_members() {
+        let fleet: Vec<_> = (0..40).map(|pod| process(pod, 3600, 60, if pod % 2 == 0 { 60 } else { 10 })).collect();
+        for (members, cell_ms) in [(40, 60_000), (40, 300_000), (4, 300_000), (2, 300_000)] {
+            let found = rates(&fleet[..members], Steps::new(1_500_000, 2_100_000, 13_000), 300, LATER, cell_ms);
+            let is_true = |rate: &f64| (rate - members as f64).abs() < 1e-6;
+            assert!(found.len() == 47 && found.iter().all(is_true), "{members} in {cell_ms}: {found:?}");
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Loads states, such as memory in use. A series that is absent from a push of its process gets the value 0 at the time of that push.
+//!
+//! Which series exist is decided for each window from its own content, so that instant and range queries agree. A series exists if it occurs
+//! in the window. A process without any such series has one of zeros, if the selector determines its labels.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flamelake_model::selector::MatchOp;
+use flamelake_model::{ErrorCode, Labels, LabelsBuilder, ProfileType, StatusError};
+use flamelake_promql::{LabelProjection, Layout, LoadRequest, Point, Presence, RangeSeries, check_samples};
+
+use super::ProfileSource;
+use super::pushes::Pushes;
+use crate::merge::off_reactor;
+use crate::prometheus_api::metrics::{FUNCTION, SelectedMetric};
+use crate::service::{Answer, merge_set_aside};
+
+impl ProfileSource<'_> {
+    /// Loads the series of one type of states.
+    pub(super) async fn states(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        load: &LoadRequest,
+    ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
+        let single = LoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
+        match self.filled_states(selected, profile_type, &single).await {
+            // The query only adds up the samples, so zeros would not change any sum.
+            Err(error) if error.code == ErrorCode::ResourceExhausted && single != *load => {
+                self.load_metric(selected, load).await
+            }
+            result => result,
+        }
+    }
+
+    async fn filled_states(
+        &self,
+        selected: &SelectedMetric,
+        profile_type: &ProfileType,
+        load: &LoadRequest,
+    ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
+        let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
+        // The pushes are read first. Otherwise a push that arrives in between would get zeros.
+        let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
+        let Answer { value: series, set_aside } = self.load_metric(selected, load).await?;
+        // A value that could not be read is not a zero.
+        let is_complete = set_aside.iter().all(|gap| pushes.set_aside.contains(gap));
+        let set_aside = merge_set_aside(set_aside, pushes.set_aside);
+        if !is_complete {
+            return Ok(Answer { value: series, set_aside });
+        }
+        let filling = Filling {
+            after: selection.range.start().0,
+            window_ms: load.window_ms(),
+            in_subquery: load.usage.in_subquery,
+            samples_max: self.querier.promql_samples_max(),
+        };
+        let value = off_reactor(move || filling.fill(&pushes.value, series)).await??;
+        Ok(Answer { value, set_aside })
+    }
+}
+
+/// How the gaps of series are filled.
+#[derive(Clone, Copy, Debug)]
+struct Filling {
+    /// Pushes up to this time are outside of all windows.
+    after: i64,
+    window_ms: i64,
+    /// A subquery averages over many windows, so it needs the zeros of all of them.
+    in_subquery: bool,
+    samples_max: usize,
+}
+
+/// The pushes and series of the processes that have the same exposed labels, such as the sessions of one pod.
+#[derive(Debug, Default)]
+struct Sender {
+    times: Vec<i64>,
+    series: Vec<RangeSeries>,
+    /// The labels of the series that exists even if nothing occurs.
+    default_series: Option<Labels>,
+}
+
+impl Filling {
+    fn fill(self, pushes: &Pushes, series: Vec<RangeSeries>) -> Result<Vec<RangeSeries>, StatusError> {
+        let name: Arc<str> = pushes.selected.metric.name().into();
+        let (mut all, mut samples) = (Vec::new(), 0);
+        for Sender { times, mut series, default_series } in self.senders(pushes, series).into_values() {
+            let default_series = default_series.filter(|_| !self.in_subquery || series.is_empty());
+            if let Some(labels) = &default_series
+                && !times.is_empty()
+                && series.iter().all(|one| one.labels != *labels)
+            {
+                let (name, labels) = (Some(Arc::clone(&name)), labels.clone());
+                series.push(RangeSeries { name, labels, points: Arc::new([]), layout: Layout::Samples });
+            }
+            for one in &series {
+                let unless = (default_series.as_ref() == Some(&one.labels)).then(|| times_of(&series));
+                let filled = self.fill_series(one, &times, unless);
+                samples += filled.points.len();
+                check_samples(samples, self.samples_max)?;
+                all.push(filled);
+            }
+        }
+        all.sort_by(|one, other| one.labels.cmp(&other.labels));
+        Ok(all)
+    }
+
+    fn senders(self, pushes: &Pushes, series: Vec<RangeSeries>) -> BTreeMap<Labels, Sender> {
+        let mut senders: BTreeMap<Labels, Sender> = BTreeMap::new();
+        for process in &pushes.processes {
+            let sender = senders.entry(pushes.exposed(&process.labels)).or_default();
+            sender.times.extend(process.stints.iter().map(|stint| stint.first_ms).filter(|at| *at > self.after));
+            sender.default_series = default_series(pushes, &process.labels);
+        }
+        for sender in senders.values_mut() {
+            sender.times.sort_unstable();
+            sender.times.dedup();
+        }
+        for one in series {
+            senders.entry(pushes.exposed(&pushes.process_of(&one.labels))).or_default().series.push(one);
+        }
+        senders
+    }
+
+    /// Adds a zero for each push without a sample. `unless` is that of [`Presence`].
+    fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
+        let presence = Presence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
+        // A zero is needed only if it shares a window with a sample. Leaving out the others keeps rare functions small.
+        let is_needed = |at: i64| {
+            self.in_subquery
+                || presence.unless.is_some()
+                || presence.covers(at - self.window_ms, at + self.window_ms - 1)
+        };
+        let absent = pushes.iter().filter(|at| presence.observed.binary_search(at).is_err() && is_needed(**at));
+        let mut points: Vec<Point> = absent.map(|at| (*at, 0.0)).collect();
+        if points.is_empty() {
+            return series.clone();
+        }
+        points.extend_from_slice(&series.points);
+        points.sort_by_key(|(at, _)| *at);
+        let layout = if self.in_subquery { Layout::Samples } else { Layout::Filled(presence) };
+        RangeSeries { points: points.into(), layout, ..series.clone() }
+    }
+}
+
+/// Returns the labels of the one series that the selector determines for a process. A pattern of function names determines none.
+fn default_series(pushes: &Pushes, process: &Labels) -> Option<Labels> {
+    let SelectedMetric { metric, function, .. } = &pushes.selected;
+    let mut labels = LabelsBuilder::from_labels(&pushes.plain_series(process)?);
+    if metric.has_function() {
+        let name = function.iter().find(|matcher| matcher.op() == MatchOp::Equal)?.value();
+        if !function.iter().all(|matcher| matcher.matches_value(name)) {
+            return None;
+        }
+        labels.set(FUNCTION, name);
+    }
+    Some(labels.build())
+}
+
+/// Returns the times at which any of the series has a sample, ascending.
+fn times_of(series: &[RangeSeries]) -> Arc<[i64]> {
+    let mut times: Vec<i64> = series.iter().flat_map(|one| one.points.iter().map(|(at, _)| *at)).collect();
+    times.sort_unstable();
+    times.dedup();
+    times.into()
+}
