@@ -62,6 +62,11 @@ async fn expect_series(client: &Client, start: i64) -> anyhow::Result<()> {
     let groups: Vec<_> = regex["functions"].as_array().into_iter().flatten().map(|one| &one["group"]).collect();
     ensure!(groups == [&json!({"service_name": "bank"}), &json!({"service_name": "shop"})], "{regex}");
     ensure!(regex["groups"][0] == json!({"group": {"service_name": "bank"}, "totals": [1, 3, 8]}), "{regex}");
+    // The first step reaches back to the first profiles, and the last step is shorter than the others.
+    let path = format!("/api/v1/functions/series?query={CPU}&from={}&until={}&step=80", start + 10, start + 130);
+    let inside = get(client, &path).await?;
+    ensure!(inside["totals"] == json!([0, 9, 9]) && inside["found"] == 3, "{inside}");
+    ensure!(inside["functions"][1] == function("pay", [0, 0, 8], [0, 3, 8]), "{inside}");
     let before = get(client, &series_path(1000, "")).await?;
     ensure!(before["functions"] == json!([]) && before["found"] == 0, "{before}");
     Ok(())

@@ -39,6 +39,11 @@ async fn flame_graphs_and_labels_by_get() -> anyhow::Result<()> {
         ensure!(bars["levels"] == levels && bars["numTicks"] == 307 && bars["maxSelf"] == 300, "{at}: {bars}");
         ensure!(sum(&single["timeline"]["samples"]) == 307, "{at}: {single}");
         ensure!(sum(&single["groups"]["left"]["samples"]) == 307, "{at}: {single}");
+        for (aggregation, expected) in [("sum", 331), ("avg", 165)] {
+            let both = format!("query={CPU}&from=now-10m&groupBy=service_name&aggregation={aggregation}");
+            let both = get(&client, &format!("/pyroscope/render?{both}")).await?;
+            ensure!(sum(&both["timeline"]["samples"]) == expected, "{at}: the timeline of two groups: {both}");
+        }
         let dot = client.get_text(&format!("/pyroscope/render?{query}&format=dot")).await?;
         ensure!(dot.starts_with("digraph ") && dot.trim_end().ends_with('}'), "{at}: {dot}");
         let range = |side: &str| format!("{side}From=now-10m&{side}Until=now%2B1m");

@@ -49,6 +49,7 @@ mod prometheus;
 mod protocols;
 mod pull;
 mod pushed_values;
+mod readings;
 mod real_clients;
 mod real_input;
 mod recorded_profiles;

@@ -37,6 +37,8 @@ fn filter() -> SampleFilter {
         span_ids: vec![1, u64::MAX],
         trace_ids: vec![[9; 16]],
         call_site: vec!["main".to_owned(), "work".to_owned()],
+        within: Some(TimeRange::new(TimestampMs(-3), TimestampMs(6)).unwrap()),
+        leaf_skips: vec![flamelake_model::function_series::FunctionRegex::new("run.*").unwrap()],
         processes: Some(std::sync::Arc::new(ProcessFilter {
             sample_labels: sample_labels(),
             ranges: [(u64::MAX, vec![(i64::MIN, 4), (9, i64::MAX)])].into(),

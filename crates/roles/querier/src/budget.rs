@@ -56,6 +56,6 @@ pub(crate) async fn charge_profile_response(encoded: &[u8]) {
 }
 
 /// Ties the charge to the request, because the response is encoded after the query has ended.
-fn hold_until_sent(charge: Charge) {
+pub(crate) fn hold_until_sent(charge: Charge) {
     RequestMemory::current().hold(charge);
 }

@@ -8,7 +8,7 @@ use flamelake_model::StatusError;
 use flamelake_model::function_series::{FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::PartialQuery;
 
-pub(crate) use self::grid::Grid;
+pub(crate) use self::grid::{Grid, check_points, check_values};
 pub(crate) use self::top::TopFunctions;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;

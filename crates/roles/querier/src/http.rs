@@ -9,6 +9,7 @@ mod timeline;
 mod pgo;
 mod functions;
 mod function_index;
+mod readings;
 mod compare;
 
 use std::sync::Arc;
@@ -58,6 +59,8 @@ impl Querier {
             .route("/api/v1/compare", post(compare::compare))
             .route("/api/v1/functions", get(function_index::list))
             .route("/api/v1/functions/series", get(functions::series))
+            .route("/api/v1/readings", get(readings::readings).post(readings::readings))
+            .route("/api/v1/readings/types", get(readings::types).post(readings::types))
             .route("/api/v1/tenant_limits", get(tenant_limits))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(routes)
@@ -162,14 +165,26 @@ async fn render(
         average: params.get("aggregation") == "avg",
         ..SeriesInput::default()
     };
-    let both =
-        async { futures::try_join!(querier.flamegraph(&caller, &stacktraces), querier.series(&caller, &series)) };
-    let (graph, points) = Box::pin(querier.run(&caller, "render", both)).await?;
-    let set_aside = merge_set_aside(graph.set_aside, points.set_aside);
-    let (graph, points) = (graph.value, points.value);
+    // The sums of groups add up to the timeline, but their averages do not.
+    let ungrouped = async {
+        if !series.average || series.group_by.is_empty() {
+            return Ok(Answer::default());
+        }
+        Ok(querier.series(&caller, &SeriesInput { group_by: Vec::new(), ..series.clone() }).await?.map(Some))
+    };
+    let all = async {
+        futures::try_join!(
+            querier.flamegraph(&caller, &stacktraces),
+            querier.series(&caller, &series),
+            Box::pin(ungrouped)
+        )
+    };
+    let (graph, points, ungrouped) = Box::pin(querier.run(&caller, "render", all)).await?;
+    let set_aside = merge_set_aside(merge_set_aside(graph.set_aside, points.set_aside), ungrouped.set_aside);
+    let (graph, points, ungrouped) = (graph.value, points.value, ungrouped.value);
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
-        Ok(Document::single(graph, &query.profile_type, axis.timeline(&points)?, groups))
+        Ok(Document::single(graph, &query.profile_type, axis.timeline(ungrouped.as_ref().unwrap_or(&points))?, groups))
     };
     json(Answer { value: document, set_aside }).await
 }

@@ -28,6 +28,7 @@ mod series;
 mod heatmap;
 mod survey;
 mod functions;
+mod readings;
 mod compare;
 mod window_totals;
 mod labels;

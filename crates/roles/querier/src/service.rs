@@ -26,7 +26,7 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tracing::Instrument as _;
 
-use self::answers::ResultPayload;
+pub(crate) use self::answers::ResultPayload;
 use crate::admission::Admission;
 use crate::budget::in_budget;
 use crate::check::{Checker, Now, check_selected_ids};

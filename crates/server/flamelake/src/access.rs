@@ -33,6 +33,8 @@ const PATHS: &[(&str, Access)] = &[
     ("/api/v1/functions", QUERY),
     ("/api/v1/functions/", QUERY),
     ("/api/v1/pgo/", QUERY),
+    ("/api/v1/readings", QUERY),
+    ("/api/v1/readings/", QUERY),
     ("/api/v1/tenant_limits", QUERY),
     ("/mcp", QUERY),
     ("/debuginfo.v1alpha1.DebuginfoService/ShouldInitiateUpload", PUSH),

@@ -23,6 +23,7 @@ use self::fold::Fold;
 use self::slices::{Cell, Slice, Slices};
 use crate::call_site::CallSite;
 use crate::grid::Grid;
+use crate::leaves::Leaves;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
 use crate::stack_sums::{StackSums, unknown_stack_error};
@@ -40,7 +41,7 @@ pub(crate) async fn function_series(
     stats: &mut QueryStats,
 ) -> Result<FunctionSeries, SourceError> {
     let filter = SeriesFilter::for_values(query);
-    let grid = Grid::new(series_query.selection.range, series_query.step_ms);
+    let grid = Grid::new(series_query.selection.range, series_query.step_ms).within(series_query.filter.within);
     let rows = RowFilter::new(&series_query.filter);
     let by_rollups = reads_rollups(series_query);
     let (mut cells, mut charge) = (Cells::new(grid), Charge::empty());
@@ -57,6 +58,7 @@ pub(crate) async fn function_series(
             partition: &partition,
             symbols: &*symbols,
             site,
+            leaves: Leaves::resolve(&*symbols, &series_query.filter.leaf_skips),
             rows: &rows,
             grid,
             groups,
@@ -110,6 +112,7 @@ struct SliceReader<'a> {
     partition: &'a SelectedPartition,
     symbols: &'a dyn SymbolSource,
     site: CallSite,
+    leaves: Leaves,
     rows: &'a RowFilter,
     grid: Grid,
     groups: Groups,
@@ -140,7 +143,7 @@ impl SliceReader<'_> {
                         let node = self.symbols.function_node(stack);
                         // A stack without any name ends in the root, and flame graphs leave it out.
                         if node != 0 && self.site.accepts(node) {
-                            sums[cell].add(node, value);
+                            sums[cell].add(self.leaves.of(node), value);
                         }
                     });
                 }

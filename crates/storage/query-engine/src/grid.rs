@@ -9,18 +9,31 @@ pub(crate) struct Grid {
     start_ms: i128,
     step_ms: i128,
     last: i128,
+    /// The first and the last millisecond that any bucket holds.
+    within_ms: (i64, i64),
 }
 
 impl Grid {
     pub(crate) fn new(range: TimeRange, step_ms: i64) -> Self {
         let (start_ms, step_ms) = (i128::from(range.start().0), i128::from(step_ms.max(1)));
-        Self { start_ms, step_ms, last: (i128::from(range.end().0) - start_ms) / step_ms }
+        Self {
+            start_ms,
+            step_ms,
+            last: (i128::from(range.end().0) - start_ms) / step_ms,
+            within_ms: (i64::MIN, i64::MAX),
+        }
+    }
+
+    /// Cuts off the parts of buckets that are outside a range.
+    pub(crate) fn within(self, range: Option<TimeRange>) -> Self {
+        range.map_or(self, |range| Self { within_ms: (range.start().0, range.end().0), ..self })
     }
 
     /// Returns the number of the bucket that contains an instant, or `None` outside the grid.
     pub(crate) fn bucket(&self, time_ns: i64) -> Option<u64> {
-        let after_start = i128::from(TimestampNs(time_ns).to_ms().0) - self.start_ms;
-        if after_start < -self.step_ms {
+        let time_ms = TimestampNs(time_ns).to_ms().0;
+        let after_start = i128::from(time_ms) - self.start_ms;
+        if after_start < -self.step_ms || time_ms < self.within_ms.0 || time_ms > self.within_ms.1 {
             return None;
         }
         // Round up, because `(t - step, t]` belongs to `t`.
@@ -37,7 +50,8 @@ impl Grid {
     pub(crate) fn instants(&self, bucket: u64) -> (TimestampNs, TimestampNs) {
         let right = self.start_ms + i128::from(bucket) * self.step_ms;
         let left = right - self.step_ms + i128::from(bucket > 0);
-        (TimestampMs(saturated(left)).to_ns(), TimestampMs(saturated(right)).last_ns())
+        let (left, right) = (saturated(left).max(self.within_ms.0), saturated(right).min(self.within_ms.1));
+        (TimestampMs(left).to_ns(), TimestampMs(right).last_ns())
     }
 }
 
@@ -78,6 +92,13 @@ mod tests {
             assert_ne!(grid.bucket(first.0 - 1), Some(bucket));
             assert_ne!(grid.bucket(last.0 + 1), Some(bucket));
         }
+    }
+
+    #[test]
+    fn the_outer_buckets_can_be_cut() {
+        let grid = grid(109, 139, 10).within(TimeRange::new(TimestampMs(103), TimestampMs(131)).ok());
+        assert_eq!([102, 103, 131, 132].map(|ms| grid.bucket(ms * 1_000_000)), [None, Some(0), Some(3), None]);
+        assert_eq!((grid.instants(0).0, grid.instants(3).1), (TimestampNs(103_000_000), TimestampNs(131_999_999)));
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod sample_filter;
 mod id_filter;
 mod process_filter;
 mod call_site;
+mod leaves;
 mod stack_sums;
 mod tree;
 mod pprof;

@@ -466,7 +466,7 @@ fn any_filter() -> impl Strategy<Value = SampleFilter> {
         span_ids: if span > 0 { vec![span] } else { Vec::new() },
         trace_ids: if trace > 0 { vec![[trace; 16]] } else { Vec::new() },
         call_site,
-        processes: None,
+        ..SampleFilter::default()
     })
 }
 

@@ -6,6 +6,7 @@ use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
+use crate::leaves::Leaves;
 use crate::select::{SeriesFilter, select};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
@@ -29,7 +30,7 @@ pub(crate) async fn tree(
         }
         let stacks = symbols.stack_count();
         let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, true, stats).await?;
-        let nodes = FunctionNodes::fold(&*symbols, &site, &sums);
+        let nodes = FunctionNodes::fold(&*symbols, &site, &Leaves::resolve(&*symbols, &filter.leaf_skips), &sums);
         nodes.merge_into(&mut tree, &*symbols);
         charge.set(tree.memory_bytes()).await;
         pause().await;
@@ -45,13 +46,14 @@ struct FunctionNodes {
 }
 
 impl FunctionNodes {
-    fn fold(symbols: &dyn SymbolSource, site: &CallSite, sums: &StackSums) -> Self {
+    fn fold(symbols: &dyn SymbolSource, site: &CallSite, leaves: &Leaves, sums: &StackSums) -> Self {
         let count = symbols.function_node_count() as usize;
         let mut nodes = Self { selfs: vec![0; count], live: vec![false; count] };
         sums.each(|stack, sum| {
             let node = symbols.function_node(stack);
             // A stack without any name ends in the root, and flame graphs leave it out.
             if node != 0 && site.accepts(node) {
+                let node = leaves.of(node);
                 nodes.selfs[node as usize] = nodes.selfs[node as usize].wrapping_add(sum);
                 nodes.live[node as usize] = true;
             }

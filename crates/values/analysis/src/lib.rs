@@ -5,6 +5,15 @@
 pub mod amount;
 pub mod call_tree;
 pub mod compare;
+pub mod cost;
+pub mod function_table;
+pub mod goroutines;
+pub mod kind;
 pub mod moment;
+pub mod package;
 pub mod reading;
+pub mod report;
+pub mod step_costs;
+pub mod totals;
 pub mod type_name;
+pub mod weighted_tree;

@@ -110,6 +110,40 @@ impl FunctionSeriesQuery {
         self.over(TimestampMs(first), end, step_ms)
     }
 
+    /// A query for exactly the profiles of the range, in a single bucket.
+    #[must_use]
+    pub fn over_whole_range(&self) -> Self {
+        let (start, end) = (self.selection.range.start(), self.selection.range.end());
+        self.clipped(end, end.0.saturating_sub(start.0).max(1))
+    }
+
+    /// A query for exactly the profiles of the range, in steps `[t, t + step)` at the multiples of `step_ms`. A point has the last
+    /// millisecond of its step as its timestamp.
+    #[must_use]
+    pub fn in_steps(&self, step_ms: i64) -> Self {
+        let (start, step_ms) = (self.selection.range.start().0, step_ms.max(1));
+        self.clipped(TimestampMs(start.saturating_add(step_ms - 1 - start.rem_euclid(step_ms))), step_ms)
+    }
+
+    /// A query for exactly the profiles of the range, on the same grid. A last, shorter step gets a point after the end of the range.
+    ///
+    /// A range of a single instant is left as it is, because it can only mean the one step that ends there.
+    #[must_use]
+    pub fn covering_range(&self) -> Self {
+        let range = self.selection.range;
+        if range.start() == range.end() { self.clone() } else { self.clipped(range.start(), self.step_ms) }
+    }
+
+    /// Puts the profiles of the range into buckets that end at `first`, `first + step_ms` and so on.
+    fn clipped(&self, first: TimestampMs, step_ms: i64) -> Self {
+        let rest = u64::try_from(self.selection.range.end().0.saturating_sub(first.0)).unwrap_or(0);
+        let step = step_ms.max(1).unsigned_abs();
+        let last = first.0.saturating_add_unsigned(rest.div_ceil(step) * step);
+        let mut query = self.over(first, TimestampMs(last), step_ms);
+        query.filter.within = Some(self.selection.range);
+        query
+    }
+
     fn over(&self, start: TimestampMs, end: TimestampMs, step_ms: i64) -> Self {
         let range = TimeRange::new(start, end).unwrap_or(self.selection.range);
         Self { selection: Selection { range, ..self.selection.clone() }, step_ms, ..self.clone() }
@@ -345,6 +379,12 @@ mod tests {
         assert_eq!(text(query(100, 135, 7).in_range(10)), "105..135 by 10");
         assert_eq!(text(query(100, 135, 7).in_range(i64::MAX)), "100..135 by 35");
         assert_eq!(text(query(100, 100, 7).in_range(5)), "99..100 by 1");
+        let points = |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point().0, text(query));
+        assert_eq!(points(query(100, 135, 10).covering_range()), (100, 140, "100..135 by 10".to_owned()));
+        assert_eq!(points(query(100, 130, 10).covering_range()), (100, 130, "100..130 by 10".to_owned()));
+        assert_eq!(points(query(100, 100, 10).covering_range()), (100, 100, "90..100 by 10".to_owned()));
+        assert_eq!(points(query(103, 130, 7).in_steps(10)), (109, 139, "103..130 by 10".to_owned()));
+        assert_eq!(points(query(103, 103, 7).over_whole_range()), (103, 103, "103..103 by 1".to_owned()));
     }
 
     #[test]

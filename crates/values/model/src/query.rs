@@ -114,8 +114,9 @@ impl PartialQuery {
                 (TimestampMs(start).to_ns(), query.last_point().last_ns())
             }
             Self::FunctionSeries(query) => {
-                let start = query.selection.range.start().0.saturating_sub(query.step_ms);
-                (TimestampMs(start).to_ns(), query.last_point().last_ns())
+                let start = TimestampMs(query.selection.range.start().0.saturating_sub(query.step_ms));
+                let (from, to) = (start.to_ns(), query.last_point().last_ns());
+                query.filter.within.map_or((from, to), |within| (from.max(within.start_ns()), to.min(within.end_ns())))
             }
             Self::Heatmap(query) => {
                 let start = query.selection.range.start().0.saturating_sub(query.step_ms);

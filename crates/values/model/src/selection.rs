@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::function_series::FunctionRegex;
 use crate::process::ProcessFilter;
 use crate::selector::Selector;
 use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
@@ -30,6 +31,11 @@ pub struct SampleFilter {
     pub call_site: Vec<String>,
     /// Pushes by process and time. Older releases ignore it, so set it only after all members have answered a query for coverage.
     pub processes: Option<Arc<ProcessFilter>>,
+    /// Profiles by time, for function series only. Their first and last bucket can reach beyond the range that was asked for.
+    pub within: Option<TimeRange>,
+    /// Functions to remove from the inner end of each stack, for trees and function series only. The first expression that leaves a frame
+    /// applies. If there is no such expression, the stack stays whole.
+    pub leaf_skips: Vec<FunctionRegex>,
 }
 
 impl SampleFilter {

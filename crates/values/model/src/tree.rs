@@ -170,7 +170,7 @@ impl Tree {
     }
 
     /// Merges another tree, and returns the index in this tree of each of its nodes.
-    pub(crate) fn merge_numbered(&mut self, other: &Self) -> Vec<u32> {
+    pub fn merge_numbered(&mut self, other: &Self) -> Vec<u32> {
         let names: Vec<u32> =
             (0..other.names.len() as u32).map(|name| self.names.intern(other.names.get(name))).collect();
         let mut own = vec![ROOT; other.nodes.len()];

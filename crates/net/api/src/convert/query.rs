@@ -196,6 +196,10 @@ impl From<&SampleFilter> for v1::SampleFilter {
             trace_ids: filter.trace_ids.iter().map(|id| id.to_vec().into()).collect(),
             call_site: filter.call_site.clone(),
             processes: filter.processes.as_deref().map(v1::ProcessFilter::from),
+            within: filter
+                .within
+                .map(|range| v1::sample_filter::Within { start_ms: range.start().0, end_ms: range.end().0 }),
+            leaf_skips: filter.leaf_skips.iter().map(|regex| regex.as_str().to_owned()).collect(),
         }
     }
 }
@@ -204,12 +208,15 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
     type Error = StatusError;
 
     fn try_from(filter: v1::SampleFilter) -> Result<Self, StatusError> {
+        let within = filter.within.map(|range| TimeRange::new(TimestampMs(range.start_ms), TimestampMs(range.end_ms)));
         Ok(Self {
             profile_ids: filter.profile_ids.iter().map(|id| bytes16(id).map(ProfileId)).collect::<Result<_, _>>()?,
             span_ids: filter.span_ids,
             trace_ids: filter.trace_ids.iter().map(|id| bytes16(id)).collect::<Result<_, _>>()?,
             call_site: filter.call_site,
             processes: filter.processes.map(|processes| Arc::new(processes.into())),
+            within: within.transpose().map_err(|error| StatusError::from_coded(&error))?,
+            leaf_skips: filter.leaf_skips.iter().map(|text| FunctionRegex::new(text)).collect::<Result<_, _>>()?,
         })
     }
 }

@@ -45,7 +45,7 @@ impl SampleFilterInput {
             })?,
             trace_ids: read_all(&self.trace_ids, "trace id", "32 hex characters", hex)?,
             call_site: self.call_site.clone(),
-            processes: None,
+            ..SampleFilter::default()
         })
     }
 }

@@ -21,23 +21,13 @@ impl Grid {
     pub(crate) fn of(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
         let (start, step_ms) = (query.selection.range.start().0, query.step_ms.max(1));
         let points = (i128::from(query.last_point().0) - i128::from(start)) / i128::from(step_ms) + 1;
-        if points > POINTS_MAX {
-            return Err(StatusError::resource_exhausted(format!(
-                "the range has {points} steps, at most {POINTS_MAX} are answered: use a larger step or a shorter range"
-            )));
-        }
+        check_points(points)?;
         Ok(Self { start, step_ms, points: points as usize })
     }
 
     /// Fails with `resource_exhausted` if `rows` series on this grid would have too many values.
     pub(crate) fn check(&self, rows: usize) -> Result<(), StatusError> {
-        if rows.saturating_mul(self.points) <= VALUES_MAX {
-            return Ok(());
-        }
-        Err(StatusError::resource_exhausted(format!(
-            "{rows} functions at {} points are more than {VALUES_MAX} values: use a larger step, a smaller limit or a shorter range",
-            self.points
-        )))
+        check_values(rows, "functions", self.points)
     }
 
     /// Returns the timestamp of each point, in Unix milliseconds.
@@ -56,6 +46,26 @@ impl Grid {
         }
         values
     }
+}
+
+/// Fails with `resource_exhausted` if a response would have too many points in time.
+pub(crate) fn check_points(points: i128) -> Result<(), StatusError> {
+    if points <= POINTS_MAX {
+        return Ok(());
+    }
+    Err(StatusError::resource_exhausted(format!(
+        "the range has {points} steps, at most {POINTS_MAX} are answered: use a larger step or a shorter range"
+    )))
+}
+
+/// Fails with `resource_exhausted` if the series of `count` rows would have too many values. `rows` says what the rows are.
+pub(crate) fn check_values(count: usize, rows: &str, points: usize) -> Result<(), StatusError> {
+    if count.saturating_mul(points) <= VALUES_MAX {
+        return Ok(());
+    }
+    Err(StatusError::resource_exhausted(format!(
+        "{count} {rows} at {points} points are more than {VALUES_MAX} values: use a larger step, a smaller limit or a shorter range"
+    )))
 }
 
 #[cfg(test)]

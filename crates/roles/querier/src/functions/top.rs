@@ -40,6 +40,7 @@ impl Querier {
         limit: usize,
     ) -> Result<Answer<Option<TopFunctions>>, StatusError> {
         let Some(query) = self.check_functions(caller, input)? else { return Ok(Answer::default()) };
+        let query = query.covering_range();
         let grid = Grid::of(&query)?;
         let Answer { value: sums, set_aside } = self.execute_function_series(caller, query.in_one_bucket()).await?;
         let found = sums.functions.len();

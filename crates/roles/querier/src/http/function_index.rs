@@ -150,6 +150,7 @@ async fn shares(
         functions: FunctionsInput::Names(index.functions().keys().cloned().collect()),
     };
     let Some(query) = querier.check_functions(caller, &asked)? else { return Ok(Answer::default()) };
+    let query = query.covering_range();
     let grid = Grid::of(&query)?;
     grid.check(index.count_occurrences())?;
     let series = querier.execute_function_series(caller, query).await?;

@@ -114,7 +114,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<Document, StatusE
 }
 
 /// Reads the selected functions, given as exact names or as one regular expression.
-fn functions(params: &Params) -> Result<FunctionsInput, StatusError> {
+pub(super) fn functions(params: &Params) -> Result<FunctionsInput, StatusError> {
     let names: Vec<String> = params.all("function").map(str::to_owned).collect();
     match (names.is_empty(), params.get("regex")) {
         (true, "") => Ok(FunctionsInput::All),
@@ -134,7 +134,7 @@ pub(super) fn step(text: &str, from: TimestampMs, until: TimestampMs) -> Result<
         .ok_or_else(|| StatusError::invalid_argument(format!("step {text:?} is not a duration: write 15, 15s or 1m")))
 }
 
-fn by(text: &str) -> Result<FunctionValue, StatusError> {
+pub(super) fn by(text: &str) -> Result<FunctionValue, StatusError> {
     if text.is_empty() {
         return Ok(FunctionValue::default());
     }

@@ -63,13 +63,11 @@ impl Axis {
         Self { start: start * step, bars: usize::try_from(end - start).unwrap_or(0), step }
     }
 
-    /// Builds the timeline of a single series. If `series` does not have exactly one element, all bars are zero.
+    /// Builds the timeline of all series together.
     pub(super) fn timeline(self, series: &[v1::Series]) -> Result<Timeline, StatusError> {
         self.check(1)?;
         let mut timeline = self.empty();
-        if let [one] = series {
-            self.fill(&mut timeline, one);
-        }
+        series.iter().for_each(|one| self.fill(&mut timeline, one));
         Ok(timeline)
     }
 
@@ -148,7 +146,7 @@ mod tests {
         assert_eq!((timeline.start_time, timeline.duration_delta), (90, 15));
         assert_eq!(timeline.samples, [1, 2, 4, 0], "a point at the end has no bar");
         let two = [series("p", &[(105_000, 1.0)]), series("q", &[(105_000, 1.0)])];
-        assert_eq!(axis.timeline(&two).unwrap().samples, [0; 4], "only one series fills it");
+        assert_eq!(axis.timeline(&two).unwrap().samples, [0, 2, 0, 0], "groups add up");
         let json = serde_json::to_string(&Axis::new(TimestampMs(0), TimestampMs(15_000), 15).empty()).unwrap();
         assert_eq!(json, r#"{"startTime":0,"samples":[0],"durationDelta":15,"watermarks":null}"#);
     }

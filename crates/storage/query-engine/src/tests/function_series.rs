@@ -79,6 +79,20 @@ fn recursion_counts_once_a_stack() {
 }
 
 #[test]
+fn stacks_lose_the_inner_frames_of_the_first_expression_that_leaves_one() {
+    let stacks = [("rt;a;rt;park", 1), ("a;rt;b", 2), ("rt;park", 4), ("park;park", 8)];
+    let fleet = [profile(1, 100, labels("a", CPU, &[]), &stacks)];
+    let leaf_skips = ["rt|park", "park"].map(|text| FunctionRegex::new(text).unwrap()).into();
+    let filter = SampleFilter { leaf_skips, ..SampleFilter::default() };
+    let query = FunctionSeriesQuery { filter: filter.clone(), ..question(100, 100, 50, &[]) };
+    assert_eq!(lines(&answer(&fleet, query)), ["/a 100=1/3", "/b 100=2/2", "/park 100=8/8", "/rt 100=4/7", " 100=15"]);
+    let tree = ask(&fleet, &PartialQuery::Tree { selection: selection("{}", 100, 100), filter }).result;
+    let PartialResult::Tree(tree) = tree else { panic!("no tree: {tree:?}") };
+    let expected = [("rt;a", 1), ("a;rt;b", 2), ("rt", 4), ("park;park", 8)];
+    assert_eq!(tree.stacks(), expected.map(|(stack, value)| (stack.to_owned(), value)).into());
+}
+
+#[test]
 fn functions_are_chosen_by_name_and_totals_count_all() {
     let of = |functions| lines(&answer(&fleet(), FunctionSeriesQuery { functions, ..question(200, 200, 50, &[]) }));
     let names = ["leaf", "nope", "wor"].map(str::to_owned);

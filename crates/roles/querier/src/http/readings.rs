@@ -1,0 +1,127 @@
+//! `/api/v1/readings` returns what a person reads about a selection, and `/api/v1/readings/types` lists its kinds of measurement.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use flamelake_model::{StatusError, TimestampMs};
+use flamelake_rpc::HttpError;
+use http::HeaderMap;
+
+use super::functions::{by, functions, limit, step};
+use super::selector::split;
+use super::{GROUP_BY_MAX, HOUR_MS, Params, Routes, json};
+use crate::check::{FunctionSeriesInput, SampleFilterInput};
+use crate::readings::{Part, ReadingsInput};
+
+/// The default number of rows in each table, followed by the maximum.
+const LIMIT: usize = 100;
+const LIMIT_MAX: usize = 100_000;
+/// The maximum size of a form.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// The values of the parameter `include`.
+const PARTS: [(&str, Part); 8] = [
+    ("series", Part::Series),
+    ("sums", Part::Sums),
+    ("functions", Part::Functions),
+    ("function_series", Part::FunctionSeries),
+    ("packages", Part::Packages),
+    ("callers", Part::Callers),
+    ("callees", Part::Callees),
+    ("tree", Part::Tree),
+];
+
+pub(super) async fn readings(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, HttpError> {
+    let (caller, querier) = (routes.caller(&headers)?, &routes.querier);
+    let input = input(&with_form(query, body).await?, querier.now().0)?;
+    let report = Box::pin(querier.run(&caller, "readings", querier.readings(&caller, &input))).await?;
+    json(report.map(|report| move || Ok(report))).await
+}
+
+pub(super) async fn types(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, HttpError> {
+    let (caller, querier) = (routes.caller(&headers)?, &routes.querier);
+    let params = with_form(query, body).await?;
+    let (_, selector) = split("query", params.get("query"))?;
+    let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
+    let kinds = querier.kinds(&caller, &selector, (from.0, until.0));
+    let kinds = Box::pin(querier.run(&caller, "readings-types", kinds)).await?;
+    json(kinds.map(|kinds| move || Ok(kinds))).await
+}
+
+/// Reads the parameters of the query string, followed by those of a form in the body.
+async fn with_form(query: Option<String>, body: Body) -> Result<Params, StatusError> {
+    let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| {
+        StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
+    })?;
+    if body.starts_with(b"{") {
+        return Err(StatusError::invalid_argument("the body is JSON: send the parameters as a form"));
+    }
+    let mut params = Params::new(query);
+    params.0.extend(url::form_urlencoded::parse(&body).into_owned());
+    Ok(params)
+}
+
+fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError> {
+    let (profile_type, label_selector) = split("query", params.get("query"))?;
+    let (from, until) = params.range(["from", "until"], HOUR_MS, now)?;
+    let all = |name: &str| -> Vec<String> { params.all(name).map(str::to_owned).collect() };
+    let filter = SampleFilterInput {
+        profile_ids: all("profileId"),
+        span_ids: all("spanId"),
+        trace_ids: all("traceId"),
+        call_site: all("callSite"),
+        go_pgo: None,
+    };
+    let query = FunctionSeriesInput {
+        profile_type: profile_type.unwrap_or_default(),
+        label_selector,
+        start: from.0,
+        end: until.0,
+        group_by: params.all("groupBy").filter(|name| !name.is_empty()).take(GROUP_BY_MAX).map(str::to_owned).collect(),
+        step: step(params.get("step"), from, until)?,
+        filter,
+        functions: functions(params)?,
+    };
+    Ok(ReadingsInput {
+        query,
+        is_step_given: !params.get("step").is_empty(),
+        parts: parts(params)?,
+        by: by(params.get("by"))?,
+        limit: limit(params.get("limit"), LIMIT, LIMIT_MAX)?,
+        depth: number(params, "depth")?.unwrap_or(usize::MAX),
+        max_nodes: number(params, "maxNodes")?.unwrap_or(0),
+    })
+}
+
+fn parts(params: &Params) -> Result<Vec<Part>, StatusError> {
+    let part = |name: &str| {
+        let known = PARTS.iter().find(|(known, _)| *known == name).map(|(_, part)| *part);
+        let choices = || PARTS.map(|(name, _)| name).join(", ");
+        known.ok_or_else(|| StatusError::invalid_argument(format!("include is one of {}, not {name:?}", choices())))
+    };
+    params
+        .all("include")
+        .flat_map(|text| text.split(','))
+        .map(str::trim)
+        .filter(|name| !name.is_empty())
+        .map(part)
+        .collect()
+}
+
+fn number<T: std::str::FromStr>(params: &Params, name: &str) -> Result<Option<T>, StatusError> {
+    let text = params.get(name);
+    let invalid = |_| StatusError::invalid_argument(format!("{name} is a whole number of at least 0, not {text:?}"));
+    (!text.is_empty()).then(|| text.parse().map_err(invalid)).transpose()
+}

@@ -1,0 +1,202 @@
+//! Reads the samples of a report, once for each class of profiles that weigh alike.
+
+use std::collections::BTreeSet;
+
+use flamelake_analysis::function_table::FunctionTable;
+use flamelake_analysis::reading::Steps;
+use flamelake_analysis::step_costs::StepCosts;
+use flamelake_analysis::totals::Samples;
+use flamelake_analysis::weighted_tree::WeightedTree;
+use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery};
+use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
+use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::selector::{MatchOp, Matcher};
+use flamelake_model::tree::Tree;
+use flamelake_model::{ProfileId, StatusError, label_name};
+use flamelake_runtime::query_memory::Charge;
+
+use super::of_services;
+use crate::Querier;
+use crate::merge::off_reactor;
+use crate::service::{Caller, ResultPayload, merge_set_aside};
+use crate::survey::WeightClass;
+
+/// The queries of one report, and the data that they had to leave out.
+pub(super) struct SampleReader<'a> {
+    querier: &'a Querier,
+    caller: &'a Caller,
+    /// One selection for each stored type.
+    selections: Vec<Selection>,
+    classes: Vec<WeightClass>,
+    filter: SampleFilter,
+    steps: Option<Steps>,
+    /// Whether the request selects spans or traces.
+    is_of_spans: bool,
+    set_aside: Vec<String>,
+    /// The memory of the costs that [`Self::filtered`] has returned.
+    charge: Charge,
+}
+
+impl<'a> SampleReader<'a> {
+    pub(super) fn new(
+        querier: &'a Querier,
+        caller: &'a Caller,
+        selections: Vec<Selection>,
+        classes: Vec<WeightClass>,
+        filter: SampleFilter,
+        steps: Option<Steps>,
+    ) -> Self {
+        let in_selector = selections.iter().any(|selection| selection.selector.matchers().iter().any(names_spans));
+        let is_of_spans = in_selector || !filter.span_ids.is_empty() || !filter.trace_ids.is_empty();
+        let unweighted =
+            |selection: &Selection| WeightClass { selection: selection.clone(), processes: None, factor: 1.0 };
+        let classes = if is_of_spans { selections.iter().map(unweighted).collect() } else { classes };
+        let (set_aside, charge) = (Vec::new(), Charge::empty());
+        Self { querier, caller, selections, classes, filter, steps, is_of_spans, set_aside, charge }
+    }
+
+    /// Lists the data that any query had to leave out.
+    pub(super) fn into_set_aside(self) -> Vec<String> {
+        self.set_aside
+    }
+
+    /// Reads how much of each group passes the filters on samples.
+    pub(super) async fn filtered(&mut self, group_by: &[String], unit: &str) -> Result<Samples, StatusError> {
+        if !self.is_of_spans && self.filter.call_site.is_empty() {
+            return Ok(Samples::All);
+        }
+        let kept = self.step_costs(self.filter.clone(), BTreeSet::new(), group_by).await?;
+        self.charge.set(kept.memory_bytes()).await;
+        if self.is_of_spans {
+            return Ok(Samples::Spans { kept, unit: unit.to_owned() });
+        }
+        let everywhere = SampleFilter { call_site: Vec::new(), ..self.filter.clone() };
+        let all = self.step_costs(everywhere, BTreeSet::new(), group_by).await?;
+        self.charge.set(kept.memory_bytes() + all.memory_bytes()).await;
+        Ok(Samples::CallSite { kept, all })
+    }
+
+    /// Reads the costs of some functions in each step.
+    pub(super) async fn over_time(&mut self, functions: BTreeSet<String>) -> Result<StepCosts, StatusError> {
+        self.step_costs(self.filter.clone(), functions, &[]).await
+    }
+
+    async fn step_costs(
+        &mut self,
+        filter: SampleFilter,
+        functions: BTreeSet<String>,
+        group_by: &[String],
+    ) -> Result<StepCosts, StatusError> {
+        let (mut costs, mut charge) = (StepCosts::new(self.steps), Charge::empty());
+        for (selection, filter, factor) in self.each_class(&filter) {
+            let query = function_query(selection, filter, FunctionMatch::Names(functions.clone()), group_by);
+            let query = match self.steps {
+                Some(steps) => query.in_steps(steps.step_ms()),
+                None => query.over_whole_range(),
+            };
+            let part = self.execute(PartialQuery::FunctionSeries(query)).await?;
+            costs = off_reactor(move || {
+                costs.add(part, factor);
+                costs
+            })
+            .await?;
+            charge.set(costs.memory_bytes()).await;
+        }
+        Ok(costs)
+    }
+
+    /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.
+    pub(super) async fn table(&mut self, functions: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
+        let (mut table, mut charge) = (FunctionTable::default(), Charge::empty());
+        for (selection, filter, factor) in self.each_class(&self.filter) {
+            let query = function_query(selection, filter, functions.clone(), &[]).over_whole_range();
+            let part = self.execute(PartialQuery::FunctionSeries(query)).await?;
+            table = off_reactor(move || {
+                table.add(part, factor);
+                table
+            })
+            .await?;
+            charge.set(table.memory_bytes()).await;
+        }
+        Ok((table, charge))
+    }
+
+    /// Reads the exact tree.
+    pub(super) async fn tree(&mut self) -> Result<(WeightedTree, Charge), StatusError> {
+        let (mut tree, mut charge) = (WeightedTree::default(), Charge::empty());
+        for (selection, filter, factor) in self.each_class(&self.filter) {
+            let part: Tree = self.execute(PartialQuery::Tree { selection, filter }).await?;
+            charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
+            tree = off_reactor(move || {
+                tree.add(part, factor);
+                tree
+            })
+            .await?;
+            charge.set(tree.memory_bytes()).await;
+        }
+        Ok((tree, charge))
+    }
+
+    /// Lists the services of the selection.
+    pub(super) async fn services(&mut self) -> Result<Vec<String>, StatusError> {
+        let mut services = BTreeSet::new();
+        for selection in self.selections.clone() {
+            let name = label_name::SERVICE_NAME.to_owned();
+            services.extend(self.execute::<BTreeSet<String>>(PartialQuery::LabelValues { selection, name }).await?);
+        }
+        Ok(services.into_iter().collect())
+    }
+
+    /// Reads the unweighted sums of functions in each of some services.
+    pub(super) async fn by_service(
+        &mut self,
+        services: &[String],
+        functions: &FunctionMatch,
+    ) -> Result<(FunctionSeries, Charge), StatusError> {
+        let (mut all, mut charge, mut bytes) = (FunctionSeries::default(), Charge::empty(), 0);
+        for selection in self.selections.clone() {
+            let (selection, group_by) =
+                (of_services(&selection, MatchOp::Matches, services)?, [label_name::SERVICE_NAME.to_owned()]);
+            let query = function_query(selection, self.filter.clone(), functions.clone(), &group_by).over_whole_range();
+            let part: FunctionSeries = self.execute(PartialQuery::FunctionSeries(query)).await?;
+            bytes += part.functions.len() * FUNCTION_BYTES;
+            charge.set(bytes).await;
+            all.merge(part);
+        }
+        Ok((all, charge))
+    }
+
+    /// Returns the selection, the filter and the weight of each class.
+    fn each_class(&self, filter: &SampleFilter) -> Vec<(Selection, SampleFilter, f64)> {
+        let of = |class: &WeightClass| {
+            let filter = SampleFilter { processes: class.processes.clone(), ..filter.clone() };
+            (class.selection.clone(), filter, class.factor)
+        };
+        self.classes.iter().map(of).collect()
+    }
+
+    async fn execute<T: ResultPayload>(&mut self, query: PartialQuery) -> Result<T, StatusError> {
+        let answer = self.querier.execute(self.caller, query).await?;
+        self.set_aside = merge_set_aside(std::mem::take(&mut self.set_aside), answer.set_aside);
+        Ok(answer.value)
+    }
+}
+
+/// The memory of one function of one service, with its name and its point.
+const FUNCTION_BYTES: usize = 288;
+
+/// Builds a query whose buckets are still to be chosen.
+fn function_query(
+    selection: Selection,
+    filter: SampleFilter,
+    functions: FunctionMatch,
+    group_by: &[String],
+) -> FunctionSeriesQuery {
+    FunctionSeriesQuery { selection, filter, functions, group_by: group_by.to_vec(), step_ms: 1 }
+}
+
+/// Whether a matcher picks some spans or traces, as the parameters `spanId` and `traceId` do.
+fn names_spans(matcher: &Matcher) -> bool {
+    let is_positive = matches!(matcher.op(), MatchOp::Equal | MatchOp::Matches) && !matcher.matches_value("");
+    is_positive && IdMatcher::new(matcher).is_some() && ProfileId::parse(matcher.value()).is_none()
+}

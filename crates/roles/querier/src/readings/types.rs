@@ -1,0 +1,212 @@
+//! Finds the stored types that a name refers to in a selection, and lists the kinds of measurement that a selection has.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use flamelake_analysis::kind::{Kind, is_same_family, is_same_kind, list_kinds, resolve_kind, supersedes, usual_type};
+use flamelake_analysis::reading::{Measure, Note};
+use flamelake_analysis::report::{KindList, KindRow};
+use flamelake_analysis::type_name::unit_of;
+use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::{Labels, ProfileType, StatusError, is_state, label_name};
+
+use super::{of_services, some_of};
+use crate::Querier;
+use crate::service::{Answer, Caller, merge_set_aside};
+use crate::survey::SurveyInput;
+
+/// The stored types that a request reads.
+#[derive(Debug)]
+pub(crate) struct Resolved {
+    /// One selection for each type, never empty.
+    pub(crate) selections: Vec<Selection>,
+    /// If false, the name matched no stored type, and the one selection is for the type that the name usually means.
+    pub(crate) is_stored: bool,
+    /// Which related types were left out.
+    pub(crate) notes: Vec<Note>,
+}
+
+/// The types of a selection.
+#[derive(Debug, Default)]
+struct StoredTypes {
+    /// The services that have each type.
+    services: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl StoredTypes {
+    fn ids(&self) -> Vec<String> {
+        self.services.keys().cloned().collect()
+    }
+
+    fn services_of(&self, id: &str) -> impl Iterator<Item = &String> {
+        self.services.get(id).into_iter().flatten()
+    }
+
+    /// Names the types of the same family that hold something which the types in `read` do not.
+    fn left_out(&self, read: &[String]) -> Option<Note> {
+        let covered: BTreeSet<&String> = read.iter().flat_map(|id| self.services_of(id)).collect();
+        let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
+            let has_others = || services.iter().any(|service| !covered.contains(service));
+            !read.contains(id) && (is_same_kind(&read[0], id) || is_same_family(&read[0], id) && has_others())
+        };
+        let missed: Vec<&String> = self.services.iter().filter(is_missed).map(|(id, _)| id).collect();
+        let text =
+            || format!("The selection also has related profile types, which are not included: {}.", some_of(&missed));
+        (!missed.is_empty()).then(|| Note::new("other_types", text()))
+    }
+}
+
+impl Querier {
+    /// Resolves a type ID or a name for people among the types that a selection has. The selection's own type is ignored.
+    pub(crate) async fn resolve_types(
+        &self,
+        caller: &Caller,
+        name: &str,
+        selection: &Selection,
+    ) -> Result<Answer<Resolved>, StatusError> {
+        let Answer { value: stored, mut set_aside } = self.stored_types(caller, selection).await?;
+        let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
+        // Parsing drops the sixth part that an ID can have.
+        let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
+        let ids = resolve_kind(&name, &stored.ids()).map_err(|kinds| ambiguous(&name, &kinds))?;
+        if ids.is_empty() {
+            let kinds = list_kinds(&stored.ids());
+            let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
+            let notes = (!kinds.is_empty()).then(|| Note::new("other_types", text())).into_iter().collect();
+            let value = Resolved { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes };
+            return Ok(Answer { value, set_aside });
+        }
+        let (mut selections, mut notes) = (Vec::new(), Vec::from_iter(stored.left_out(&ids)));
+        for id in &ids {
+            let (whole, mut repeated) = (typed(presumed_type(id)?), BTreeSet::new());
+            for preferred in ids.iter().filter(|preferred| supersedes(preferred, id)) {
+                let has_both = |service: &&String| stored.services[preferred].contains(*service);
+                let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
+                let both = [&typed(presumed_type(preferred)?), &whole];
+                let twice = Box::pin(self.measured_twice(caller, both, &services)).await?;
+                repeated.extend(twice.value);
+                set_aside = merge_set_aside(set_aside, twice.set_aside);
+            }
+            if repeated.is_empty() {
+                selections.push(whole);
+                continue;
+            }
+            let repeated = Vec::from_iter(repeated);
+            let text = format!(
+                "{id} is left out for {}: the same processes store this measurement under another type too.",
+                some_of(&repeated)
+            );
+            notes.push(Note::new("other_types", text));
+            if stored.services_of(id).any(|service| !repeated.contains(service)) {
+                selections.push(of_services(&whole, MatchOp::MatchesNot, &repeated)?);
+            }
+        }
+        Ok(Answer { value: Resolved { selections, is_stored: true, notes }, set_aside })
+    }
+
+    /// Lists the kinds of measurement of the series that match a selector.
+    pub(crate) async fn kinds(
+        &self,
+        caller: &Caller,
+        selector: &str,
+        (start, end): (i64, i64),
+    ) -> Result<Answer<KindList>, StatusError> {
+        let selection = self.check(caller, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(())))?;
+        let (stored, declared) = match &selection {
+            Some(selection) => {
+                (self.stored_types(caller, selection).await?, self.declared_states(caller, selection).await?)
+            }
+            None => Default::default(),
+        };
+        let set_aside = merge_set_aside(stored.set_aside, declared.set_aside);
+        let row = |Kind { name, types }: Kind| {
+            let are_states = types.iter().any(|id| is_state(id) || declared.value.contains(id));
+            let measure = if are_states { Measure::Average } else { Measure::Rate };
+            KindRow { name, unit: unit_of(&types[0]), profile_types: types, measure }
+        };
+        let kinds = list_kinds(&stored.value.ids()).into_iter().map(row).collect();
+        Ok(Answer { value: KindList { kinds, notes: self.missing_data(caller, (start, end), &set_aside) }, set_aside })
+    }
+
+    /// Lists the types that are states only because their clients declared it. Label queries do not return the declaration itself.
+    async fn declared_states(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+    ) -> Result<Answer<Vec<String>>, StatusError> {
+        let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
+        let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
+        let Answer { value: candidates, set_aside } = self.stored_types(caller, &selection).await?;
+        let mut states = Vec::new();
+        for id in candidates.ids().into_iter().filter(|id| !is_state(id)) {
+            let selections = vec![Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() }];
+            let input = SurveyInput { selections, profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+            if Box::pin(self.survey(caller, &input)).await?.value.readings.total().measure == Measure::Average {
+                states.push(id);
+            }
+        }
+        Ok(Answer { value: states, set_aside })
+    }
+
+    async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<Answer<StoredTypes>, StatusError> {
+        let label_names = [label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned).into();
+        let selection = Selection { profile_type: None, ..selection.clone() };
+        let sets: Answer<BTreeSet<Labels>> =
+            self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
+        Ok(sets.map(|sets| {
+            let mut stored = StoredTypes::default();
+            for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
+                let service = labels.value_or_empty(label_name::SERVICE_NAME);
+                stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
+            }
+            stored
+        }))
+    }
+
+    /// Returns those of the services in which one process pushes both types at the same time. A change of agent is not such a case.
+    async fn measured_twice(
+        &self,
+        caller: &Caller,
+        both: [&Selection; 2],
+        services: &[&String],
+    ) -> Result<Answer<BTreeSet<String>>, StatusError> {
+        let (mut twice, mut lives) = (Answer::<BTreeSet<String>>::default(), HashMap::new());
+        if services.is_empty() {
+            return Ok(twice);
+        }
+        for (side, selection) in both.into_iter().enumerate() {
+            let selections = vec![of_services(selection, MatchOp::Matches, services)?];
+            let input = SurveyInput { selections, profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+            let survey = self.survey(caller, &input).await?;
+            twice.set_aside = merge_set_aside(twice.set_aside, survey.set_aside);
+            for process in survey.value.readings.processes() {
+                let (Some(first), Some(last)) = (process.stints.first(), process.stints.last()) else { continue };
+                let (first_ms, last_ms) = (first.first_ms, last.last_ms);
+                if side == 0 {
+                    lives.insert(process.labels.clone(), (first_ms, last_ms));
+                } else if lives.get(&process.labels).is_some_and(|life| life.0 <= last_ms && first_ms <= life.1) {
+                    twice.value.insert(process.labels.value_or_empty(label_name::SERVICE_NAME).to_owned());
+                }
+            }
+        }
+        Ok(twice)
+    }
+}
+
+/// Parses a type ID. For a name, it returns the type that the name usually means.
+pub(super) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
+    let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(usual_type(name)));
+    parsed.map_err(|error| StatusError::from_coded(&error))
+}
+
+fn ambiguous(name: &str, kinds: &[Kind]) -> StatusError {
+    StatusError::invalid_argument(match name {
+        "" => format!("the selection has no CPU profiles: choose one of {}", choices(kinds)),
+        _ => format!("{name:?} fits several profile types: choose one of {}", choices(kinds)),
+    })
+}
+
+/// Lists kinds by name, each with its types.
+fn choices(kinds: &[Kind]) -> String {
+    some_of(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
+}

@@ -1,0 +1,158 @@
+//! The exact costs of all functions in a selection, their ranking, and the ranking of their packages.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionValue};
+
+use crate::cost::{Cost, Costs};
+use crate::package::package_of;
+use crate::reading::Reading;
+use crate::report::{FunctionRow, PackageRow};
+
+/// The costs of functions over a whole range.
+#[derive(Debug, Default)]
+pub struct FunctionTable {
+    /// Sorted by name, so that the rounding of sums does not depend on a hash.
+    costs: BTreeMap<String, Costs>,
+}
+
+/// The first rows of a table, and the number of rows that it has in all.
+#[derive(Debug, Default)]
+pub struct Ranking<T> {
+    /// Costliest first.
+    pub rows: Vec<T>,
+    /// The number of rows before the limit was applied.
+    pub found: usize,
+}
+
+impl FunctionTable {
+    /// Adds the functions of some profiles, which all have the weight `factor`.
+    pub fn add(&mut self, part: FunctionSeries, factor: f64) {
+        for series in part.functions {
+            let costs = self.costs.entry(series.function).or_default();
+            for point in series.points {
+                *costs += Costs::of_point(&point, factor);
+            }
+        }
+    }
+
+    /// Estimates the memory that the table and its rankings use.
+    pub fn memory_bytes(&self) -> usize {
+        const FUNCTION_BYTES: usize = 160;
+        self.costs.keys().map(|name| name.len() + FUNCTION_BYTES).sum()
+    }
+
+    /// Ranks the matching functions. Ties are broken by the other cost, then by name. The rows do not count services yet.
+    pub fn functions(
+        &self,
+        which: &FunctionMatch,
+        by: FunctionValue,
+        limit: usize,
+        total: &Reading,
+    ) -> Ranking<FunctionRow> {
+        let mut ranked: Vec<(&String, &Costs)> = self.costs.iter().filter(|(name, _)| which.matches(name)).collect();
+        let key = |costs: &Costs| match by {
+            FunctionValue::Own => (costs.own.value, costs.total.value),
+            FunctionValue::Total => (costs.total.value, costs.own.value),
+        };
+        ranked.sort_by(|(_, one), (_, other)| {
+            let (one, other) = (key(one), key(other));
+            other.0.total_cmp(&one.0).then(other.1.total_cmp(&one.1))
+        });
+        let row = |(name, costs): &(&String, &Costs)| FunctionRow {
+            function: (*name).clone(),
+            own: costs.own.to_amount(total),
+            total: costs.total.to_amount(total),
+            ..FunctionRow::default()
+        };
+        Ranking { rows: ranked.iter().take(limit).map(row).collect(), found: ranked.len() }
+    }
+
+    /// Ranks the packages by the own costs of their functions. The rows do not count services yet.
+    pub fn packages(&self, limit: usize, total: &Reading) -> Ranking<PackageRow> {
+        let mut packages: BTreeMap<&str, Cost> = BTreeMap::new();
+        for (name, costs) in self.with_own_cost() {
+            *packages.entry(package_of(name)).or_default() += costs.own;
+        }
+        let mut ranked: Vec<(&str, Cost)> = packages.into_iter().collect();
+        ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
+        let row = |(name, cost): &(&str, Cost)| PackageRow {
+            package: (*name).to_owned(),
+            own: cost.to_amount(total),
+            services: 0,
+        };
+        Ranking { rows: ranked.iter().take(limit).map(row).collect(), found: ranked.len() }
+    }
+
+    /// Lists the functions whose costs make up these packages.
+    pub fn functions_of(&self, packages: &[PackageRow]) -> BTreeSet<String> {
+        let listed: HashSet<&str> = packages.iter().map(|row| row.package.as_str()).collect();
+        self.with_own_cost().map(|(name, _)| name).filter(|name| listed.contains(package_of(name))).cloned().collect()
+    }
+
+    fn with_own_cost(&self) -> impl Iterator<Item = (&String, &Costs)> {
+        self.costs.iter().filter(|(_, costs)| !costs.own.is_zero())
+    }
+}
+
+/// Adds the services of `by_service` to the counts of the rows. It must be grouped by service, and hold services that no earlier call had.
+pub fn count_services(by_service: &FunctionSeries, functions: &mut [FunctionRow], packages: &mut [PackageRow]) {
+    let (mut of_functions, mut of_packages) = (HashMap::<&str, usize>::new(), HashMap::<&str, usize>::new());
+    for service in by_service.functions.chunk_by(|one, other| one.group == other.group) {
+        let mut seen = HashSet::new();
+        for series in service {
+            *of_functions.entry(&series.function).or_default() += 1;
+            if !packages.is_empty() && series.points.iter().any(|point| point.self_value != 0) {
+                seen.insert(package_of(&series.function));
+            }
+        }
+        seen.into_iter().for_each(|package| *of_packages.entry(package).or_default() += 1);
+    }
+    functions.iter_mut().for_each(|row| row.services += of_functions.get(row.function.as_str()).unwrap_or(&0));
+    packages.iter_mut().for_each(|row| row.services += of_packages.get(row.package.as_str()).unwrap_or(&0));
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::TimestampMs;
+    use flamelake_model::function_series::{FunctionPoint, PartialFunctionSeries};
+
+    use super::*;
+    use crate::report::tests::cores;
+
+    /// Each entry has a service, a function, its own sum and its total.
+    fn part(functions: &[(&str, &str, i64, i64)]) -> FunctionSeries {
+        let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| PartialFunctionSeries {
+            group: vec![Some(service.to_owned())],
+            function: function.to_owned(),
+            points: vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }],
+        };
+        FunctionSeries { functions: functions.iter().map(series).collect(), totals: Vec::new() }
+    }
+
+    #[test]
+    fn functions_and_packages_are_ranked_by_weighted_value_and_count_their_services() {
+        let shop =
+            part(&[("shop", "json.Decode", 10, 10), ("shop", "json.Encode", 20, 20), ("shop", "main.run", 0, 30)]);
+        let bank = part(&[("bank", "json.Encode", 0, 2), ("bank", "main.run", 8, 10), ("bank", "memcpy", 2, 2)]);
+        let (mut table, total) = (FunctionTable::default(), cores(2.0));
+        table.add(shop.clone(), 1.0 / 30.0);
+        table.add(bank.clone(), 0.1);
+        let mut functions = table.functions(&FunctionMatch::All, FunctionValue::Own, 3, &total);
+        let mut packages = table.packages(9, &total);
+        for service in [shop, bank] {
+            count_services(&service, &mut functions.rows, &mut packages.rows);
+        }
+        let line = |row: &FunctionRow| format!("{} {} {} {}", row.function, row.own.sum, row.own.text, row.services);
+        let lines: Vec<String> = functions.rows.iter().map(line).collect();
+        assert_eq!(lines, ["main.run 8 0.800 cores 2", "json.Encode 20 0.667 cores 2", "json.Decode 10 0.333 cores 1"]);
+        assert_eq!((functions.found, functions.rows[0].total.share), (4, 1.0));
+        let lines: Vec<String> =
+            packages.rows.iter().map(|row| format!("{} {} {}", row.package, row.own.text, row.services)).collect();
+        assert_eq!(lines, ["json 1.00 cores 1", "main 0.800 cores 1", "(no package) 0.200 cores 1"]);
+        assert_eq!(Vec::from_iter(table.functions_of(&packages.rows[..1])), ["json.Decode", "json.Encode"]);
+        let named = FunctionMatch::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
+        let by_total = table.functions(&named, FunctionValue::Total, 1, &total);
+        assert_eq!((by_total.rows[0].function.as_str(), by_total.found), ("json.Encode", 2));
+    }
+}

@@ -1,0 +1,50 @@
+//! Decides which frame a goroutine is attributed to.
+//!
+//! Nearly every goroutine is parked, so its innermost frame is `runtime.gopark`. A person wants to know which code is waiting.
+
+use std::sync::LazyLock;
+
+use flamelake_model::function_series::FunctionRegex;
+
+/// The packages of the runtime, and the hooks that the runtime implements for other packages.
+const RUNTIME: &str =
+    r"(runtime|internal/runtime)[./].*|(sync|internal/sync|internal/poll|syscall)\.runtime_\w+|os/signal\.signal_recv";
+/// The functions with which the runtime suspends a goroutine. They say nothing about the job of one of its own goroutines.
+const PARKING: &str =
+    r"runtime\.(gopark|goparkunlock|notetsleep\w*|futex\w*|chanrecv\d?|selectgo|semacquire\d?|mcall|park_m)";
+
+static SKIPS: LazyLock<Vec<FunctionRegex>> =
+    LazyLock::new(|| [RUNTIME, PARKING].into_iter().filter_map(|text| FunctionRegex::new(text).ok()).collect());
+
+/// Returns the value of `SampleFilter::leaf_skips` for a profile type. It is empty unless the type counts goroutines.
+///
+/// A stack then ends at its innermost frame outside the runtime. A stack that is wholly in the runtime loses only the frames that park it.
+pub fn leaf_skips(profile_type: &str) -> Vec<FunctionRegex> {
+    let is_goroutines = profile_type.split(':').nth(1).is_some_and(|sample_type| sample_type.starts_with("goroutine"));
+    if is_goroutines { SKIPS.clone() } else { Vec::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_runtime_is_skipped_and_only_for_goroutines() {
+        assert!(leaf_skips("process_cpu:cpu:nanoseconds:cpu:nanoseconds").is_empty());
+        let skips = leaf_skips("goroutine:goroutines:count::");
+        for (name, expected) in [
+            ("runtime.gopark", [true, true]),
+            ("runtime.chanrecv1", [true, true]),
+            ("runtime.bgsweep", [true, false]),
+            ("runtime/pprof.writeGoroutine", [true, false]),
+            ("internal/runtime/syscall.Syscall6", [true, false]),
+            ("internal/poll.runtime_pollWait", [true, false]),
+            ("sync.runtime_SemacquireMutex", [true, false]),
+            ("sync.(*Mutex).Lock", [false, false]),
+            ("k8s.io/apimachinery/pkg/runtime.Decode", [false, false]),
+            ("runtimeconfig.Watch", [false, false]),
+        ] {
+            assert_eq!([skips[0].is_match(name), skips[1].is_match(name)], expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Gives each kind of measurement one name for people, whichever agent measured it.
+//!
+//! Agents store the same measurement under different type IDs. A kind covers only types with the same meaning and the same unit, so their
+//! values can be added. A type of the same family, such as CPU samples beside CPU time, is never a part of the kind.
+
+use std::collections::BTreeMap;
+
+use crate::type_name::{is_full_id, is_state, short_name};
+
+/// A kind of measurement that several agents provide.
+#[derive(Debug)]
+struct Known {
+    /// The name of the kind, followed by its synonyms.
+    names: &'static [&'static str],
+    /// The type that most agents store. All types of the kind have its unit.
+    usual: &'static str,
+    /// The sample types of the kind, with `_` in place of `-`.
+    sample_types: &'static [&'static str],
+    /// If true, the profile name must be the name of the kind, because another kind has the same sample type.
+    is_named: bool,
+    /// Patterns of `name:sample_type` for types that measure something similar. A part matches the start of a text.
+    family: &'static [&'static str],
+}
+
+/// The known kinds, in the order in which they are offered.
+const KNOWN: [Known; 9] = [
+    Known {
+        names: &["cpu"],
+        usual: "process_cpu:cpu:nanoseconds:cpu:nanoseconds",
+        sample_types: &["cpu"],
+        is_named: false,
+        family: &[":cpu", "process_cpu:sample", "cpu:sample"],
+    },
+    Known {
+        names: &["wall"],
+        usual: "wall:wall:nanoseconds:wall:nanoseconds",
+        sample_types: &["wall", "wall_time"],
+        is_named: false,
+        family: &[":wall", "wall:sample"],
+    },
+    Known {
+        names: &["memory", "mem", "heap"],
+        usual: "memory:inuse_space:bytes:space:bytes",
+        sample_types: &["inuse_space", "space", "heap_space", "heap_live_size"],
+        is_named: false,
+        // The JVM's live objects are a small sample of its heap.
+        family: &[":live_bytes", ":inuse_space", ":inuse_bytes"],
+    },
+    Known {
+        names: &["alloc", "allocs", "allocations"],
+        usual: "memory:alloc_space:bytes:space:bytes",
+        sample_types: &[
+            "alloc_space",
+            "alloc_size",
+            "alloc",
+            "alloc_in_new_tlab_bytes",
+            "alloc_outside_tlab_bytes",
+            "alloc_sample_bytes",
+        ],
+        is_named: false,
+        family: &[":alloc_space", ":alloc_bytes", ":malloc_bytes"],
+    },
+    Known {
+        names: &["goroutines", "goroutine"],
+        usual: "goroutines:goroutine:count:goroutine:count",
+        sample_types: &["goroutine", "goroutines"],
+        is_named: false,
+        family: &[],
+    },
+    Known {
+        names: &["mutex"],
+        usual: "mutex:delay:nanoseconds:contentions:count",
+        sample_types: &["delay"],
+        is_named: true,
+        family: &["mutex:", "contentions:delay"],
+    },
+    Known {
+        names: &["block"],
+        usual: "block:delay:nanoseconds:contentions:count",
+        sample_types: &["delay"],
+        is_named: true,
+        family: &["block:", "contentions:delay"],
+    },
+    Known {
+        names: &["inuse_objects"],
+        usual: "memory:inuse_objects:count:space:bytes",
+        sample_types: &["inuse_objects", "objects", "heap_live_samples"],
+        is_named: false,
+        family: &[],
+    },
+    Known {
+        names: &["alloc_objects"],
+        usual: "memory:alloc_objects:count:space:bytes",
+        sample_types: &["alloc_objects", "alloc_samples"],
+        is_named: false,
+        family: &[":alloc_in_new_tlab_objects", ":alloc_outside_tlab_objects", ":alloc_sample_objects"],
+    },
+];
+
+/// The profile name, the sample type and the unit of a type ID.
+fn parts(id: &str) -> [&str; 3] {
+    let mut parts = id.split(':');
+    [(); 3].map(|()| parts.next().unwrap_or_default())
+}
+
+impl Known {
+    fn named(name: &str) -> Option<&'static Self> {
+        KNOWN.iter().find(|known| known.names.iter().any(|one| one.eq_ignore_ascii_case(name)))
+    }
+
+    fn of(id: &str) -> Option<&'static Self> {
+        KNOWN.iter().find(|known| known.rank(id).is_some())
+    }
+
+    /// Returns the place of the type's sample type in the list of this kind, or `None` if the type is of another kind.
+    fn rank(&self, id: &str) -> Option<usize> {
+        let [name, sample_type, unit] = parts(id);
+        let sample_type = sample_type.replace('-', "_");
+        let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
+        // tcmalloc gives its allocations the same sample type as its heap.
+        self.sample_types
+            .iter()
+            .position(|one| *one == sample_type)
+            .filter(|_| fits && is_state(id) == is_state(self.usual))
+    }
+
+    fn has_relative(&self, id: &str) -> bool {
+        let [name, sample_type, _] = parts(id);
+        let mut patterns = self.family.iter().filter_map(|pattern| pattern.split_once(':'));
+        patterns.any(|(names, samples)| name.starts_with(names) && sample_type.replace('-', "_").starts_with(samples))
+    }
+}
+
+/// What a type measures. Types outside the known kinds measure the same if they differ only in their period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Measurement<'a> {
+    Known(usize),
+    Other([&'a str; 3]),
+}
+
+impl<'a> Measurement<'a> {
+    fn of(id: &'a str) -> Self {
+        KNOWN.iter().position(|known| known.rank(id).is_some()).map_or(Self::Other(parts(id)), Self::Known)
+    }
+}
+
+/// A kind of measurement, and the stored types that hold it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Kind {
+    /// The name that [`resolve_kind`] resolves to these types.
+    pub name: String,
+    /// The type IDs, never empty.
+    pub types: Vec<String>,
+}
+
+/// Sorts type IDs into kinds, the most common kinds first.
+pub fn list_kinds(types: &[String]) -> Vec<Kind> {
+    let mut kinds: BTreeMap<Measurement<'_>, Vec<String>> = BTreeMap::new();
+    for id in types {
+        kinds.entry(Measurement::of(id)).or_default().push(id.clone());
+    }
+    let name = |measurement: Measurement<'_>, ids: &[String]| match measurement {
+        Measurement::Known(at) => KNOWN[at].names[0].to_owned(),
+        Measurement::Other(parts) => {
+            let short = short_name(&ids[0]);
+            let is_unique = types.iter().all(|id| short_name(id) != short || ids.contains(id));
+            if is_unique { short } else { parts.join(":") }
+        }
+    };
+    kinds.into_iter().map(|(measurement, types)| Kind { name: name(measurement, &types), types }).collect()
+}
+
+/// Returns the stored types that a name refers to. They all hold the same measurement, and the list is empty if nothing matches.
+///
+/// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU time. If the name fits
+/// several kinds, the error lists them.
+pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kind>> {
+    if is_full_id(name) {
+        return Ok(vec![name.to_owned()]);
+    }
+    let having = |rule: &dyn Fn(&str) -> bool| -> Vec<String> { types.iter().filter(|id| rule(id)).cloned().collect() };
+    let is_part = |id: &str| parts(id)[..2].iter().any(|part| part.eq_ignore_ascii_case(name));
+    let (lower, start) = (name.to_ascii_lowercase(), format!("{name}:"));
+    let candidates = match Known::named(name) {
+        _ if name.is_empty() => {
+            let cpu = resolve_kind("cpu", types).unwrap_or_default();
+            vec![cpu, types.to_vec()]
+        }
+        // The name of a kind never matches just any part of an ID, or `cpu` would find wall time that has a period of CPU time.
+        Some(known) => {
+            vec![having(&|id| known.rank(id).is_some()), having(&|id| known.has_relative(id)), having(&is_part)]
+        }
+        None => vec![
+            having(&|id| name.contains(':') && id.starts_with(&start)),
+            having(&is_part),
+            having(&|id| id.to_ascii_lowercase().contains(&lower)),
+        ],
+    };
+    let found = candidates.into_iter().find(|found| !found.is_empty()).unwrap_or_default();
+    match list_kinds(&found).len() {
+        0 | 1 => Ok(found),
+        _ => Err(list_kinds(types).into_iter().filter(|kind| kind.types.iter().any(|id| found.contains(id))).collect()),
+    }
+}
+
+/// Returns the type that most agents store for a name, or CPU time if the name is not that of a known kind.
+pub fn usual_type(name: &str) -> &'static str {
+    Known::named(name).unwrap_or(&KNOWN[0]).usual
+}
+
+/// Whether two types hold the same measurement.
+pub fn is_same_kind(one: &str, other: &str) -> bool {
+    Measurement::of(one) == Measurement::of(other)
+}
+
+/// Whether `other` measures something similar to `read`, so that a person may expect to see it in the same answer.
+pub fn is_same_family(read: &str, other: &str) -> bool {
+    is_same_kind(read, other) || Known::of(read).is_some_and(|known| known.has_relative(other))
+}
+
+/// Whether a process that stores both types has measured the same thing twice, and `preferred` is the one to read.
+pub fn supersedes(preferred: &str, other: &str) -> bool {
+    // The JVM reports each allocation either inside or outside of a thread's buffer, so these two types add up.
+    let is_half = |id: &str| parts(id)[1].contains("_tlab_");
+    let are_halves = is_half(preferred) && is_half(other) && parts(preferred)[1] != parts(other)[1];
+    let order = |id: &str| Known::of(id).map(|known| (id != known.usual, known.rank(id)));
+    is_same_kind(preferred, other) && !are_halves && (order(preferred), preferred) < (order(other), other)
+}
+
+#[cfg(test)]
+mod tests;

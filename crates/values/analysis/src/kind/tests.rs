@@ -1,0 +1,116 @@
+//! Tests of the names of kinds, with the type IDs that real agents store.
+
+use super::*;
+
+const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
+const SAMPLES: &str = "process_cpu:samples:count:cpu:nanoseconds";
+const OTLP_WALL: &str = "wall:wall:nanoseconds:cpu:nanoseconds";
+const GO_HEAP: &str = "memory:inuse_space:bytes:space:bytes";
+const NODE_HEAP: &str = "memory:inuse_space:bytes:inuse_space:bytes";
+const OTLP_HEAP: &str = "space:inuse_space:bytes:space:bytes";
+const GO_ALLOC: &str = "memory:alloc_space:bytes:space:bytes";
+const IN_TLAB: &str = "memory:alloc_in_new_tlab_bytes:bytes:space:bytes";
+const OUTSIDE_TLAB: &str = "memory:alloc_outside_tlab_bytes:bytes:space:bytes";
+const ALLOC_SAMPLE: &str = "memory:alloc_sample_bytes:bytes:space:bytes";
+const SDK_GOROUTINES: &str = "goroutines:goroutine:count:goroutine:count";
+const ALLOY_GOROUTINES: &str = "goroutine:goroutine:count:goroutine:count";
+const GO_MUTEX: &str = "mutex:delay:nanoseconds:contentions:count";
+const JAVA_MUTEX: &str = "mutex:delay:nanoseconds:mutex:count";
+const BLOCK: &str = "block:delay:nanoseconds:contentions:count";
+const ALL: [&str; 18] = [
+    CPU,
+    SAMPLES,
+    OTLP_WALL,
+    GO_HEAP,
+    NODE_HEAP,
+    OTLP_HEAP,
+    GO_ALLOC,
+    IN_TLAB,
+    OUTSIDE_TLAB,
+    SDK_GOROUTINES,
+    ALLOY_GOROUTINES,
+    GO_MUTEX,
+    JAVA_MUTEX,
+    BLOCK,
+    "io:file_read:nanoseconds::",
+    "io:file_read_bytes:bytes::",
+    "gpu:power:watts::",
+    "gpu:power:percent::",
+];
+
+fn owned(types: &[&str]) -> Vec<String> {
+    types.iter().map(|id| (*id).to_owned()).collect()
+}
+
+fn resolve(name: &str, types: &[&str]) -> Result<Vec<String>, Vec<String>> {
+    resolve_kind(name, &owned(types)).map_err(|kinds| kinds.into_iter().map(|kind| kind.name).collect())
+}
+
+#[test]
+fn a_name_covers_the_types_of_all_agents() {
+    for (name, expected) in [
+        ("cpu", &[CPU][..]),
+        ("", &[CPU]),
+        ("samples", &[SAMPLES]),
+        ("Memory", &[GO_HEAP, NODE_HEAP, OTLP_HEAP]),
+        ("memory:inuse_space", &[GO_HEAP, NODE_HEAP]),
+        ("alloc", &[GO_ALLOC, IN_TLAB, OUTSIDE_TLAB]),
+        ("alloc_space", &[GO_ALLOC]),
+        ("goroutines", &[SDK_GOROUTINES, ALLOY_GOROUTINES]),
+        ("gorou", &[SDK_GOROUTINES, ALLOY_GOROUTINES]),
+        ("mutex", &[GO_MUTEX, JAVA_MUTEX]),
+        (NODE_HEAP, &[NODE_HEAP]),
+        ("bananas", &[]),
+    ] {
+        assert_eq!(resolve(name, &ALL), Ok(owned(expected)), "{name}");
+    }
+    assert_eq!(resolve("delay", &ALL), Err(owned(&["mutex", "block"])));
+}
+
+#[test]
+fn a_missing_kind_falls_back_only_to_its_family() {
+    assert_eq!(resolve("cpu", &[SAMPLES, GO_HEAP]), Ok(owned(&[SAMPLES])));
+    assert_eq!(resolve("cpu", &[OTLP_WALL, GO_HEAP]), Ok(Vec::new()));
+    assert_eq!(resolve("", &[GO_HEAP, NODE_HEAP]), Ok(owned(&[GO_HEAP, NODE_HEAP])));
+    assert_eq!(resolve("", &[OTLP_WALL, GO_HEAP]), Err(owned(&["wall", "memory"])));
+    assert_eq!([usual_type("heap"), usual_type("bananas")], [GO_HEAP, CPU]);
+}
+
+#[test]
+fn every_listed_name_resolves_to_its_types() {
+    let kinds = list_kinds(&owned(&ALL));
+    let names: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
+    assert_eq!(names[..7], ["cpu", "wall", "memory", "alloc", "goroutines", "mutex", "block"]);
+    assert_eq!(
+        names[7..],
+        ["gpu:power:percent", "gpu:power:watts", "io:file_read", "io:file_read_bytes", "process_cpu:samples"]
+    );
+    for kind in kinds {
+        assert_eq!(resolve(&kind.name, &ALL), Ok(kind.types));
+    }
+}
+
+#[test]
+fn all_types_of_a_kind_are_states_or_none_is() {
+    for known in &KNOWN {
+        for sample_type in known.sample_types {
+            let id = format!("{}:{sample_type}:{}::", known.names[0], parts(known.usual)[2]);
+            assert!(is_same_kind(&id, known.usual), "{id}");
+        }
+    }
+    assert!(!is_same_kind("allocations:space:bytes::", GO_HEAP));
+}
+
+#[test]
+fn one_of_two_equal_measurements_is_preferred() {
+    for (one, other, expected) in [
+        (SDK_GOROUTINES, ALLOY_GOROUTINES, [true, false]),
+        (IN_TLAB, ALLOC_SAMPLE, [true, false]),
+        (IN_TLAB, OUTSIDE_TLAB, [false, false]),
+        (CPU, SAMPLES, [false, false]),
+        (CPU, CPU, [false, false]),
+    ] {
+        assert_eq!([supersedes(one, other), supersedes(other, one)], expected, "{one} {other}");
+    }
+    assert!(is_same_family(CPU, SAMPLES) && !is_same_family(CPU, OTLP_WALL) && !is_same_family(GO_HEAP, GO_ALLOC));
+}

@@ -1,0 +1,151 @@
+//! Derives the package of a function from its name. Profiles do not state the language, so the form of the name decides.
+
+/// The package of names that do not show one, such as functions of C and addresses.
+pub const NO_PACKAGE: &str = "(no package)";
+
+/// The extensions of source files that profilers of scripting languages put into function names.
+const SCRIPT_EXTENSIONS: [&str; 9] = ["py", "js", "mjs", "cjs", "jsx", "ts", "tsx", "rb", "php"];
+/// The folders whose entries are installed packages.
+const INSTALL_FOLDERS: [&str; 4] = ["node_modules/", "site-packages/", "dist-packages/", "gems/"];
+/// The suffixes that C compilers give to copies and parts of a function.
+const C_SUFFIXES: [&str; 7] = ["part", "isra", "constprop", "cold", "llvm", "lto_priv", "localalias"];
+
+/// Returns the package, crate, namespace, folder or library of a function, or [`NO_PACKAGE`].
+pub fn package_of(function: &str) -> &str {
+    let name = function.trim();
+    let package = script_package(name).or_else(|| library(name)).or_else(|| namespace(name)).or_else(|| dotted(name));
+    package.filter(|package| !package.is_empty()).unwrap_or(NO_PACKAGE)
+}
+
+/// Handles Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`.
+fn script_package(name: &str) -> Option<&str> {
+    if let Some(module) = name.strip_prefix("node:") {
+        return Some(&name[.."node:".len() + module.find([':', '/', ' ']).unwrap_or(module.len())]);
+    }
+    let is_script = |word: &&str| word.rsplit_once('.').is_some_and(|(_, end)| SCRIPT_EXTENSIONS.contains(&end));
+    let file =
+        name.split([' ', ':', '(', ')']).find(is_script).filter(|file| !file.starts_with('.') || file.contains('/'))?;
+    let installed = INSTALL_FOLDERS.iter().find_map(|folder| file.rsplit_once(folder));
+    if let Some((_, inside)) = installed {
+        // A scoped package of npm has two parts.
+        let end = inside.match_indices('/').nth(usize::from(inside.starts_with('@')));
+        return Some(end.map_or(inside, |(at, _)| &inside[..at]));
+    }
+    let file = file.trim_start_matches("./");
+    Some(file.rsplit_once('/').map(|(folder, _)| folder).filter(|folder| !folder.is_empty()).unwrap_or(file))
+}
+
+/// Handles frames that are named after their binary: `libc.so.6+0x2a1ca`, `[vdso]`, `System.Private.CoreLib!System.String.Concat`.
+fn library(name: &str) -> Option<&str> {
+    let first = name.split([' ', '+', '!']).next()?;
+    let is_library = first.ends_with(".so") || first.split(".so.").nth(1).is_some_and(starts_with_digit);
+    let is_module = name[first.len()..].starts_with('!') && !first.contains("::") && !first.contains("operator");
+    let is_bracketed = first.starts_with('[') && first.ends_with(']');
+    (is_library || is_module || is_bracketed).then(|| first.rsplit('/').next().unwrap_or(first))
+}
+
+/// Handles Rust and C++, whose package is the first part of the path: `<alloc::vec::Vec<T> as Drop>::drop`, `void std::sort<int*>(…)`.
+fn namespace(name: &str) -> Option<&str> {
+    if !name.contains("::") {
+        return None;
+    }
+    let is_word = |char: char| char.is_alphanumeric() || char == '_';
+    let name = name.strip_prefix("_<").unwrap_or(name);
+    // In C++, the return type and the arguments can have namespaces of their own.
+    let path = if name.starts_with('<') { name } else { cpp_path(name) };
+    let before = path.split_once("::").map_or("", |(before, _)| before);
+    let before = if name.starts_with('<') { before } else { before.split('<').next().unwrap_or(before) };
+    Some(before.rsplit(|char| !is_word(char)).next().unwrap_or_default())
+}
+
+/// Returns the qualified name in a C++ signature, which is the last word before the arguments.
+fn cpp_path(signature: &str) -> &str {
+    let (mut start, mut depth) = (0, 0_usize);
+    for (at, char) in signature.char_indices() {
+        match char {
+            _ if depth == 0 && signature[..at].ends_with("operator") => return &signature[start..at],
+            '<' => depth += 1,
+            '>' => depth = depth.saturating_sub(1),
+            ' ' if depth == 0 => start = at + 1,
+            '(' if depth == 0 && signature[at..].starts_with("(anonymous namespace)") => return &signature[start..at],
+            '(' | '{' if depth == 0 => return &signature[start..at],
+            _ => {}
+        }
+    }
+    &signature[start..]
+}
+
+/// Handles Go, the JVM and .NET: `net/http.(*conn).serve`, `java/util/HashMap.put`, `org.acme.Cart.add`.
+fn dotted(name: &str) -> Option<&str> {
+    // A Java method can follow its return type.
+    let head = name.split(['(', '[', '<', '$']).next()?;
+    let path = head.split(' ').rfind(|word| word.contains(['.', '/']))?;
+    let Some((folder, last)) = path.rsplit_once('/') else { return without_folder(path) };
+    let has_host = folder.split('/').next().is_some_and(|first| first.contains('.'));
+    if starts_with_capital(last) && !has_host {
+        return Some(folder);
+    }
+    let Some((package, rest)) = last.split_once('.') else { return Some(folder) };
+    // The last part of a Go import path can have a version: `gopkg.in/yaml.v3`.
+    let version = rest.split_once('.').map(|(version, _)| version);
+    let version = version.filter(|version| version.strip_prefix('v').is_some_and(starts_with_digit));
+    Some(&path[..folder.len() + 1 + package.len() + version.map_or(0, |version| version.len() + 1)])
+}
+
+fn without_folder(path: &str) -> Option<&str> {
+    let parts: Vec<&str> = path.split('.').collect();
+    if parts.get(1).is_some_and(|part| C_SUFFIXES.contains(part) && parts[2..].iter().all(|end| starts_with_digit(end)))
+        || parts.get(1).is_some_and(|part| starts_with_digit(part))
+    {
+        return None;
+    }
+    let is_closure = |part: &&str| {
+        ["func", "gowrap", "deferwrap"].iter().any(|start| part.strip_prefix(start).is_some_and(starts_with_digit))
+    };
+    let count = match parts.iter().position(|part| starts_with_capital(part)) {
+        _ if matches!(parts[0], "main" | "runtime") || parts.iter().any(is_closure) => 1,
+        // In .NET, namespaces are capitalised too, so only the position shows the class and the method.
+        Some(0) => parts.len().saturating_sub(2).max(1),
+        Some(class) => class,
+        None => 1,
+    };
+    Some(&path[..parts[..count].iter().map(|part| part.len() + 1).sum::<usize>() - 1])
+}
+
+fn starts_with_capital(text: &str) -> bool {
+    text.starts_with(char::is_uppercase)
+}
+
+fn starts_with_digit(text: &str) -> bool {
+    text.starts_with(|char: char| char.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn each_language_has_its_packages() {
+        #[derive(serde::Deserialize)]
+        struct Case {
+            function: String,
+            package: String,
+        }
+        // The tests of the web UI read the same file.
+        let cases: Vec<Case> = serde_json::from_str(include_str!("../testdata/packages.json")).unwrap();
+        assert!(cases.len() > 30);
+        for Case { function, package } in cases {
+            assert_eq!(package_of(&function), package, "{function}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_name_has_a_package(name in r"(node:|\.py|::|operator|\.so|v1|[aAä./ <>()\[\]!@$]){0,12}") {
+            let package = package_of(&name);
+            prop_assert!(package == NO_PACKAGE || !package.is_empty() && name.contains(package));
+        }
+    }
+}

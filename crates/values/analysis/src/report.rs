@@ -1,0 +1,259 @@
+//! The documents of `/api/v1/readings`: what a person reads about a selection, by group, over time and by function.
+//!
+//! The server writes these types and the clients read them. A part that the request did not include is empty.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::amount::format_reading;
+use crate::reading::{Measure, Note, Reading};
+
+/// The response of `/api/v1/readings`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Report {
+    /// The IDs of the stored types that were read. Empty if a name for people matched no profiles.
+    pub profile_types: Vec<String>,
+    /// The unit of all sums.
+    pub unit: String,
+    /// The start of the range that was read, after limits.
+    pub from_ms: i64,
+    /// The end of the range that was read.
+    pub until_ms: i64,
+    /// The reading of the whole selection.
+    pub total: Reading,
+    /// The groups, largest value first.
+    #[serde(default)]
+    pub groups: Vec<GroupRow>,
+    /// The number of groups before the limit was applied.
+    #[serde(default)]
+    pub groups_found: usize,
+    /// The length of a step. It is 0 if no series was requested.
+    #[serde(default)]
+    pub step_ms: i64,
+    /// The start of each step.
+    #[serde(default)]
+    pub timestamps: Vec<i64>,
+    /// The value of the selection in each step, or `None` for a step without profiles.
+    #[serde(default)]
+    pub series: Vec<Option<f64>>,
+    /// The sum of the profiles that start in each step, or `None` for a step without profiles.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sums: Vec<Option<i64>>,
+    /// The functions, costliest first.
+    #[serde(default)]
+    pub functions: Vec<FunctionRow>,
+    /// The number of functions before the limit was applied.
+    #[serde(default)]
+    pub functions_found: usize,
+    /// The packages, costliest first.
+    #[serde(default)]
+    pub packages: Vec<PackageRow>,
+    /// The number of packages before the limit was applied.
+    #[serde(default)]
+    pub packages_found: usize,
+    /// The function and its callers, in preorder. Empty if the function has no cost.
+    #[serde(default)]
+    pub callers: Vec<CallRow>,
+    /// The function and its callees, in preorder. Without a function, it is the whole tree below a root named `total`.
+    #[serde(default)]
+    pub callees: Vec<CallRow>,
+    /// The flame graph.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tree: Option<ScaledTree>,
+    /// What a person must know to read the numbers correctly.
+    #[serde(default)]
+    pub notes: Vec<Note>,
+}
+
+impl Report {
+    /// Creates a report that has nothing but its total.
+    pub fn new(profile_types: Vec<String>, unit: String, (from_ms, until_ms): (i64, i64), total: Reading) -> Self {
+        Self {
+            profile_types,
+            unit,
+            from_ms,
+            until_ms,
+            total,
+            groups: Vec::new(),
+            groups_found: 0,
+            step_ms: 0,
+            timestamps: Vec::new(),
+            series: Vec::new(),
+            sums: Vec::new(),
+            functions: Vec::new(),
+            functions_found: 0,
+            packages: Vec::new(),
+            packages_found: 0,
+            callers: Vec::new(),
+            callees: Vec::new(),
+            tree: None,
+            notes: Vec::new(),
+        }
+    }
+}
+
+/// The reading of one group.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct GroupRow {
+    /// The values of the `groupBy` labels. A label that the group lacks is left out.
+    pub labels: BTreeMap<String, String>,
+    /// The reading of the group.
+    #[serde(flatten)]
+    pub reading: Reading,
+    /// The group's part of the whole selection, from 0 to 1.
+    pub share: f64,
+    /// The value of the group in each step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub series: Vec<Option<f64>>,
+    /// The sum of the group in each step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sums: Vec<Option<i64>>,
+}
+
+/// A cost within a selection.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Amount {
+    /// The exact sum of the stored values.
+    pub sum: i64,
+    /// The rate, average or sum, in the `value_unit` of the total.
+    pub value: f64,
+    /// `value` divided by the value of the total.
+    pub share: f64,
+    /// `value` for people.
+    pub text: String,
+}
+
+impl Amount {
+    /// Creates the amount of a part of `total`.
+    pub fn new(sum: i64, value: f64, total: &Reading) -> Self {
+        let share = if total.value == 0.0 { 0.0 } else { value / total.value };
+        Self { sum, value, share, text: format_reading(value, &total.value_unit) }
+    }
+}
+
+/// The cost of one function.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FunctionRow {
+    /// The name of the function.
+    pub function: String,
+    /// The cost of the function itself.
+    #[serde(rename = "self")]
+    pub own: Amount,
+    /// The cost including callees. A stack that contains the function several times counts once.
+    pub total: Amount,
+    /// The number of services in which the function costs something.
+    pub services: usize,
+    /// The own value in each step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub self_series: Vec<Option<f64>>,
+    /// The total value in each step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub total_series: Vec<Option<f64>>,
+    /// The sum of the total in each step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub total_sums: Vec<Option<i64>>,
+}
+
+/// The cost of one package.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PackageRow {
+    /// The name of the package.
+    pub package: String,
+    /// The sum of the own costs of its functions.
+    #[serde(rename = "self")]
+    pub own: Amount,
+    /// The number of services in which the package costs something.
+    pub services: usize,
+}
+
+/// One line in a tree of callers or callees.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct CallRow {
+    /// The distance from the requested function, which has depth 0.
+    pub depth: usize,
+    /// The name of the function.
+    pub function: String,
+    /// Among callees, the cost of this function itself. Among callers, the requested function's own cost on this path.
+    #[serde(rename = "self")]
+    pub own: Amount,
+    /// The cost of all stacks that take this path.
+    pub total: Amount,
+    /// If true, the row is not a function but the sum of the siblings that were cut.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub other: bool,
+}
+
+/// A flame graph that is weighted like the tables.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ScaledTree {
+    /// The bars.
+    pub flamebearer: Flamebearer,
+    /// The factor that turns the value of a bar into a value in `value_unit`.
+    pub scale: f64,
+}
+
+/// The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Flamebearer {
+    /// The names that the bars refer to.
+    pub names: Vec<String>,
+    /// Four numbers for each bar of a level: the gap to the previous bar, the total, the own value, and the index of the name.
+    pub levels: Vec<Vec<i64>>,
+    /// The total of the root.
+    pub num_ticks: i64,
+    /// The largest own value.
+    pub max_self: i64,
+}
+
+/// The response of `/api/v1/readings/types`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct KindList {
+    /// The kinds of measurement that the selection has, the most common kinds first.
+    pub kinds: Vec<KindRow>,
+    /// What a person must know about the list.
+    #[serde(default)]
+    pub notes: Vec<Note>,
+}
+
+/// One kind of measurement, and the stored types that hold it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct KindRow {
+    /// The name to use as the type of a query.
+    pub name: String,
+    /// The IDs of the stored types that this name reads.
+    pub profile_types: Vec<String>,
+    /// The unit of sums.
+    pub unit: String,
+    /// `average` for a state, otherwise `rate`. A query returns a sum if the profiles have no duration.
+    pub measure: Measure,
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A total of `value` cores.
+    pub(crate) fn cores(value: f64) -> Reading {
+        Reading { measure: Measure::Rate, value, value_unit: "cores".to_owned(), ..Reading::default() }
+    }
+
+    #[test]
+    fn a_report_survives_json_with_the_documented_names() {
+        let total = cores(2.0);
+        let mut report = Report::new(vec!["a:b:c:d:e".to_owned()], "c".to_owned(), (1, 2), total.clone());
+        let (labels, own) = ([("pod".to_owned(), "a".to_owned())].into(), Amount::new(5, 0.5, &total));
+        report.groups = vec![GroupRow { labels, reading: total, share: 1.0, series: vec![None], sums: Vec::new() }];
+        report.callers = vec![CallRow { own, other: true, ..CallRow::default() }];
+        let document = serde_json::to_value(&report).unwrap();
+        assert_eq!((&document["groups"][0]["value"], &document["groups"][0]["series"]), (&json!(2.0), &json!([null])));
+        assert_eq!(
+            document["callers"][0]["self"],
+            json!({"sum": 5, "value": 0.5, "share": 0.25, "text": "0.500 cores"})
+        );
+        assert_eq!(serde_json::from_value::<Report>(document).unwrap(), report);
+    }
+}

@@ -1,0 +1,129 @@
+//! The weighted costs of samples by step, and how they turn the series of a whole selection into the series of a part of it.
+//!
+//! A rate holds until the next profile, but samples belong to the step in which their profile starts. So a part's value in a step is its
+//! share of the samples in that step, multiplied by the step's value.
+
+use std::collections::{BTreeMap, HashMap};
+
+use flamelake_model::TimestampMs;
+use flamelake_model::coverage::Group;
+use flamelake_model::function_series::FunctionSeries;
+
+use crate::cost::{Cost, Costs};
+use crate::reading::Steps;
+use crate::report::FunctionRow;
+
+/// The costs of groups and functions in each step.
+#[derive(Debug)]
+pub struct StepCosts {
+    /// `None` puts the whole range into one step.
+    steps: Option<Steps>,
+    all: Vec<Cost>,
+    groups: BTreeMap<Group, BTreeMap<usize, Cost>>,
+    functions: HashMap<String, Vec<Costs>>,
+}
+
+impl StepCosts {
+    /// Creates costs of zero for these steps, or for a single step.
+    pub fn new(steps: Option<Steps>) -> Self {
+        let all = vec![Cost::default(); steps.map_or(1, Steps::count)];
+        Self { steps, all, groups: BTreeMap::new(), functions: HashMap::new() }
+    }
+
+    /// Adds the points of some profiles, which all have the weight `factor`.
+    pub fn add(&mut self, part: FunctionSeries, factor: f64) {
+        let steps = self.steps;
+        let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
+        for totals in part.totals {
+            let group = self.groups.entry(totals.group).or_default();
+            for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
+                let cost = Cost::weighted(point.value, factor);
+                self.all[step] += cost;
+                *group.entry(step).or_default() += cost;
+            }
+        }
+        for series in part.functions {
+            let costs = self.functions.entry(series.function).or_insert_with(|| vec![Costs::default(); self.all.len()]);
+            for (step, point) in series.points.iter().map(|point| (index(point.timestamp), point)) {
+                costs[step] += Costs::of_point(point, factor);
+            }
+        }
+    }
+
+    /// Estimates the memory that the costs use.
+    pub fn memory_bytes(&self) -> usize {
+        const GROUP_POINT_BYTES: usize = 48;
+        let group_points: usize = self.groups.values().map(BTreeMap::len).sum();
+        group_points * GROUP_POINT_BYTES + self.functions.len() * self.all.len() * size_of::<Costs>()
+    }
+
+    /// The cost of a group, or of all groups, over the whole range.
+    pub fn total(&self, group: Option<&Group>) -> Cost {
+        match group {
+            None => self.all.iter().copied().sum(),
+            Some(group) => self.groups.get(group).into_iter().flat_map(|costs| costs.values().copied()).sum(),
+        }
+    }
+
+    /// The cost of a group, or of all groups, in each step.
+    pub fn by_step(&self, group: Option<&Group>) -> Vec<Cost> {
+        let Some(group) = group else { return self.all.clone() };
+        let costs = self.groups.get(group);
+        (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
+    }
+
+    /// Sets the series of a function, given the series of the whole selection. `with_sums` also sets the sums of its total.
+    pub fn fill_series(&self, row: &mut FunctionRow, series: &[Option<f64>], with_sums: bool) {
+        let zeros = || vec![Costs::default(); self.all.len()];
+        let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
+        row.self_series = apportion(series, costs.iter().map(|costs| costs.own), &self.all);
+        row.total_series = apportion(series, costs.iter().map(|costs| costs.total), &self.all);
+        if with_sums {
+            let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
+            row.total_sums = sums.collect();
+        }
+    }
+}
+
+/// Multiplies the value of each step by the share that a part has of the whole.
+///
+/// A step in which no profile starts has no share, and so no value. But if the whole is zero, each part of it is zero too.
+pub fn apportion(series: &[Option<f64>], part: impl Iterator<Item = Cost>, whole: &[Cost]) -> Vec<Option<f64>> {
+    let value = |((value, part), whole): ((&Option<f64>, Cost), &Cost)| match *value {
+        Some(value) if whole.value > 0.0 => Some(value * (part.value / whole.value)),
+        value => value.filter(|value| *value == 0.0),
+    };
+    series.iter().zip(part).zip(whole).map(value).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::function_series::{FunctionPoint, FunctionTotals, PartialFunctionSeries, TotalPoint};
+
+    use super::*;
+
+    /// One bucket of a pod, in which the function `f` has `own` of `total`.
+    fn part(pod: &str, end_ms: i64, own: i64, total: i64) -> FunctionSeries {
+        let (group, timestamp) = (vec![Some(pod.to_owned())], TimestampMs(end_ms));
+        let points = vec![FunctionPoint { timestamp, self_value: own, total }];
+        FunctionSeries {
+            functions: vec![PartialFunctionSeries { group: group.clone(), function: "f".to_owned(), points }],
+            totals: vec![FunctionTotals { group, points: vec![TotalPoint { timestamp, value: total }] }],
+        }
+    }
+
+    #[test]
+    fn a_function_gets_its_weighted_share_of_each_step() {
+        let range = flamelake_model::TimeRange::new(TimestampMs(103), TimestampMs(135)).unwrap();
+        let mut costs = StepCosts::new(Some(Steps::new(range, Some(10))));
+        costs.add(part("a", 109, 60, 60), 1.0);
+        costs.add(part("b", 109, 0, 10), 6.0);
+        let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
+        costs.fill_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true);
+        assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
+        assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
+        let pod = vec![Some("b".to_owned())];
+        assert_eq!((costs.total(None).sum, costs.total(Some(&pod))), (70, Cost { sum: 10, value: 60.0 }));
+        assert_eq!(costs.by_step(Some(&pod))[..2], [Cost { sum: 10, value: 60.0 }, Cost::default()]);
+    }
+}

@@ -1,0 +1,75 @@
+//! An exact call tree whose profiles have different weights, and the flame graph of it.
+
+mod calls;
+
+use flamelake_model::flamegraph::FlameGraph;
+use flamelake_model::tree::Tree;
+
+pub use self::calls::CallLimits;
+use crate::report::{Flamebearer, ScaledTree};
+
+/// The total of a flame graph whose profiles have different weights. JavaScript adds integers of this size exactly.
+const TICKS: f64 = (1_u64 << 46) as f64;
+
+/// A tree that holds the stored sum and the weighted value of each stack.
+#[derive(Debug, Default)]
+pub struct WeightedTree {
+    sums: Tree,
+    /// The weighted own value of each node of `sums`. Node 0 is the root.
+    values: Vec<f64>,
+    /// The weight of all profiles, as long as they have the same one.
+    factor: Option<f64>,
+}
+
+impl WeightedTree {
+    /// Adds the tree of some profiles, which all have the weight `factor`.
+    pub fn add(&mut self, tree: Tree, factor: f64) {
+        if tree.is_empty() {
+            return;
+        }
+        let values = std::iter::once(0.0).chain(tree.iter().map(|(_, _, sum)| sum as f64 * factor));
+        if self.sums.is_empty() {
+            (self.values, self.factor) = (values.collect(), Some(factor));
+            self.sums = tree;
+            return;
+        }
+        self.factor = self.factor.filter(|shared| *shared == factor);
+        let nodes = self.sums.merge_numbered(&tree);
+        self.values.resize(self.sums.len() + 1, 0.0);
+        for (node, value) in nodes.into_iter().zip(values) {
+            self.values[node as usize] += value;
+        }
+    }
+
+    /// Estimates the memory that the tree uses, together with the work of listing calls or weighing a flame graph.
+    pub fn memory_bytes(&self) -> usize {
+        const NODE_BYTES: usize = 112;
+        self.sums.memory_bytes() + self.sums.len() * NODE_BYTES
+    }
+
+    /// Returns a tree of integers in the proportions of the weighted values, and the value of one unit.
+    ///
+    /// If all profiles have the same weight, the integers are the stored sums.
+    pub fn into_scaled(self) -> (Tree, f64) {
+        let total: f64 = self.values.iter().sum();
+        if self.factor.is_some() || total <= 0.0 {
+            return (self.sums, self.factor.unwrap_or(1.0));
+        }
+        let scale = total / TICKS;
+        let nodes = (1..).zip(self.sums.iter()).zip(&self.values[1..]);
+        let mut tree = Tree::new();
+        tree.merge_nodes(
+            nodes.map(|((id, (parent, name, _)), value)| (id, parent, name, (value / scale).round() as i64)),
+        );
+        (tree, scale)
+    }
+}
+
+/// Lays out the result of [`WeightedTree::into_scaled`] as a flame graph of about `max_nodes` nodes.
+pub fn draw_scaled(tree: &Tree, scale: f64, max_nodes: Option<usize>) -> ScaledTree {
+    let FlameGraph { names, levels, total, max_self } = FlameGraph::new(&tree.view(max_nodes));
+    ScaledTree { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,210 @@
+//! Lists the callers and the callees of a function.
+//!
+//! There is one rule for recursion. Direct repeats of a function count as one frame, and each stack is split at its innermost call of the
+//! function. The frames above that call are the callers, and those below are the callees. Every stack therefore counts once, and the first
+//! row has the same costs as the function has in the table of functions.
+//!
+//! Rows are found in order of cost, so the work depends on the number of rows that are listed. A cut never changes a listed number.
+
+use std::cmp::Ordering;
+use std::collections::{BinaryHeap, HashMap};
+
+use flamelake_model::tree::{OTHER, ROOT};
+
+use super::WeightedTree;
+use crate::cost::{Cost, Costs};
+use crate::reading::Reading;
+use crate::report::CallRow;
+
+/// How much of a tree of calls is listed.
+#[derive(Clone, Copy, Debug)]
+pub struct CallLimits {
+    /// The largest distance from the function.
+    pub depth: usize,
+    /// The maximum number of rows below the function. The rest of each row's children is summed up in one more row.
+    pub rows: usize,
+}
+
+impl WeightedTree {
+    /// Lists a function and its callers in preorder, costliest first. The list is empty if the function has no cost.
+    pub fn callers(&self, function: &str, limits: CallLimits, total: &Reading) -> Vec<CallRow> {
+        let frames = Frames::new(self, Some(function));
+        let step = |path: Path, next: &mut Vec<Path>| {
+            let caller = frames.parents[path.at as usize];
+            next.extend((caller != ROOT).then_some(Path { at: caller, ..path }));
+        };
+        frames.list(function, frames.calls(function), step, limits, total)
+    }
+
+    /// Lists a function and its callees in preorder, costliest first. Without a function, it lists the whole tree as it is.
+    pub fn callees(&self, function: Option<&str>, limits: CallLimits, total: &Reading) -> Vec<CallRow> {
+        let frames = Frames::new(self, function);
+        let (mut first_child, mut next_sibling) = (vec![ROOT; frames.names.len()], vec![ROOT; frames.names.len()]);
+        for node in (1..frames.names.len()).filter(|node| Some(frames.names[*node]) != function) {
+            next_sibling[node] = std::mem::replace(&mut first_child[frames.parents[node] as usize], node as u32);
+        }
+        let step = |path: Path, next: &mut Vec<Path>| {
+            let mut child = first_child[path.at as usize];
+            while child != ROOT {
+                next.push(Path::to(child));
+                child = next_sibling[child as usize];
+            }
+        };
+        let starts = function.map_or_else(|| vec![Path::to(ROOT)], |function| frames.calls(function));
+        frames.list(function.unwrap_or("total"), starts, step, limits, total)
+    }
+}
+
+/// Some stacks, followed to one of their frames.
+#[derive(Clone, Copy, Debug)]
+struct Path {
+    /// The node of the frame.
+    at: u32,
+    /// The node that holds the costs of the stacks.
+    source: u32,
+}
+
+impl Path {
+    fn to(node: u32) -> Self {
+        Self { at: node, source: node }
+    }
+}
+
+/// The nodes of a tree, prepared for one function. A direct repeat has passed its cost and its children to the first frame of its run.
+struct Frames<'a> {
+    names: Vec<&'a str>,
+    parents: Vec<u32>,
+    /// A total leaves out the stacks that call the function again further down.
+    costs: Vec<Costs>,
+}
+
+impl<'a> Frames<'a> {
+    fn new(tree: &'a WeightedTree, function: Option<&str>) -> Self {
+        let (mut names, mut parents, mut firsts) = (vec![""], vec![ROOT], vec![ROOT]);
+        let mut costs = vec![Costs::default(); tree.sums.len() + 1];
+        for (node, (parent, name, sum)) in (1..).zip(tree.sums.iter()) {
+            let parent = firsts[parent as usize];
+            let is_repeat = function.is_some() && parent != ROOT && names[parent as usize] == name;
+            let first = if is_repeat { parent } else { node };
+            let own = Cost { sum, value: tree.values[node as usize] };
+            costs[first as usize] += Costs { own, total: own };
+            names.push(name);
+            parents.push(parent);
+            firsts.push(first);
+        }
+        for node in (1..names.len()).rev().filter(|node| Some(names[*node]) != function) {
+            let total = costs[node].total;
+            costs[parents[node] as usize].total += total;
+        }
+        Self { names, parents, costs }
+    }
+
+    fn calls(&self, function: &str) -> Vec<Path> {
+        let is_call = |node: &usize| self.names[*node] == function && !self.costs[*node].total.is_zero();
+        (1..self.names.len()).filter(is_call).map(|node| Path::to(node as u32)).collect()
+    }
+
+    fn candidate<'n>(&self, name: &'n str, parent: Option<usize>, paths: Vec<Path>) -> Candidate<'n> {
+        let mut costs = Costs::default();
+        paths.iter().for_each(|path| costs += self.costs[path.source as usize]);
+        Candidate { name, parent, costs, paths }
+    }
+
+    /// Lists the rows that `step` reaches from `starts`. It appends the paths that lead one frame further away from the function.
+    fn list(
+        &self,
+        name: &str,
+        starts: Vec<Path>,
+        step: impl Fn(Path, &mut Vec<Path>),
+        limits: CallLimits,
+        total: &Reading,
+    ) -> Vec<CallRow> {
+        let root = self.candidate(name, None, starts);
+        if root.costs.total.is_zero() {
+            return Vec::new();
+        }
+        let (mut waiting, mut listed) = (BinaryHeap::from([root]), Vec::<Listed<'_>>::new());
+        while let Some(Candidate { name, parent, costs, paths }) = waiting.pop() {
+            let row = listed.len();
+            match parent {
+                Some(parent) if row > limits.rows => {
+                    listed[parent].rest += costs;
+                    continue;
+                }
+                Some(parent) => listed[parent].children.push(row),
+                None => {}
+            }
+            let depth = parent.map_or(0, |parent| listed[parent].depth + 1);
+            listed.push(Listed { name, depth, costs, children: Vec::new(), rest: Costs::default() });
+            if depth >= limits.depth {
+                continue;
+            }
+            let mut next = Vec::new();
+            paths.into_iter().for_each(|path| step(path, &mut next));
+            let mut by_name: HashMap<&str, Vec<Path>> = HashMap::new();
+            for path in next.into_iter().filter(|path| !self.costs[path.source as usize].total.is_zero()) {
+                by_name.entry(self.names[path.at as usize]).or_default().push(path);
+            }
+            waiting.extend(by_name.into_iter().map(|(name, paths)| self.candidate(name, Some(row), paths)));
+        }
+        in_preorder(&listed, total)
+    }
+}
+
+/// A row that is listed if no limit is reached first.
+struct Candidate<'a> {
+    name: &'a str,
+    parent: Option<usize>,
+    costs: Costs,
+    paths: Vec<Path>,
+}
+
+impl Ord for Candidate<'_> {
+    /// The greatest candidate is the costliest. Ties go to the earlier parent and then to the first name, whatever the order of the nodes.
+    fn cmp(&self, other: &Self) -> Ordering {
+        let by_cost = self.costs.total.value.total_cmp(&other.costs.total.value);
+        by_cost.then_with(|| (other.parent, other.name).cmp(&(self.parent, self.name)))
+    }
+}
+
+impl PartialOrd for Candidate<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Candidate<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Candidate<'_> {}
+
+/// A row that is listed.
+struct Listed<'a> {
+    name: &'a str,
+    depth: usize,
+    costs: Costs,
+    children: Vec<usize>,
+    /// The costs of the children that were cut.
+    rest: Costs,
+}
+
+fn in_preorder(listed: &[Listed<'_>], total: &Reading) -> Vec<CallRow> {
+    let mut rows = Vec::new();
+    // An entry with `true` is reached after the row's children, and stands for its rest.
+    let mut todo = vec![(0, false)];
+    while let Some((at, other)) = todo.pop() {
+        let row = &listed[at];
+        let (depth, name, costs) =
+            if other { (row.depth + 1, OTHER, row.rest) } else { (row.depth, row.name, row.costs) };
+        let (own, total) = (costs.own.to_amount(total), costs.total.to_amount(total));
+        rows.push(CallRow { depth, function: name.to_owned(), own, total, other });
+        if !other {
+            todo.extend((!row.rest.total.is_zero()).then_some((at, true)));
+            todo.extend(row.children.iter().rev().map(|child| (*child, false)));
+        }
+    }
+    rows
+}
