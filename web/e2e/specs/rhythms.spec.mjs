@@ -41,7 +41,7 @@ function profilesOf({ service, cores, runs }, start) {
   );
 }
 
-/** The server is killed in the middle. Then the first half is in a block, and the second half in the ingester's memory. */
+/** The server is killed in the middle, so the first half has to survive a crash. */
 async function seed(url, now, server) {
   const { from, until } = rangeOf(now);
   const profiles = LOADS.filter(({ isImported }) => !isImported).flatMap((load) => profilesOf(load, from));

@@ -13,8 +13,8 @@ export const queryKey = (tenant: string, { type, kind, selector, start, end }: Q
 /** `key` is null until the type and its kind are known. `label` names the kind. */
 export function useSelection(): { query: Query; key: string | null; label: string } {
   const { state, now, kinds } = usePage();
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
-  const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
+  const { from, until } = state;
+  const range = useMemo(() => resolve({ from, until }, now), [from, until, now]);
   const query = { ...range, ...typeFields(kinds ?? [], state.type), selector: selector(state.service, state.filter) };
   return { query, key: state.type && kinds ? queryKey(state.tenant, query) : null, label: kindLabel(kinds ?? [], state.type) };
 }
