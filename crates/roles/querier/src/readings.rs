@@ -29,7 +29,7 @@ use crate::merge::off_reactor;
 use crate::service::{Answer, Caller, merge_set_aside};
 use crate::survey::{Survey, SurveyInput};
 
-/// A valid type ID that stands in for the real ones while the rest of a request is validated.
+/// A valid type ID that replaces the real ones while the rest of a request is validated.
 const ANY_TYPE: &str = "::::";
 /// The cost of one row of a report and of one value in its series, each with its JSON.
 const ROW_BYTES: usize = 1024;
