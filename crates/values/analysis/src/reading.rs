@@ -180,7 +180,8 @@ impl Readings {
         if are_states {
             weigh_snapshots(&mut processes);
         }
-        let spans = extend_to_edges(&mut processes.iter_mut().flat_map(|it| &mut it.stints).collect::<Vec<_>>());
+        let mut stints: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.stints).collect();
+        let spans = extend_to_edges(&mut stints, steps.range().end().0);
         let (rate_unit, rate_scale) = rate_unit(&profile_type);
         let mut readings = Self {
             measure: if are_states { Measure::Average } else { Measure::Rate },
@@ -273,19 +274,7 @@ impl Readings {
         }
         let range = self.steps.range();
         let (range_ms, covered_ms) = (range.end().0.saturating_sub(range.start().0) as f64, length(&self.spans) as f64);
-        let time = |ms: f64| format_value(ms * 1e6, "nanoseconds");
-        let mut notes = Vec::new();
-        // Single snapshots cover no time to speak of.
-        let measure = match self.measure {
-            Measure::Rate => Some("rate"),
-            Measure::Average => (covered_ms >= 1000.0).then_some("average"),
-            Measure::Sum => None,
-        };
-        if let Some(measure) = measure.filter(|_| covered_ms < range_ms * COVERED_PART_MIN) {
-            let (covered, range) = (time(covered_ms), time(range_ms));
-            let text = format!("Profiles cover {covered} of the range of {range}. The {measure} is for that time.");
-            notes.push(Note::new("partial_coverage", text));
-        }
+        let mut notes: Vec<Note> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
         let stints = self.processes.iter().flat_map(|process| &process.stints);
         let untimed: u64 =
             stints.filter(|stint| stint.held_ms() == 0 && stint.sum != 0).map(|stint| stint.pushes).sum();
@@ -383,6 +372,19 @@ impl Readings {
             last_ms,
         }
     }
+}
+
+/// Returns a note if profiles cover clearly less than the range.
+pub(crate) fn coverage_note(measure: Measure, covered_ms: f64, range_ms: f64) -> Option<Note> {
+    let measure = match measure {
+        Measure::Rate => "rate",
+        // Single snapshots cover no time to speak of.
+        Measure::Average if covered_ms >= 1000.0 => "average",
+        Measure::Average | Measure::Sum => return None,
+    };
+    let [covered, range] = [covered_ms, range_ms].map(|ms| format_value(ms * 1e6, "nanoseconds"));
+    let text = format!("Profiles cover {covered} of the range of {range}. The {measure} is for that time.");
+    (covered_ms < range_ms * COVERED_PART_MIN).then(|| Note::new("partial_coverage", text))
 }
 
 /// Returns the unit of a type's rate, and the factor that converts an amount per second to it.

@@ -151,14 +151,15 @@ pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, range_end_ms: i64)
 }
 
 /// Extends the processes that were running at the edges of the time with profiles, and returns the spans of that time.
-pub(super) fn extend_to_edges(stints: &mut [&mut Stint]) -> Vec<(i64, i64)> {
+pub(super) fn extend_to_edges(stints: &mut [&mut Stint], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(stints.iter().map(|stint| (stint.from_ms, stint.until_ms)));
     let span_of = |stint: &Stint| spans.partition_point(|(from_ms, _)| *from_ms <= stint.from_ms) - 1;
-    // The last scrape holds for longer than it was measured. That does not mean that the other processes have stopped.
+    // The last scrape holds for longer than it was measured, and a long profile reaches beyond the range. Neither means that the other
+    // processes have stopped.
     let mut measured_ends = vec![i64::MIN; spans.len()];
     for stint in stints.iter().filter(|stint| stint.held_ms() > 0) {
         let end_ms = &mut measured_ends[span_of(stint)];
-        *end_ms = stint.end_ms.min(stint.until_ms).max(*end_ms);
+        *end_ms = stint.end_ms.min(range_end_ms).max(*end_ms);
     }
     let is_near =
         |missing_ms: i64, interval_ms: i64| interval_ms > 0 && (missing_ms as f64) < interval_ms as f64 * EDGE_PART;
