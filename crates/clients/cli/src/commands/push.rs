@@ -2,6 +2,8 @@
 
 mod wire;
 mod folder;
+mod counters;
+mod cumulative;
 
 use std::io::{Read, stdin};
 use std::path::{Path, PathBuf};
@@ -23,6 +25,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
 use uuid::Uuid;
 
+use self::cumulative::{SeriesKey, Treatment};
 use crate::output::terminal::{escape_controls, print, remark};
 use crate::target::Target;
 
@@ -61,6 +64,10 @@ pub(crate) struct Push {
     /// Store the profiles as taken now, whatever time they state. Servers reject old profiles by default.
     #[arg(long)]
     now: bool,
+    /// Send cumulative values as they are. By default, files of Go's heap, mutex and block profiles with equal labels are subtracted
+    /// from each other, so that only the increase between them is stored.
+    #[arg(long)]
+    no_subtract: bool,
     /// Only print what would be sent, with formats and labels.
     #[arg(long)]
     dry_run: bool,
@@ -75,6 +82,10 @@ struct RequestParams {
     push: Push,
     /// Whether the file was found in a folder. Such a file is skipped if it is not a profile.
     is_found: bool,
+    /// What happens to the file's cumulative values, if it has any.
+    treatment: Treatment,
+    /// The earlier file of the same process that the treatment refers to.
+    earlier: Option<PathBuf>,
 }
 
 fn format_parser() -> impl TypedValueParser<Value = Format> {
@@ -82,7 +93,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
     words.try_map(|word| Format::from_name(&word.to_ascii_lowercase()).ok_or("unknown format"))
 }
 
-/// The format of a pushed file, and the server's messages about parts that it skipped.
+/// The format of a pushed file, and messages about parts that were skipped or changed.
 type PushOutcome = (Format, Vec<String>);
 
 fn label(text: &str) -> Result<(String, String), String> {
@@ -91,12 +102,57 @@ fn label(text: &str) -> Result<(String, String), String> {
 }
 
 impl RequestParams {
+    fn new(path: PathBuf, push: Push, is_found: bool) -> Self {
+        Self { path, push, is_found, treatment: Treatment::Whole, earlier: None }
+    }
+
     /// Pushes the file. Returns `None` if it was skipped because it is not a profile.
     async fn send(&self, client: &Client) -> anyhow::Result<Option<PushOutcome>> {
         if self.is_found && self.push.format.is_none() && self.format()?.is_none() {
             return Ok(None);
         }
-        self.push.send_file(client, &self.path).await.map(Some)
+        self.send_file(client).await.map(Some)
+    }
+
+    /// Sends the file, and retries transient errors.
+    async fn send_file(&self, client: &Client) -> anyhow::Result<PushOutcome> {
+        let (bytes, plain) = read(&self.path)?;
+        let format = self.push.format.map_or_else(|| detect_format(&plain), Ok)?;
+        let (request, note) = match format {
+            Format::Pprof => {
+                let (parts, note) = self.treat(&plain)?;
+                (Request::Push(self.push.request(&self.path, &bytes, &plain, parts)?), note)
+            }
+            format => (Request::Post(wire::post(&self.push, format, plain)?), None),
+        };
+        match retry_transient(async || request.send(client).await).await {
+            Ok(skipped) => Ok((format, note.into_iter().chain(skipped).collect())),
+            Err(error) => Err(self.push.explain(error).context(format!("as {}", format.word()))),
+        }
+    }
+
+    /// For a pprof with cumulative values, returns the profiles that replace it, if any, and a message that says what happens to them.
+    fn treat(&self, plain: &[u8]) -> anyhow::Result<(Option<Vec<Profile>>, Option<String>)> {
+        let profile = decode(plain)?;
+        if self.push.has_deltas() || counters::cumulative_types(&profile).is_empty() {
+            return Ok((None, None));
+        }
+        let earlier =
+            self.earlier.as_ref().map(|path| anyhow::Ok((name(path), decode(&read(path)?.1)?))).transpose()?;
+        let earlier = earlier.as_ref().map(|(name, profile)| (name.as_str(), profile));
+        let parts = self.treatment.apply(&profile, earlier.map(|(_, profile)| profile));
+        Ok((parts, Some(self.treatment.describe(&profile, earlier))))
+    }
+
+    /// Reads a pprof that may be subtracted, with its labels. Errors are reported when the file is sent. Pipes can be read only once, so
+    /// they are left out.
+    fn load(&self) -> Option<(SeriesKey, Profile)> {
+        if self.push.has_deltas() || self.path == Path::new(STDIN) || !self.path.is_file() {
+            return None;
+        }
+        let (_, plain) = read(&self.path).ok()?;
+        self.push.format.or_else(|| Format::of(&plain).ok()).filter(|format| *format == Format::Pprof)?;
+        Some((self.push.pprof_labels(&self.path, &plain).ok()?.into_iter().collect(), decode(&plain).ok()?))
     }
 
     /// Returns the specified or detected format, or `None` if the file would be skipped.
@@ -128,6 +184,12 @@ fn print_dry_run(sources: &[RequestParams]) -> anyhow::Result<()> {
             Some(format) => {
                 profiles += 1;
                 print(&format!("would push {path} ({}){labels}\n", format.word()))?;
+                if format == Format::Pprof
+                    && source.path.is_file()
+                    && let Ok((_, Some(note))) = source.treat(&read(&source.path)?.1)
+                {
+                    print(&format!("  {note}\n"))?;
+                }
             }
             None => remark(&format!("would skip {path}: not a profile in a known format")),
         }
@@ -166,15 +228,25 @@ impl Push {
     pub(crate) fn of_now(file: &Path, service: &str, target: Target) -> Self {
         let labels = vec![("service_name".to_owned(), service.to_owned())];
         let files = vec![file.to_owned()];
-        Self { files, format: None, kind: None, sample_rate: 100, labels, now: true, dry_run: false, target }
+        Self {
+            files,
+            format: None,
+            kind: None,
+            sample_rate: 100,
+            labels,
+            now: true,
+            no_subtract: false,
+            dry_run: false,
+            target,
+        }
     }
 
-    /// Lists the files to push, expanding folders.
+    /// Lists the files to push, expanding folders, and finds the files that are subtracted from each other.
     fn sources(&self) -> anyhow::Result<Vec<RequestParams>> {
         let mut sources = Vec::new();
         for path in &self.files {
             if !path.is_dir() {
-                sources.push(RequestParams { path: path.clone(), push: self.clone(), is_found: false });
+                sources.push(RequestParams::new(path.clone(), self.clone(), false));
                 continue;
             }
             for found in folder::files(path)? {
@@ -183,7 +255,14 @@ impl Push {
                 push.labels.retain(|(name, _)| self.label(name).is_none());
                 push.labels.extend(self.labels.iter().cloned());
                 push.kind = self.kind.clone().or(found.kind);
-                sources.push(RequestParams { path: found.path, push, is_found: true });
+                sources.push(RequestParams::new(found.path, push, true));
+            }
+        }
+        if !self.no_subtract && sources.len() > 1 {
+            let treatments = cumulative::plan(sources.len(), |file| sources[file].load());
+            for (file, treatment) in treatments.into_iter().enumerate() {
+                sources[file].treatment = treatment.unwrap_or(Treatment::Whole);
+                sources[file].earlier = treatment.and_then(Treatment::earlier).map(|at| sources[at].path.clone());
             }
         }
         Ok(sources)
@@ -193,7 +272,8 @@ impl Push {
     pub(crate) async fn send(&self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         for file in &self.files {
-            self.send_file(&client, file).await.with_context(|| format!("push {}", name(file)))?;
+            let source = RequestParams::new(file.clone(), self.clone(), false);
+            source.send_file(&client).await.with_context(|| format!("push {}", name(file)))?;
         }
         Ok(())
     }
@@ -226,18 +306,9 @@ impl Push {
         self.labels.iter().rev().find(|(label, _)| label == name).map(|(_, value)| value.as_str())
     }
 
-    /// Sends one file, and retries transient errors.
-    async fn send_file(&self, client: &Client, file: &Path) -> anyhow::Result<PushOutcome> {
-        let (bytes, plain) = read(file)?;
-        let format = self.format.map_or_else(|| detect_format(&plain), Ok)?;
-        let request = match format {
-            Format::Pprof => Request::Push(self.request(file, &bytes, &plain)?),
-            format => Request::Post(wire::post(self, format, plain)?),
-        };
-        match retry_transient(async || request.send(client).await).await {
-            Ok(skipped) => Ok((format, skipped)),
-            Err(error) => Err(self.explain(error).context(format!("as {}", format.word()))),
-        }
+    /// Whether the user says that the files hold differences already, as those of godeltaprof do.
+    fn has_deltas(&self) -> bool {
+        self.label(label_name::DELTA) == Some("false")
     }
 
     fn explain(&self, error: CallError) -> anyhow::Error {
@@ -250,24 +321,43 @@ impl Push {
         }
     }
 
-    fn request(&self, path: &Path, file: &Bytes, plain: &Bytes) -> anyhow::Result<PushRequest> {
-        let mut profile = Profile::decode(&plain[..]).context("this is not a pprof profile")?;
+    fn pprof_labels(&self, path: &Path, plain: &[u8]) -> anyhow::Result<Vec<(String, String)>> {
         let file_name = path.file_name().unwrap_or_default().to_string_lossy();
         let name = profile_name(plain, self.kind.as_deref().unwrap_or(&file_name))?;
-        let mut labels: Vec<(&str, &str)> = self.labels.iter().map(|(name, value)| (&**name, &**value)).collect();
-        if self.label(label_name::NAME).is_none() {
-            labels.push((label_name::NAME, &name));
-        }
-        let raw_profile = if self.now {
-            profile.time_nanos = SystemClock::shared().unix_nanos();
-            profile.encode_to_vec().into()
-        } else if is_plain_or_gzip(file) {
-            file.clone()
-        } else {
-            plain.clone()
-        };
-        Ok(PushRequest { series: vec![push::series(labels, raw_profile, Uuid::new_v4())] })
+        let name = self.label(label_name::NAME).is_none().then(|| (label_name::NAME.to_owned(), name));
+        Ok(self.labels.iter().cloned().chain(name).collect())
     }
+
+    /// Builds the request for a pprof file. `parts` are sent instead of it, if given.
+    fn request(
+        &self,
+        path: &Path,
+        file: &Bytes,
+        plain: &Bytes,
+        parts: Option<Vec<Profile>>,
+    ) -> anyhow::Result<PushRequest> {
+        let profile = decode(plain)?;
+        let labels = self.pprof_labels(path, plain)?;
+        let encode = |mut profile: Profile| {
+            if self.now {
+                profile.time_nanos = SystemClock::shared().unix_nanos();
+            }
+            Bytes::from(profile.encode_to_vec())
+        };
+        let profiles = match parts {
+            Some(parts) => parts.into_iter().map(encode).collect(),
+            None if self.now => vec![encode(profile)],
+            None if is_plain_or_gzip(file) => vec![file.clone()],
+            None => vec![plain.clone()],
+        };
+        let labels = || labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let series = profiles.into_iter().map(|profile| push::series(labels(), profile, Uuid::new_v4()));
+        Ok(PushRequest { series: series.collect() })
+    }
+}
+
+fn decode(plain: &[u8]) -> anyhow::Result<Profile> {
+    Profile::decode(plain).context("this is not a pprof profile")
 }
 
 /// A prepared request, which can be sent repeatedly.
@@ -280,6 +370,8 @@ impl Request {
     /// Sends the request, and returns the server's messages about parts that it skipped.
     async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
         match self {
+            // The first file of a process has nothing to send if all its values are cumulative.
+            Self::Push(request) if request.series.is_empty() => Ok(Vec::new()),
             Self::Push(request) => client.push(request).await.map(|()| Vec::new()),
             Self::Post(post) => post.send(client).await,
         }
@@ -396,11 +488,12 @@ mod tests {
             sample_rate: 100,
             labels: vec![("service_name".to_owned(), "a".to_owned())],
             now,
+            no_subtract: false,
             dry_run: false,
             target: Target::default(),
         };
         let file = Bytes::from(Profile { time_nanos: 7, ..of_types(&["cpu"]) }.encode_to_vec());
-        let sent = |now| push(now).request(Path::new("x"), &file, &file).unwrap().series.remove(0);
+        let sent = |now| push(now).request(Path::new("x"), &file, &file, None).unwrap().series.remove(0);
         assert_eq!(sent(false).samples[0].raw_profile, file);
         let labels = [("service_name", "a"), ("__name__", "process_cpu")];
         assert_eq!(sent(false).labels, push::series(labels, Vec::new(), Uuid::nil()).labels);
@@ -408,7 +501,7 @@ mod tests {
         assert!(moved.time_nanos > 1_700_000_000_000_000_000);
         assert_eq!(
             push(false)
-                .request(Path::new("x"), &Bytes::new(), &Bytes::from_static(b"\x07text"))
+                .request(Path::new("x"), &Bytes::new(), &Bytes::from_static(b"\x07text"), None)
                 .unwrap_err()
                 .to_string(),
             "this is not a pprof profile"
@@ -423,7 +516,7 @@ mod tests {
         for (file, expected) in [(&plain, &plain), (&once, &once), (&gzip(&once), &plain)] {
             assert_eq!(unpacked(file, 1000).unwrap(), plain);
             let push = Push::of_now(Path::new("x"), "a", Target::default());
-            let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain).unwrap();
+            let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain, None).unwrap();
             assert_eq!(request.series[0].samples[0].raw_profile, expected);
         }
     }

@@ -139,7 +139,7 @@ impl Post {
             };
         }
         match self.answer.rejected(answer).context("cannot read the server's response")? {
-            (0, _) => Ok(Vec::new()),
+            (0, warning) => Ok(Some(warning).filter(|warning| !warning.is_empty()).into_iter().collect()),
             (profiles, why) => refused(format!("the server rejected {profiles} of its profiles: {why}")),
         }
     }
@@ -190,6 +190,7 @@ mod tests {
             sample_rate: 99,
             labels,
             now: false,
+            no_subtract: false,
             dry_run: false,
             target: Target::default(),
         };

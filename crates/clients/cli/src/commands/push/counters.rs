@@ -1,0 +1,145 @@
+//! Reads and subtracts the cumulative values of Go's heap, mutex and block profiles, which count from the start of their process.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use flamelake_api::google::v1::{Function, Location, Profile};
+
+/// The sample types of Go's profiles, and how many of the first ones are cumulative.
+const SHAPES: [(&[&str], usize); 2] =
+    [(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], 2), (&["contentions", "delay"], 2)];
+
+/// The cumulative values of one profile, by a hash of the stack and labels of their samples.
+#[derive(Debug, Default)]
+pub(super) struct Counters(HashMap<u64, Vec<i64>>);
+
+/// The names of the cumulative sample types, which are the first ones of the profile. Empty if it has none. Go states a duration only if it
+/// has already subtracted, as with `?seconds=`.
+pub(super) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
+    let types: Vec<&str> = profile.sample_type.iter().map(|column| text(profile, column.r#type)).collect();
+    let shape = SHAPES.iter().find(|(shape, _)| *shape == types && profile.duration_nanos <= 0);
+    shape.map_or(&[], |(shape, cumulative)| &shape[..*cumulative])
+}
+
+impl Counters {
+    pub(super) fn of(profile: &Profile) -> Self {
+        let (columns, mut counters) = (cumulative_types(profile).len(), Self::default());
+        for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
+            let sums = counters.0.entry(key).or_insert_with(|| vec![0; columns]);
+            sums.iter_mut().zip(&sample.value).for_each(|(sum, value)| *sum = sum.saturating_add((*value).max(0)));
+        }
+        counters
+    }
+
+    /// The sum of all values, which never falls while a process runs.
+    pub(super) fn total(&self) -> i64 {
+        self.0.values().flatten().fold(0, |total, value| total.saturating_add(*value))
+    }
+
+    /// Whether these counters can come from the same process as `earlier`, because no value has fallen.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        earlier.0.iter().all(|(key, before)| match self.0.get(key) {
+            Some(now) => now.iter().zip(before).all(|(now, before)| now >= before),
+            None => before.iter().all(|before| *before == 0),
+        })
+    }
+
+    /// Returns the cumulative columns of `profile`, less these counters.
+    pub(super) fn subtract_from(mut self, profile: &Profile) -> Profile {
+        let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
+        for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
+            // Several samples can have one key, so each takes its part of what is left to subtract.
+            for (value, left) in sample.value.iter_mut().zip(self.0.get_mut(&key).into_iter().flatten()) {
+                let part = (*left).min(*value).max(0);
+                (*value, *left) = (*value - part, *left - part);
+            }
+        }
+        increase.sample.retain(|sample| sample.value.iter().any(|value| *value != 0));
+        increase
+    }
+}
+
+/// Returns the columns of a profile that are not cumulative, or `None` if it has none.
+pub(super) fn states(profile: &Profile) -> Option<Profile> {
+    let columns = cumulative_types(profile).len()..profile.sample_type.len();
+    (!columns.is_empty()).then(|| keep_columns(profile, columns))
+}
+
+fn keep_columns(profile: &Profile, columns: std::ops::Range<usize>) -> Profile {
+    let mut kept = Profile { default_sample_type: 0, ..profile.clone() };
+    kept.sample_type = kept.sample_type[columns.clone()].to_vec();
+    for sample in &mut kept.sample {
+        // A sample with too few values stays malformed, so that the server refuses it as usual.
+        sample.value = sample.value.get(columns.clone()).unwrap_or_default().to_vec();
+    }
+    kept
+}
+
+/// Identifies each sample by its contents, because ids and string indexes differ from file to file.
+fn sample_keys(profile: &Profile) -> Vec<u64> {
+    let functions: HashMap<u64, &Function> = profile.function.iter().map(|function| (function.id, function)).collect();
+    let place = |location: &Location| {
+        let mut hasher = DefaultHasher::new();
+        location.line.is_empty().then_some(location.address).hash(&mut hasher);
+        for line in &location.line {
+            let name = functions.get(&line.function_id).map(|function| text(profile, function.name));
+            (name, line.line).hash(&mut hasher);
+        }
+        (location.id, hasher.finish())
+    };
+    let places: HashMap<u64, u64> = profile.location.iter().map(place).collect();
+    let keys = profile.sample.iter().map(|sample| {
+        let mut hasher = DefaultHasher::new();
+        sample.location_id.iter().for_each(|id| places.get(id).hash(&mut hasher));
+        // Numeric labels are left out, as on the server. The size of an allocation is an average that can change between files.
+        let texts = sample.label.iter().filter(|label| label.str != 0);
+        let mut labels: Vec<_> = texts.map(|label| (text(profile, label.key), text(profile, label.str))).collect();
+        labels.sort_unstable();
+        labels.hash(&mut hasher);
+        hasher.finish()
+    });
+    keys.collect()
+}
+
+fn text(profile: &Profile, index: i64) -> &str {
+    usize::try_from(index).ok().and_then(|index| profile.string_table.get(index)).map_or("", String::as_str)
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_testkit::ProfileBuilder;
+    use prost::Message as _;
+
+    use super::*;
+
+    fn heap(samples: &[(&str, [i64; 4])]) -> Profile {
+        let builder = samples.iter().fold(ProfileBuilder::heap(), |all, (stack, values)| all.stack(stack, values));
+        Profile::decode(&builder.duration_ns(0).plain()[..]).unwrap()
+    }
+
+    fn values(profile: &Profile) -> Vec<&[i64]> {
+        profile.sample.iter().map(|sample| &sample.value[..]).collect()
+    }
+
+    #[test]
+    fn the_increase_does_not_depend_on_the_order_of_samples() {
+        let before = heap(&[("main;start", [5, 500, 0, 0]), ("main;serve", [3, 30, 1, 10])]);
+        let after = heap(&[
+            ("main;new", [1, 7, 1, 7]),
+            ("main;serve", [2, 20, 2, 20]),
+            ("main;serve", [2, 20, 0, 0]),
+            ("main;start", [5, 500, 0, 0]),
+        ]);
+        assert!(Counters::of(&after).continues(&Counters::of(&before)));
+        assert!(!Counters::of(&before).continues(&Counters::of(&after)));
+        assert_eq!(values(&Counters::of(&before).subtract_from(&after)), [[1, 7], [1, 10]]);
+        assert_eq!(values(&states(&after).unwrap()), [[1, 7], [2, 20], [0, 0], [0, 0]]);
+    }
+
+    #[test]
+    fn a_profile_with_a_duration_is_a_difference_already() {
+        let profile = heap(&[("main", [1, 1, 1, 1])]);
+        assert_eq!(cumulative_types(&profile), ["alloc_objects", "alloc_space"]);
+        assert!(cumulative_types(&Profile { duration_nanos: 30, ..profile }).is_empty());
+    }
+}

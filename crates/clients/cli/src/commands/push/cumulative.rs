@@ -1,0 +1,182 @@
+//! Decides what to send of files with cumulative values, by finding the files that come from one process.
+//!
+//! Files with equal labels and types are ordered by their own times. A file continues an earlier one if none of its values has fallen. Any
+//! other file begins a new process, either after a restart or beside the others.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flamelake_api::google::v1::Profile;
+
+use super::counters::{Counters, cumulative_types, states};
+
+/// Maximum number of processes with equal labels that a file is compared with. It bounds the counters in memory.
+const PROCESSES_MAX: usize = 32;
+
+/// The labels of a push, including its name.
+pub(super) type SeriesKey = BTreeMap<String, String>;
+
+/// What to do with the cumulative values of a file. The numbers are positions in the list of files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// No file can be subtracted, so they are sent as they are.
+    Whole,
+    /// They are only subtracted from the next file.
+    Baseline,
+    /// Those of this earlier file are subtracted.
+    Increase(usize),
+    /// The process has started after this earlier file, so they count in full.
+    Restart(usize),
+}
+
+/// Returns the treatment of each of `files` files, or `None` for one without cumulative values. `load` reads a file, and may be called
+/// twice for it, so that only a few are in memory at a time.
+pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Profile)>) -> Vec<Option<Treatment>> {
+    let mut series: BTreeMap<_, Vec<(i64, i64, usize)>> = BTreeMap::new();
+    for file in 0..files {
+        let Some((key, profile)) = load(file).filter(|(_, profile)| !cumulative_types(profile).is_empty()) else {
+            continue;
+        };
+        // Files without a time are ordered by their values.
+        let order = (profile.time_nanos, Counters::of(&profile).total(), file);
+        series.entry((key, cumulative_types(&profile))).or_default().push(order);
+    }
+    let mut treatments = vec![None; files];
+    for mut order in series.into_values() {
+        order.sort_unstable();
+        let order: Vec<usize> = order.into_iter().map(|(_, _, file)| file).collect();
+        let counters = order.iter().map(|file| load(*file).map(|(_, profile)| Counters::of(&profile)));
+        let previous = find_predecessors(counters.map(Option::unwrap_or_default));
+        for (at, file) in order.iter().enumerate() {
+            treatments[*file] = Some(choose(at, &previous, &order));
+        }
+    }
+    treatments
+}
+
+/// For each file in order of time, returns the position of the file that it continues.
+fn find_predecessors(files: impl Iterator<Item = Counters>) -> Vec<Option<usize>> {
+    // The latest file of each process, the most recent one last.
+    let mut latest: Vec<(usize, Counters)> = Vec::new();
+    let found = files.enumerate().map(|(at, counters)| {
+        let process = latest.iter().rposition(|(_, earlier)| counters.continues(earlier));
+        let previous = process.map(|process| latest.remove(process).0);
+        if latest.len() == PROCESSES_MAX {
+            latest.remove(0);
+        }
+        latest.push((at, counters));
+        previous
+    });
+    found.collect()
+}
+
+fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
+    if let Some(previous) = previous[at] {
+        return Treatment::Increase(order[previous]);
+    }
+    if previous.iter().all(Option::is_none) {
+        return Treatment::Whole;
+    }
+    // If the process of the file before goes on, this is another one, and its age is unknown.
+    let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
+    before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
+}
+
+impl Treatment {
+    /// The earlier file that [`apply`](Self::apply) needs.
+    pub(super) fn earlier(self) -> Option<usize> {
+        match self {
+            Self::Whole | Self::Baseline => None,
+            Self::Increase(file) | Self::Restart(file) => Some(file),
+        }
+    }
+
+    /// Returns the profiles to send instead of the file, or `None` to send the file itself. States keep the time of the file. The increase
+    /// begins at the time of the earlier file.
+    pub(super) fn apply(self, profile: &Profile, earlier: Option<&Profile>) -> Option<Vec<Profile>> {
+        if self == Self::Whole {
+            return None;
+        }
+        let increase = earlier.map(|earlier| {
+            let counters = if matches!(self, Self::Increase(_)) { Counters::of(earlier) } else { Counters::default() };
+            let duration_nanos = time_between(earlier, profile);
+            let time_nanos = profile.time_nanos - duration_nanos;
+            Profile { time_nanos, duration_nanos, ..counters.subtract_from(profile) }
+        });
+        Some(states(profile).into_iter().chain(increase).collect())
+    }
+
+    /// Tells the user what happens to the cumulative values. `earlier` has the name of the earlier file.
+    pub(super) fn describe(self, profile: &Profile, earlier: Option<(&str, &Profile)>) -> String {
+        let types = cumulative_types(profile).join(" and ");
+        let since = earlier.map_or_else(String::new, |(name, earlier)| match time_between(earlier, profile) {
+            0 => format!("since {name}"),
+            nanos => format!("in the {:.1?} since {name}", Duration::from_nanos(nanos.unsigned_abs())),
+        });
+        match self {
+            Self::Whole => format!(
+                "{types} are cumulative since the start of the process, so do not add them up over time: push several files of \
+                 the process in one command, or fetch the profile with ?seconds=30"
+            ),
+            Self::Baseline => format!("{types} are cumulative: they are subtracted from the next file, and not stored"),
+            Self::Increase(_) => format!("{types} are cumulative: only their increase {since} is stored"),
+            Self::Restart(_) => {
+                format!("{types} are cumulative and have fallen: the process restarted {since}, so they count in full")
+            }
+        }
+    }
+}
+
+/// The nanoseconds between two files, or 0 if one has no time.
+fn time_between(earlier: &Profile, later: &Profile) -> i64 {
+    if earlier.time_nanos > 0 { later.time_nanos.saturating_sub(earlier.time_nanos).max(0) } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_testkit::ProfileBuilder;
+    use prost::Message as _;
+
+    use super::Treatment::{Baseline, Increase, Restart, Whole};
+    use super::*;
+
+    /// A file is its pod, its time, and the delay in each of two functions.
+    type File = (&'static str, i64, [i64; 2]);
+
+    fn mutex(&(pod, time, [a, b]): &File) -> (SeriesKey, Profile) {
+        let builder = ProfileBuilder::new(&[("contentions", "count"), ("delay", "nanoseconds")]);
+        let bytes = builder.time_ns(time).duration_ns(0).stack("a", &[1, a]).stack("b", &[1, b]).plain();
+        (SeriesKey::from([("pod".to_owned(), pod.to_owned())]), Profile::decode(&bytes[..]).unwrap())
+    }
+
+    fn planned(files: &[File]) -> Vec<Treatment> {
+        plan(files.len(), |file| Some(mutex(&files[file]))).into_iter().flatten().collect()
+    }
+
+    #[test]
+    fn files_follow_each_other_by_their_own_time_within_their_labels() {
+        let files = [("a", 30, [3, 3]), ("a", 10, [1, 1]), ("b", 15, [1, 2]), ("a", 20, [2, 2])];
+        assert_eq!(planned(&files), [Increase(3), Baseline, Whole, Increase(1)]);
+        assert_eq!(planned(&[("a", 0, [5, 5]), ("a", 0, [1, 1])]), [Increase(1), Baseline]);
+    }
+
+    #[test]
+    fn a_fall_of_any_stack_is_a_restart_unless_the_earlier_process_goes_on() {
+        let restart = [("a", 10, [5, 5]), ("a", 20, [6, 6]), ("a", 30, [50, 1]), ("a", 40, [51, 7])];
+        assert_eq!(planned(&restart), [Baseline, Increase(0), Restart(1), Increase(2)]);
+        let two = [("a", 10, [9, 1]), ("a", 11, [1, 9]), ("a", 20, [10, 2]), ("a", 21, [2, 10])];
+        assert_eq!(planned(&two), [Baseline, Baseline, Increase(0), Increase(1)]);
+        assert_eq!(planned(&two[..2]), [Whole, Whole]);
+    }
+
+    #[test]
+    fn a_difference_lasts_from_one_file_to_the_next() {
+        let (earlier, later) = (mutex(&("a", 10, [5, 5])).1, mutex(&("a", 25, [5, 9])).1);
+        let sent = |treatment: Treatment| {
+            let [one] = treatment.apply(&later, Some(&earlier)).unwrap().try_into().unwrap();
+            (one.time_nanos, one.duration_nanos, one.sample.iter().map(|sample| sample.value[1]).sum::<i64>())
+        };
+        assert_eq!((sent(Increase(0)), sent(Restart(0))), ((10, 15, 4), (10, 15, 14)));
+        assert_eq!((Baseline.apply(&later, None), Whole.apply(&later, None)), (Some(Vec::new()), None));
+    }
+}
