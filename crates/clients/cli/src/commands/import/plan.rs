@@ -1,9 +1,8 @@
-//! Plans which series and steps to import, and turns a merged profile into one that can be pushed.
+//! Plans which series and steps to import.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, ensure};
-use flamelake_api::google::v1::{Profile, ValueType};
+use anyhow::Context as _;
 use flamelake_api::types::v1::Labels;
 
 /// The label that holds a series' profile type.
@@ -75,32 +74,28 @@ impl Unit {
         own.into_iter().chain(self.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())))
     }
 
-    /// Sets the timestamp and the profile type of a merged profile, so that it is stored under the original type.
-    pub(super) fn restore(&self, mut profile: Profile, time_nanos: i64) -> anyhow::Result<Profile> {
-        let parts: Vec<&str> = self.profile_type.split(':').collect();
-        ensure!(parts.len() >= 5, "{} is not a profile type", self.profile_type);
-        ensure!(
-            profile.sample_type.len() <= 1,
-            "a merged profile has {} sample types instead of one",
-            profile.sample_type.len()
-        );
-        let mut intern = |text: &str| -> i64 {
-            let known = profile.string_table.iter().position(|known| known == text);
-            let at = known.unwrap_or_else(|| {
-                if profile.string_table.is_empty() {
-                    profile.string_table.push(String::new());
-                }
-                profile.string_table.push(text.to_owned());
-                profile.string_table.len() - 1
-            });
-            at as i64
-        };
-        let sample = ValueType { r#type: intern(parts[1]), unit: intern(parts[2]) };
-        let period = ValueType { r#type: intern(parts[3]), unit: intern(parts[4]) };
-        profile.sample_type = vec![sample];
-        profile.period_type = (!parts[3].is_empty() || !parts[4].is_empty()).then_some(period);
-        profile.time_nanos = time_nanos;
-        Ok(profile)
+    /// The name of the service. Empty if the series has none.
+    pub(super) fn service(&self) -> &str {
+        self.labels.get("service_name").map_or("", String::as_str)
+    }
+
+    /// The process of this series: a unit that selects it whatever the values of the given sample labels are.
+    pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
+        let mut process = self.clone();
+        process.labels.retain(|name, _| !names.contains(name));
+        process.absent.retain(|name| !names.contains(name));
+        process
+    }
+
+    /// The labels that `other` does not have with the same value.
+    pub(super) fn labels_beyond<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let own = self.labels.iter().filter(|(name, value)| other.labels.get(*name) != Some(value));
+        own.map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// The names of the labels in which two series differ.
+    pub(super) fn differences<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
+        self.labels_beyond(other).chain(other.labels_beyond(self)).map(|(name, _)| name)
     }
 }
 
@@ -151,16 +146,14 @@ mod tests {
     }
 
     #[test]
-    fn a_merged_profile_gets_back_its_type_and_a_time() {
-        let unit = units(vec![set(&[(PROFILE_TYPE, CPU), ("service_name", "a")])]).unwrap().remove(0);
-        let string_table = ["", "main", "nanoseconds"].map(str::to_owned).into();
-        let profile = unit.restore(Profile { string_table, ..Profile::default() }, 7).unwrap();
-        assert_eq!(profile.string_table, ["", "main", "nanoseconds", "cpu"]);
-        assert_eq!(profile.sample_type, [ValueType { r#type: 3, unit: 2 }]);
-        assert_eq!((profile.period_type, profile.time_nanos), (Some(ValueType { r#type: 3, unit: 2 }), 7));
-        let names: Vec<String> = unit.push_labels().map(|(name, value)| format!("{name}={value}")).collect();
+    fn a_process_is_pushed_and_selected_without_its_sample_labels() {
+        let sets =
+            [("handler", "x"), ("pod", "p")].map(|label| set(&[(PROFILE_TYPE, CPU), ("service_name", "a"), label]));
+        let unit = units(sets.into()).unwrap().remove(0);
+        let process = unit.without(&BTreeSet::from(["handler".to_owned()]));
+        assert_eq!(process.selector(), r#"{service_name="a",pod=""}"#);
+        assert_eq!(unit.labels_beyond(&process).collect::<Vec<_>>(), [("handler", "x")]);
+        let names: Vec<String> = process.push_labels().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(names, ["__name__=process_cpu", "__delta__=false", "service_name=a"]);
-        let two = Profile { sample_type: vec![ValueType::default(); 2], ..Profile::default() };
-        assert!(unit.restore(two, 7).is_err());
     }
 }

@@ -1,0 +1,124 @@
+//! Reconstructs processes and durations from the times and ids of pushes, which is all that Pyroscope's API reveals about them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::plan::Unit;
+
+/// A gap between two pushes is compared with this many gaps on each side.
+const NEIGHBOURS: usize = 8;
+/// The longest gap that counts as a duration if there is no other one to compare it with.
+const LONE_GAP_MAX_MS: i64 = 120_000;
+
+/// The profiles of one series at one moment.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Arrival {
+    pub(super) time_ms: i64,
+    /// More than 1 if several processes have the same labels.
+    pub(super) profiles: u64,
+    /// The id of one of the profiles. Empty if the source server does not report it.
+    pub(super) id: String,
+}
+
+/// What one process pushed in one step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct StepPushes {
+    /// The time of the first push.
+    pub(super) time_ms: i64,
+    /// The time that the pushes cover; 0 = unknown.
+    pub(super) duration_ns: i64,
+    pub(super) profiles: u64,
+}
+
+/// Returns the end of the step `(end - step_ms, end]` that contains a time.
+pub(super) fn step_of(time_ms: i64, step_ms: i64) -> i64 {
+    time_ms + (-time_ms).rem_euclid(step_ms)
+}
+
+/// Returns the names of the labels in which two series of one push differ. They belong to samples, and the others name the process.
+pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arrival])>) -> BTreeSet<String> {
+    let (mut first_of, mut names) = (HashMap::new(), BTreeSet::new());
+    for (at, (unit, arrivals)) in units.enumerate() {
+        let mut siblings = BTreeMap::new();
+        for arrival in arrivals.iter().filter(|arrival| !arrival.id.is_empty()) {
+            let (first_at, first) = *first_of.entry((arrival.time_ms, &arrival.id)).or_insert((at, unit));
+            siblings.insert(first_at, first);
+        }
+        names.extend(siblings.into_values().flat_map(|sibling| unit.differences(sibling)).map(str::to_owned));
+    }
+    names
+}
+
+/// Sums the pushes of one process by step. It assumes that each profile lasted until the next, except across a pause.
+pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i64) -> BTreeMap<i64, StepPushes> {
+    // One push arrives in several series, and counts once.
+    let mut pushes: BTreeMap<i64, u64> = BTreeMap::new();
+    for arrival in arrivals {
+        let profiles = pushes.entry(arrival.time_ms).or_default();
+        *profiles = arrival.profiles.max(*profiles);
+    }
+    let times: Vec<i64> = pushes.keys().copied().collect();
+    let gaps: Vec<i64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    let mut steps: BTreeMap<i64, StepPushes> = BTreeMap::new();
+    for (at, (time_ms, profiles)) in pushes.into_iter().enumerate() {
+        // Before a pause, a profile is taken to last as long as the one before it, or else as the one after it.
+        let candidates = [Some(at), at.checked_sub(1), Some(at + 1)];
+        let duration_ms = candidates.into_iter().flatten().find_map(|at| regular_gap(&gaps, at)).unwrap_or_default();
+        let step = steps.entry(step_of(time_ms, step_ms)).or_insert(StepPushes { time_ms, ..StepPushes::default() });
+        step.duration_ns = step.duration_ns.saturating_add(duration_ms.saturating_mul(1_000_000));
+        step.profiles += profiles;
+    }
+    steps
+}
+
+/// Returns a gap unless it is a pause. A gap is regular if a nearby one is at least two thirds as long. That also holds for the uneven gaps
+/// between processes with the same labels, and after a change of the interval.
+fn regular_gap(gaps: &[i64], at: usize) -> Option<i64> {
+    let gap = *gaps.get(at)?;
+    let nearby = (at.saturating_sub(NEIGHBOURS)..gaps.len().min(at + NEIGHBOURS + 1)).filter(|other| *other != at);
+    let longest = nearby.map(|other| gaps[other] * 3 / 2).max().unwrap_or(LONE_GAP_MAX_MS);
+    (gap <= longest).then_some(gap)
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_api::types::v1::{LabelPair, Labels};
+
+    use super::super::plan::units;
+    use super::*;
+
+    fn arrivals(seconds: &[i64], id: &str) -> Vec<Arrival> {
+        seconds.iter().map(|second| Arrival { time_ms: second * 1000, profiles: 1, id: id.to_owned() }).collect()
+    }
+
+    /// For each step of a minute: the first push and the duration in seconds, and the number of pushes.
+    fn minutes(seconds: &[i64]) -> Vec<(i64, i64, u64)> {
+        let show = |step: StepPushes| (step.time_ms / 1000, step.duration_ns / 1_000_000_000, step.profiles);
+        steps(arrivals(seconds, "").iter(), 60_000).into_values().map(show).collect()
+    }
+
+    #[test]
+    fn a_step_lasts_as_long_as_its_pushes() {
+        assert_eq!(minutes(&[45, 60, 75, 90, 105, 120, 135]), [(45, 30, 2), (75, 60, 4), (135, 15, 1)]);
+        assert_eq!(minutes(&[10, 20, 20, 30, 100, 110]), [(10, 30, 3), (100, 20, 2)], "a restart");
+        assert_eq!(minutes(&[40, 50, 60, 120, 180]), [(40, 80, 3), (120, 60, 1), (180, 60, 1)], "a new interval");
+        assert_eq!(minutes(&[1, 2, 31, 32, 61, 62, 91])[0], (1, 60, 4), "two processes");
+        assert_eq!(minutes(&[5]), [(5, 0, 1)]);
+        assert_eq!(minutes(&[5, 905]), [(5, 0, 1), (905, 0, 1)]);
+    }
+
+    #[test]
+    fn labels_that_differ_within_a_push_belong_to_samples() {
+        let set = |pod: &str, handler: &str| {
+            let pairs = [("__profile_type__", "a:b:c::"), ("pod", pod), ("handler", handler)].into_iter();
+            let pairs = pairs.filter(|(_, value)| !value.is_empty());
+            Labels { labels: pairs.map(|(name, value)| LabelPair { name: name.into(), value: value.into() }).collect() }
+        };
+        let units = units(vec![set("a", "x"), set("b", "x"), set("b", "")]).unwrap();
+        let found = |ids: [&str; 3]| {
+            let arrivals = ids.map(|id| arrivals(&[10], id));
+            Vec::from_iter(sample_labels(units.iter().zip(arrivals.iter().map(Vec::as_slice))))
+        };
+        assert_eq!(found(["1", "2", "2"]), ["handler"]);
+        assert!(found(["", "", ""]).is_empty());
+    }
+}

@@ -1,0 +1,196 @@
+//! The requests of an import to its source server.
+
+use std::collections::{BTreeSet, HashMap};
+
+use flamelake_analysis::reading::{Measure, Reading, rate_unit};
+use flamelake_analysis::report::Report;
+use flamelake_api::google::v1::Profile;
+use flamelake_api::querier::v1::{
+    SelectMergeProfileRequest, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
+};
+use flamelake_api::types::v1::{ExemplarType, Labels, Point, TimeSeriesAggregationType};
+use flamelake_client::query::QUERIER;
+use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_client::{Client, retry_transient};
+use flamelake_model::{ProfileType, is_state};
+use prost::Message;
+use tokio::sync::Semaphore;
+
+use super::plan::Unit;
+use super::rhythm::{Arrival, StepPushes};
+
+/// Maximum range of one request, which matches the default limit of servers.
+pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
+/// Maximum range of a request for single pushes, which bounds the size of its answer.
+const ARRIVALS_RANGE_MS: i64 = 6 * 3600 * 1000;
+/// The precision to which pushes are told apart. It divides every step, and is exact as a fraction of a second.
+const TICK_MS: i64 = 250;
+
+/// A server that supports the Pyroscope API.
+#[derive(Debug)]
+pub(super) struct Source {
+    client: Client,
+    /// Limits the requests that run at the same time.
+    slots: Semaphore,
+}
+
+/// What a Flamelake server knows about one step of a process.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MeasuredStep {
+    pub(super) pushes: StepPushes,
+    pub(super) is_state: bool,
+}
+
+impl Source {
+    pub(super) fn new(client: Client, parallel: usize) -> Self {
+        Self { client, slots: Semaphore::new(parallel.min(Semaphore::MAX_PERMITS)) }
+    }
+
+    /// Lists the label sets of the series in a range.
+    pub(super) async fn series(&self, query: &str, [mut start, last]: [i64; 2]) -> anyhow::Result<Vec<Labels>> {
+        let mut sets = Vec::new();
+        while start <= last {
+            let end = last.min(start.saturating_add(RANGE_MAX_MS - 1));
+            let request = SeriesRequest { matchers: vec![query.to_owned()], label_names: Vec::new(), start, end };
+            sets.extend(self.call::<SeriesResponse>("Series", &request).await?.labels_set);
+            start = end + 1;
+        }
+        Ok(sets)
+    }
+
+    /// Returns the pushes of a series in `(start, last]`. Both ends must be whole seconds.
+    pub(super) async fn arrivals(&self, unit: &Unit, [mut start, last]: [i64; 2]) -> anyhow::Result<Vec<Arrival>> {
+        let mut arrivals = Vec::new();
+        while start < last {
+            let end = last.min(start + ARRIVALS_RANGE_MS);
+            let mut request = points_request(unit, [start, end], TICK_MS);
+            let mut averages = HashMap::new();
+            if is_state(&unit.profile_type) {
+                let aggregation = Some(TimeSeriesAggregationType::Average.into());
+                let points = self.points(&SelectSeriesRequest { aggregation, ..request.clone() }).await?;
+                averages.extend(points.into_iter().map(|point| (point.timestamp, point.value)));
+            }
+            request.exemplar_type = ExemplarType::Individual.into();
+            // The point at `start` belongs to the range before.
+            for point in self.points(&request).await?.into_iter().filter(|point| point.timestamp > start) {
+                arrivals.push(arrival(averages.get(&point.timestamp).copied(), point));
+            }
+            start = end;
+        }
+        Ok(arrivals)
+    }
+
+    /// Returns the merged profile of a series. Both ends of the range are included.
+    pub(super) async fn merged(&self, unit: &Unit, [start, end]: [i64; 2]) -> anyhow::Result<Profile> {
+        let request = SelectMergeProfileRequest {
+            profile_type_id: unit.profile_type.clone(),
+            label_selector: unit.selector(),
+            start,
+            end,
+            ..SelectMergeProfileRequest::default()
+        };
+        self.call("SelectMergeProfile", &request).await
+    }
+
+    /// Whether the server is a Flamelake that reports durations and empty profiles. Other servers answer unknown routes in many ways.
+    pub(super) async fn has_readings(&self, unit: &Unit, end: i64) -> bool {
+        let request = ReadingsRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
+        self.readings(&request).await.is_ok()
+    }
+
+    /// Returns the ends of the steps in which a process may have pushed only empty profiles. Requires [readings](Self::has_readings).
+    pub(super) async fn idle_steps(
+        &self,
+        process: &Unit,
+        range: [i64; 2],
+        step_ms: i64,
+    ) -> anyhow::Result<BTreeSet<i64>> {
+        let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
+        let request = ReadingsRequest { step_ms: Some(step_ms), include: vec![Part::Series], ..request };
+        let report = self.readings(&request).await?;
+        // A step that only holds the value of the one before has no push.
+        let before = std::iter::once(&None).chain(&report.series);
+        let steps = report.timestamps.iter().zip(report.series.iter().zip(before));
+        let idle = steps.filter(|(_, (value, before))| value.is_some() && (**value == Some(0.0) || value != before));
+        // A step of readings includes its start, and a step of an import its end.
+        Ok(idle.flat_map(|(start, _)| [*start, start + step_ms]).collect())
+    }
+
+    /// Returns the pushes of a process in a range, with the duration that gives their sum the same rate as on this server. Requires
+    /// [readings](Self::has_readings).
+    pub(super) async fn measure(&self, process: &Unit, range: [i64; 2]) -> anyhow::Result<MeasuredStep> {
+        let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
+        let report = self.readings(&request).await?;
+        let Reading { first_ms, profiles, measure, .. } = report.total;
+        let duration_ns = (seconds(&report.total, &ProfileType::parse(&process.profile_type)?) * 1e9).round() as i64;
+        let pushes = StepPushes { time_ms: first_ms.clamp(range[0], range[1]), duration_ns, profiles };
+        Ok(MeasuredStep { pushes, is_state: measure == Measure::Average })
+    }
+
+    async fn readings(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
+        let _slot = self.slots.acquire().await?;
+        Ok(retry_transient(async || self.client.readings(request).await).await?)
+    }
+
+    async fn points(&self, request: &SelectSeriesRequest) -> anyhow::Result<Vec<Point>> {
+        let _slot = self.slots.acquire().await?;
+        points(&self.client, request).await
+    }
+
+    async fn call<Answer: Message + Default>(&self, method: &str, request: &impl Message) -> anyhow::Result<Answer> {
+        let _slot = self.slots.acquire().await?;
+        call(&self.client, method, request).await
+    }
+}
+
+/// Whether a server has a profile of the series in the step that ends at `at`.
+pub(super) async fn has_step(server: &Client, unit: &Unit, at: i64, step_ms: i64) -> anyhow::Result<bool> {
+    // The first point also includes a profile exactly one step before it, so begin a step early and ignore that point.
+    let points = points(server, &points_request(unit, [at - step_ms, at], step_ms)).await?;
+    Ok(points.iter().any(|point| point.timestamp == at))
+}
+
+/// The duration of a reading's profiles, or 0 if they have none.
+fn seconds(reading: &Reading, kind: &ProfileType) -> f64 {
+    match reading.measure {
+        Measure::Sum => 0.0,
+        Measure::Rate if reading.sum > 0 && reading.value > 0.0 => {
+            reading.sum as f64 * rate_unit(kind).1 / reading.value
+        }
+        Measure::Rate | Measure::Average => reading.seconds,
+    }
+}
+
+fn arrival(average: Option<f64>, point: Point) -> Arrival {
+    let profiles = average.filter(|average| *average > 0.0).map_or(1.0, |average| (point.value / average).round());
+    let tick = point.timestamp - TICK_MS + 1..=point.timestamp;
+    let exemplar = point.exemplars.into_iter().find(|exemplar| tick.contains(&exemplar.timestamp));
+    let (time_ms, id) = exemplar.map_or((point.timestamp, String::new()), |it| (it.timestamp, it.profile_id));
+    Arrival { time_ms, profiles: profiles.max(1.0) as u64, id }
+}
+
+fn points_request(unit: &Unit, [start, end]: [i64; 2], step_ms: i64) -> SelectSeriesRequest {
+    SelectSeriesRequest {
+        profile_type_id: unit.profile_type.clone(),
+        label_selector: unit.selector(),
+        start,
+        end,
+        step: step_ms as f64 / 1000.0,
+        ..SelectSeriesRequest::default()
+    }
+}
+
+async fn points(server: &Client, request: &SelectSeriesRequest) -> anyhow::Result<Vec<Point>> {
+    let answer: SelectSeriesResponse = call(server, "SelectSeries", request).await?;
+    Ok(answer.series.into_iter().flat_map(|series| series.points).collect())
+}
+
+/// Calls a method of the querier, and retries transient errors.
+async fn call<Answer: Message + Default>(
+    server: &Client,
+    method: &str,
+    request: &impl Message,
+) -> anyhow::Result<Answer> {
+    let method = format!("{QUERIER}/{method}");
+    Ok(retry_transient(async || server.call(&method, request).await).await?)
+}
