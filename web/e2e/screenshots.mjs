@@ -46,6 +46,7 @@ if (browser) {
     await page.locator('main[aria-busy=false]').filter({ hasNot: page.locator('.skeleton') }).waitFor();
     await before?.(page);
     await page.locator('main[aria-busy=false]').waitFor();
+    await page.waitForFunction(() => !document.querySelector('[aria-busy=true], .stale'));
     // Two frames: what came last is drawn.
     await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
     await page.screenshot({ path: `${folder}/${name}.png` });

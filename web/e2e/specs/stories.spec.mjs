@@ -72,7 +72,7 @@ test('a comparison shows the notes of the server', async ({ open }) => {
 
 test('charts show a week earlier, and mark releases', async ({ open }) => {
   const page = await open(story('release'));
-  const legends = page.locator('.chart-legend');
+  const legends = page.locator('.chart-legend[aria-busy=false]');
   const both = /a week earlier\s*release: 1\.42\.0 at [\d-]+ [\d:]+$/;
   await expect(legends).toHaveText([both]);
   await drawn(page);
@@ -86,13 +86,10 @@ test('charts show a week earlier, and mark releases', async ({ open }) => {
   await expect(legends).toHaveText([both, both]);
   // The version that already ran is not a release, and an earlier total does not belong among groups.
   await page.goto(`/?${story('release', { from: 'now-10m' })}`);
-  await page.waitForLoadState('networkidle');
   await expect(legends).toHaveText([/^\s*a week earlier$/]);
   await page.goto(`/?${story('release', { group: 'pod' })}`);
-  await page.waitForLoadState('networkidle');
   await expect(legends).toHaveText([/^\s*release: 1\.42\.0/]);
   await page.goto(`/?${story('busy')}`);
-  await page.waitForLoadState('networkidle');
   await expect(legends).toHaveText([/^\s*19 releases/]);
 });
 

@@ -1,6 +1,5 @@
 // What a chart shows behind its lines: the same selection a week earlier, and releases.
 
-import { useMemo } from 'react';
 import type { Query } from './api';
 import { readings } from './readings';
 import { versionsOf, withAllVersions, type Versions } from './releases';
@@ -21,6 +20,7 @@ export interface EarlierLine {
 export interface Backdrop {
   earlier: EarlierLine | null;
   versions: Versions | null;
+  isLoading: boolean;
 }
 
 interface Options {
@@ -36,13 +36,13 @@ interface Options {
  *
  * While a new range loads, the result for the old one stays, so that a refresh does not flicker. The result for another `subject` does not stay.
  */
-function useQuietly<T>(subject: string | null, range: string, run: Run<T>): T | null {
-  const { data } = useQuery('', subject && `${subject}|${range}`, async (signal, progress) => ({ subject, result: await run(signal, progress).catch(() => null) }));
-  return data && data.subject === subject ? data.result : null;
+function useQuietly<T>(subject: string | null, range: string, run: Run<T>): { result: T | null; isLoading: boolean } {
+  const { data, stale } = useQuery('', subject && `${subject}|${range}`, async (signal, progress) => ({ subject, result: await run(signal, progress).catch(() => null) }));
+  return { result: data && data.subject === subject ? data.result : null, isLoading: stale };
 }
 
-/** The versions that ran in a selection, or null until they are known. */
-export function useVersions(query: Query | null): Versions | null {
+/** The versions that ran in a selection. The result is null until they are known. */
+export function useVersions(query: Query | null): { result: Versions | null; isLoading: boolean } {
   const { tenant } = usePage().state;
   const all = query?.type ? { ...query, selector: withAllVersions(query.selector) } : null;
   return useQuietly(all && `versions|${tenant}|${all.kind ?? all.type}|${all.selector}`, `${all?.start}|${all?.end}`, async (signal) => all && versionsOf(all, { tenant, signal }));
@@ -60,5 +60,5 @@ export function useBackdrop(query: Query, { step, showsTotal, callSite }: Option
     if (report.series.every((value) => value === null)) return null;
     return { unit: report.total.value_unit, stepMs: report.step_ms, times: report.timestamps.map((time) => time + report.step_ms / 2 + shift), values: report.series };
   });
-  return useMemo(() => ({ earlier, versions }), [earlier, versions]);
+  return { earlier: earlier.result, versions: versions.result, isLoading: !step || earlier.isLoading || versions.isLoading };
 }

@@ -15,7 +15,7 @@ export interface Obstacle {
 
 /** How many characters of a name or value a message quotes. */
 const QUOTED_MAX = 80;
-const TIME_FORMS = 'Write it as on the command line: now-1.5h, 2h ago, yesterday 14:00, 2026-11-22T15:00:00Z or Unix seconds.';
+const TIME_FORMS = 'Write it as on the command line: 2h ago, yesterday 14:00, now-1.5h, 2026-11-22T15:00:00Z or Unix seconds.';
 
 const clip = (text: string): string => (text.length > QUOTED_MAX ? `${text.slice(0, QUOTED_MAX)}…` : text);
 const quote = (name: string, value: string): string => `“${clip(name)}=${clip(value)}”`;

@@ -1,7 +1,7 @@
 // Draws the backdrop of a time chart, and names it in a legend: the line of a week earlier, and marks of releases.
 
 import type uPlot from 'uplot';
-import type { EarlierLine } from '../data/backdrop';
+import type { Backdrop, EarlierLine } from '../data/backdrop';
 import { VERSIONS_MAX, type Release, type Versions } from '../data/releases';
 import { dateTime, type Instants } from '../data/time';
 import { formatCount } from '../data/units';
@@ -17,7 +17,7 @@ export interface Mark {
 /** Releases within this many pixels of a mark's first one belong to it. */
 const MARK_WIDTH = 10;
 /** With fewer pixels for each mark than this, marks have neither lines nor names. */
-const ROOM_PER_LINE = 60;
+const ROOM_PER_LINE = 100;
 /** A commit hash is recognisable by its start. */
 const NAME_MAX = 14;
 /** How many releases the legend names for screen readers and on hover. */
@@ -69,7 +69,7 @@ export function drawReleases({ ctx, bbox }: uPlot, versions: Versions, range: In
     if (hasRoom) ctx.fillRect(x - 0.5, 0, 1, height);
     ctx.fillStyle = `rgb(${INK[theme]})`;
     ctx.fill(new Path2D(`M${x - 3.5} -3h7l-3.5 6z`));
-    const text = releases.length > 1 ? `${releases.length} releases` : name(releases[0]);
+    const text = name(releases[releases.length - 1]) + (releases.length > 1 ? ` and ${releases.length - 1} more` : '');
     const length = ctx.measureText(text).width;
     const left = x + 6 + length < (marks[i + 1]?.x ?? width + 16) - 4 ? x + 6 : x - 6 - length;
     if (hasRoom && left >= taken) {
@@ -107,11 +107,11 @@ export function drawEarlier(plot: uPlot, { times, values }: EarlierLine, theme: 
 /** The value of the step that holds `time`. */
 export const earlierValueAt = ({ times, values, stepMs }: EarlierLine, time: number): number | null => values[Math.round((time - times[0]) / stepMs)] ?? null;
 
-export function BackdropLegend({ earlier, versions }: { earlier: EarlierLine | null; versions: Versions | null }) {
+export function BackdropLegend({ earlier, versions, isLoading }: Backdrop) {
   const releases = versions?.releases ?? [];
   const listed = versions ? releases.slice(-LISTED_MAX).map((release) => `${releaseNamer(versions)(release)} at ${dateTime(release.first).slice(0, 16)}`).join(', ') : '';
   return (
-    <p className="chart-legend">
+    <p className="chart-legend" aria-busy={isLoading}>
       {earlier && (
         <span>
           <i className="earlier" /> a week earlier

@@ -137,7 +137,7 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
   // A sum of a week earlier does not belong on an axis of rates.
   const earlier = backdrop?.earlier?.unit === unit ? backdrop.earlier : null;
   const versions = backdrop?.versions ?? null;
-  const behind = useRef<Backdrop>({ earlier, versions });
+  const behind = useRef({ earlier, versions });
   behind.current = { earlier, versions };
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
@@ -244,7 +244,7 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
       }}
     >
       {caption && <p className="chart-unit">{caption}</p>}
-      <BackdropLegend earlier={earlier} versions={versions} />
+      <BackdropLegend earlier={earlier} versions={versions} isLoading={backdrop?.isLoading ?? false} />
       <div className="chart-tip" aria-hidden="true" />
     </div>
   );
@@ -280,7 +280,7 @@ function shade(plot: uPlot, from: number | null, theme: Theme): void {
 }
 
 /** The rows of the tooltip for the backdrop, each a name and a value. */
-function backdropRows({ cursor: { idx, left = -1 }, data, over }: uPlot, { earlier, versions }: Backdrop, range: Instants): [string, string][] {
+function backdropRows({ cursor: { idx, left = -1 }, data, over }: uPlot, { earlier, versions }: Pick<Backdrop, 'earlier' | 'versions'>, range: Instants): [string, string][] {
   const value = earlier && typeof idx === 'number' ? earlierValueAt(earlier, data[0][idx] * 1000) : null;
   const rows: [string, string][] = earlier && value !== null ? [['a week earlier', formatValue(value, earlier.unit)]] : [];
   if (!versions) return rows;

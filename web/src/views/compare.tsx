@@ -194,7 +194,7 @@ function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; 
 function LastRelease({ whole }: { whole: Instants }) {
   const { state, update } = usePage();
   // The versions of different services do not follow each other.
-  const versions = useVersions(state.service && state.service !== ALL ? { ...whole, type: state.type, selector: selector(state.service, '') } : null);
+  const { result: versions } = useVersions(state.service && state.service !== ALL ? { ...whole, type: state.type, selector: selector(state.service, '') } : null);
   const last = versions && lastReleases(versions.found);
   if (!last) return null;
   const { label } = versions;
