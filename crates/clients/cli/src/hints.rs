@@ -1,5 +1,6 @@
 //! Tells the user why a query covers less than requested or finds nothing, and what to try instead.
 
+use flamelake_analysis::report::Report;
 use flamelake_client::Client;
 use flamelake_client::query::{QueryClient, fetch_limits};
 use flamelake_config::nearest;
@@ -13,7 +14,23 @@ use crate::time::show_range;
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;
 
-/// Creates a [`QueryClient`], and warns if the server's look-back cuts off the start of the range.
+/// Formats the server's notes about a report. The note about missing rows is included only `with_rows_left_out`.
+pub(crate) fn note_lines(report: &Report, with_rows_left_out: bool) -> Vec<String> {
+    let notes = report.notes.iter().filter(|note| with_rows_left_out || note.kind != "rows_left_out");
+    notes.map(|note| format!("note: {}", note.text)).collect()
+}
+
+/// Writes the lines of [`note_lines`] to standard error.
+pub(crate) fn show_notes(report: &Report, with_rows_left_out: bool) {
+    note_lines(report, with_rows_left_out).iter().for_each(|line| remark(line));
+}
+
+/// Writes to standard error what the headers of the responses so far have said about cut ranges and missing data.
+pub(crate) fn show_warnings(client: &Client) {
+    client.warnings().iter().for_each(|text| remark(&format!("note: {text}")));
+}
+
+/// Creates a [`QueryClient`]. If it cuts the range to the look-back in order to split it, the server cannot report that, so this warns.
 pub(crate) async fn open_queries(
     client: Client,
     selector: String,

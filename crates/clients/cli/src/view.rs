@@ -1,13 +1,13 @@
 //! The steps that all query commands share: printing a result in the chosen format, and reporting an empty one.
 
 use anyhow::{bail, ensure};
-use flamelake_analysis::call_tree::CallTree;
-use flamelake_analysis::type_name::{is_cpu_time, short_name};
+use flamelake_analysis::report::Report;
+use flamelake_analysis::type_name::short_name;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::{ROWS_MAX, ReadingsRequest};
 
 use crate::exit::Exit;
-use crate::hints::explain_empty;
-use crate::output::canvas::Canvas;
+use crate::hints::{explain_empty, note_lines, show_notes, show_warnings};
 use crate::output::rows::{Format, Rows};
 use crate::output::terminal::{Screen, print, print_drawn, remark};
 use crate::time::show_range;
@@ -33,6 +33,7 @@ impl View {
         table: impl FnOnce() -> String,
     ) -> anyhow::Result<()> {
         self.print(rows, table)?;
+        show_warnings(queries.client());
         if rows.is_empty() { self.report_empty(queries).await } else { Ok(()) }
     }
 
@@ -55,22 +56,57 @@ impl View {
         Ok(())
     }
 
-    /// Resolves the profile type. Returns `None` if the selection has no profiles.
-    pub(crate) async fn profile_type(&self, queries: &QueryClient) -> anyhow::Result<Option<String>> {
-        let found = queries.profile_type().await?;
-        if found.is_none() && queries.all_profile_types().await?.is_empty() {
-            // The tenant has no profiles at all in this range, which is an error even without `--fail-if-empty`.
+    /// Fetches a report. If the tenant has no profiles at all in the range, that is an error even without `--fail-if-empty`.
+    pub(crate) async fn fetch_report(
+        &self,
+        queries: &QueryClient,
+        request: &ReadingsRequest,
+    ) -> anyhow::Result<Report> {
+        let report = queries.report(request).await?;
+        if report.profile_types.is_empty() && queries.all_profile_types().await?.is_empty() {
+            show_notes(&report, false);
             bail!(Exit::Empty(explain_empty(queries).await));
         }
-        Ok(found)
+        Ok(report)
     }
 
-    /// Fetches the merged tree and its profile type. Both are empty if the selection has no profiles.
-    pub(crate) async fn tree(&self, queries: &QueryClient) -> anyhow::Result<(CallTree, String)> {
-        let Some(profile_type) = self.profile_type(queries).await? else {
-            return Ok((CallTree::default(), String::new()));
-        };
-        Ok((queries.tree(&profile_type).await?, profile_type))
+    /// Like [`Self::show`] for a report, followed by the server's notes. Profiles without samples are a result: they cost nothing.
+    pub(crate) async fn show_report(
+        &self,
+        queries: &QueryClient,
+        request: &ReadingsRequest,
+        report: &Report,
+        rows: &Rows,
+        table: impl FnOnce() -> String,
+    ) -> anyhow::Result<()> {
+        let has_profiles = report.total.profiles > 0;
+        match rows.text(self.format) {
+            Some(text) => print(&text)?,
+            None if has_profiles => print_drawn(&table())?,
+            None => {}
+        }
+        // A table counts its missing rows itself, and a user who limits the rows expects some to be missing.
+        show_notes(report, self.format != Format::Table && request.limit == Some(ROWS_MAX));
+        if has_profiles { Ok(()) } else { self.report_empty(queries).await }
+    }
+
+    /// The number of lines that the notes of a report take up on the screen.
+    pub(crate) fn count_note_lines(&self, report: &Report) -> usize {
+        let columns = self.screen.size.map_or(usize::MAX, |(columns, _)| columns.max(1));
+        note_lines(report, false).iter().map(|line| line.chars().count().div_ceil(columns)).sum()
+    }
+
+    /// Like [`Self::head`], with the types and the range that the server has read.
+    pub(crate) fn report_head(&self, queries: &QueryClient, report: &Report) -> String {
+        let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
+        names.dedup();
+        let text =
+            format!("{} of {}, {}", names.join(" + "), queries.selector, show_range([report.from_ms, report.until_ms]));
+        self.screen.fit_name(&text, 0).into_owned()
+    }
+
+    pub(crate) fn with_report_head(&self, queries: &QueryClient, report: &Report, table: &str) -> String {
+        if self.has_heading { self.report_head(queries, report) + "\n" + table } else { table.to_owned() }
     }
 
     /// Formats the heading: `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`.
@@ -81,11 +117,6 @@ impl View {
 
     pub(crate) fn with_heading(&self, queries: &QueryClient, profile_type: &str, table: &str) -> String {
         if self.has_heading { self.head(queries, profile_type) + "\n" + table } else { table.to_owned() }
-    }
-
-    pub(crate) fn canvas<'a>(&self, queries: &QueryClient, profile_type: &str, unit: &'a str) -> Canvas<'a> {
-        let [start, end] = queries.range;
-        Canvas { screen: self.screen, unit, cpu_ms: is_cpu_time(profile_type).then_some(end - start) }
     }
 
     /// Returns the requested number of rows, or else the number that fits on the screen.

@@ -1,5 +1,7 @@
 //! The HTTP client: unary Connect calls with protobuf bodies, and requests to the other routes of the public port.
 
+use std::sync::{Arc, OnceLock};
+
 use anyhow::{Context as _, anyhow, bail};
 use bytes::Bytes;
 use flamelake_config::Secret;
@@ -10,6 +12,17 @@ use crate::error::{CallError, ServerError, hint};
 use crate::options::{ClientOptions, builder};
 
 const UPLOAD_OFFSET: &str = "upload-offset";
+/// The response header in which the server names the damaged or missing data that a result omits.
+pub const PARTIAL_HEADER: &str = "x-flamelake-partial";
+/// The response header in which the server says that a limit has cut the range of a query.
+pub const RANGE_CUT_HEADER: &str = "x-flamelake-range-cut";
+
+/// The first value of each header that qualifies a result.
+#[derive(Debug, Default)]
+struct Warnings {
+    range_cut: OnceLock<String>,
+    partial: OnceLock<String>,
+}
 
 /// A client of one server, with the tenant and credentials to use. Clones share their connections.
 #[derive(Clone, Debug)]
@@ -18,6 +31,7 @@ pub struct Client {
     tenant: Option<String>,
     basic: Option<(String, Secret)>,
     http: reqwest::Client,
+    warnings: Arc<Warnings>,
 }
 
 impl Client {
@@ -33,7 +47,23 @@ impl Client {
                 "TLS cannot be set up: install the package ca-certificates, or specify the server's CA certificate with --tls-ca",
             )?,
         };
-        Ok(Self { base: base.trim_end_matches('/').to_owned(), tenant: options.tenant.clone(), basic: None, http })
+        let base = base.trim_end_matches('/').to_owned();
+        Ok(Self { base, tenant: options.tenant.clone(), basic: None, http, warnings: Arc::default() })
+    }
+
+    /// Returns a sentence for each way in which the responses so far were incomplete. Clones share them. Reports are not included, because
+    /// they have notes of their own.
+    pub fn warnings(&self) -> Vec<String> {
+        let partial = self.warnings.partial.get().map(|what| format!("The server could not read all data ({what})."));
+        self.warnings.range_cut.get().cloned().into_iter().chain(partial).collect()
+    }
+
+    fn record_warnings(&self, response: &reqwest::Response) {
+        for (name, first) in [(RANGE_CUT_HEADER, &self.warnings.range_cut), (PARTIAL_HEADER, &self.warnings.partial)] {
+            if let Some(text) = response.headers().get(name) {
+                first.get_or_init(|| String::from_utf8_lossy(text.as_bytes()).into_owned());
+            }
+        }
     }
 
     /// Adds basic authentication to Connect calls.
@@ -69,6 +99,7 @@ impl Client {
             request = request.header("x-scope-orgid", tenant);
         }
         let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        self.record_warnings(&response);
         let status = response.status();
         let is_proto = response.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/proto");
         let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
@@ -110,6 +141,11 @@ impl Client {
             request = request.header("x-scope-orgid", tenant);
         }
         let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        self.read_body(response).await
+    }
+
+    /// Returns the body of a successful response. Errors are reported as for a Connect call.
+    pub(crate) async fn read_body(&self, response: reqwest::Response) -> Result<Bytes, CallError> {
         let status = response.status();
         let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
         match serde_json::from_slice::<ServerError>(&bytes) {
@@ -161,6 +197,7 @@ impl Client {
             request = request.header("x-scope-orgid", tenant);
         }
         let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        self.record_warnings(&response);
         let status = response.status();
         let text = response.text().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
         let hint = if status == reqwest::StatusCode::UNAUTHORIZED { hint(&text) } else { "" };

@@ -9,8 +9,9 @@ mod retry;
 pub mod push;
 pub mod query;
 pub mod functions;
+pub mod readings;
 
 pub use error::{CallError, ServerError, UsageError};
-pub use http::Client;
+pub use http::{Client, PARTIAL_HEADER, RANGE_CUT_HEADER};
 pub use options::ClientOptions;
 pub use retry::retry_transient;

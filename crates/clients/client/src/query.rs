@@ -1,23 +1,25 @@
-//! Queries for one selector and one time range. A range that exceeds the server's maximum query length is split, and the results are
-//! merged.
+//! Queries for one selector and one time range. If an operator has set a maximum query length, a longer range is split, and the
+//! results are merged.
 
 mod limits;
 mod merge;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_analysis::call_tree::CallTree;
-use flamelake_analysis::type_name::{default_type, is_full_id, is_state, resolve_type};
+use flamelake_analysis::joined_report::join_reports;
+use flamelake_analysis::kind::{list_kinds, resolve_kind};
+use flamelake_analysis::report::Report;
+use flamelake_analysis::type_name::is_full_id;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
     SelectMergeStacktracesResponse, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{
-    LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, Series, StackTraceSelector,
+    LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, StackTraceSelector,
     TimeSeriesAggregationType,
 };
 use flamelake_model::label_name;
@@ -25,10 +27,10 @@ use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
 
 pub use self::limits::Limits;
-use self::limits::PointsRequest;
 use self::merge::merge_profiles;
 use crate::functions::{FunctionIndex, FunctionSearch};
-use crate::{Client, UsageError};
+use crate::readings::{Part, ROWS_MAX, ReadingsRequest};
+use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
 pub const QUERIER: &str = "querier.v1.QuerierService";
@@ -42,25 +44,9 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// The part of the requested range that is within the server's look-back, in Unix milliseconds, both ends included.
+    /// Unix milliseconds, both ends included. A range that has to be split starts within the server's look-back.
     pub range: [i64; 2],
     limits: Limits,
-}
-
-/// A value of a label, with the cost of its profiles.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Group {
-    /// The value of the label. It is empty for profiles without the label.
-    pub name: String,
-    /// The sum over all profiles. For a state, such as memory in use, it is the average per profile.
-    pub value: f64,
-    /// The number of profiles, or 0 if it was not determined.
-    pub profiles: i64,
-}
-
-/// Adds up the points of a time series.
-pub fn sum(series: &Series) -> f64 {
-    series.points.iter().map(|point| point.value).sum()
 }
 
 fn now_ms() -> i64 {
@@ -68,7 +54,7 @@ fn now_ms() -> i64 {
 }
 
 impl QueryClient {
-    /// Fetches the tenant's limits if they may matter, and cuts the range to the look-back of the server.
+    /// Fetches the tenant's limits if they may matter.
     pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
         // Short ranges save the request for the limits. A server that allows less than an hour reports that when it is queried.
         let limits =
@@ -93,7 +79,7 @@ impl QueryClient {
 
     /// Splits the range into pieces that each fit the server's maximum query length.
     pub fn pieces(&self) -> anyhow::Result<Vec<[i64; 2]>> {
-        Ok(self.limits.pieces(self.range).map_err(UsageError)?)
+        Ok(self.limits.pieces(self.range, 1).map_err(UsageError)?)
     }
 
     /// Lists the profile types of all series, ignoring the selector.
@@ -129,33 +115,80 @@ impl QueryClient {
         Ok(match self.wanted_type.as_deref() {
             None => types,
             Some(name) if is_full_id(name) => types.into_iter().filter(|one| one == name).collect(),
-            Some(name) => resolve_type(name, &types).map_or_else(|several| several, |one| vec![one]),
+            Some(name) => resolve_kind(name, &types)
+                .unwrap_or_else(|kinds| kinds.into_iter().flat_map(|kind| kind.types).collect()),
         })
     }
 
-    /// Resolves `wanted_type` to one type ID. The default is CPU time, or the only type that exists. Returns `None` if the selection has no
-    /// profiles.
-    pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
-        if let Some(whole) = self.wanted_type.as_deref().filter(|name| is_full_id(name)) {
-            return Ok(Some(whole.to_owned()));
-        }
-        let types = self.selected_types().await?;
-        let found = match self.wanted_type.as_deref() {
-            _ if types.is_empty() => return Ok(None),
-            Some(name) => resolve_type(name, &types).map_err(|several| match &several[..] {
-                [] => format!(
-                    "no profile type is called {name:?}: specify one of these with --type:\n  {}",
-                    types.join("\n  ")
-                ),
-                _ => {
-                    format!("--type {name} matches several types: write more of the name:\n  {}", several.join("\n  "))
-                }
-            }),
-            None => default_type(&types).ok_or_else(|| {
-                format!("there are no CPU profiles: specify another type with --type:\n  {}", types.join("\n  "))
-            }),
+    /// Resolves `wanted_type` to the stored types of one kind of measurement. The default is CPU time, or the only kind that exists. The list
+    /// is empty if the selection has no profiles.
+    pub async fn stored_types(&self) -> anyhow::Result<Vec<String>> {
+        let name = self.wanted_type.as_deref().unwrap_or_default();
+        let types = if is_full_id(name) { Vec::new() } else { self.selected_types().await? };
+        let all = types.join("\n  ");
+        let message = match resolve_kind(name, &types) {
+            Ok(found) if !found.is_empty() || types.is_empty() => return Ok(found),
+            _ if name.is_empty() => format!("there are no CPU profiles: specify another type with --type:\n  {all}"),
+            Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
+            Err(kinds) => several_types(name, &kinds.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
         };
-        Ok(Some(found.map_err(UsageError)?))
+        Err(UsageError(message).into())
+    }
+
+    /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.
+    pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
+        let mut types = self.stored_types().await?;
+        if types.len() > 1 {
+            return Err(UsageError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
+        }
+        Ok(types.pop())
+    }
+
+    /// Starts a request for a report about the selection. The server resolves the name of the type.
+    pub fn request(&self) -> ReadingsRequest {
+        ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range)
+    }
+
+    /// Fetches a report. A request that the server rejects as invalid, and a type that the selection lacks, give a [`UsageError`].
+    pub async fn report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
+        let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(UsageError)?;
+        let report = if pieces.len() == 1 {
+            self.single_report(request).await?
+        } else {
+            self.joined_report(request, pieces).await?
+        };
+        if report.profile_types.is_empty() {
+            self.stored_types().await?;
+        }
+        Ok(report)
+    }
+
+    async fn single_report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
+        match self.client.readings(request).await {
+            Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
+                // If the type is the reason, this error also names the flag to use.
+                let about_type = self.stored_types().await.err().filter(anyhow::Error::is::<UsageError>);
+                Err(about_type.unwrap_or_else(|| UsageError(message).into()))
+            }
+            other => Ok(other?),
+        }
+    }
+
+    async fn joined_report(&self, request: &ReadingsRequest, pieces: Vec<[i64; 2]>) -> anyhow::Result<Report> {
+        let mut complete = ReadingsRequest { limit: Some(ROWS_MAX), ..request.clone() };
+        if complete.profile_type.is_empty() {
+            // The server would choose the default for each piece by itself.
+            let kind = list_kinds(&self.stored_types().await?).pop();
+            complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
+        }
+        if complete.include.contains(&Part::Series) && !complete.include.contains(&Part::Sums) {
+            complete.include.push(Part::Sums);
+        }
+        let mut reports = Vec::new();
+        for range in pieces {
+            reports.push(self.single_report(&ReadingsRequest { range, ..complete.clone() }).await?);
+        }
+        join_reports(&reports, request.by, request.limit.unwrap_or(ROWS_MAX)).context("a range has a piece")
     }
 
     /// The matchers for label and series requests. Returns `None` if a type is specified but the selection has no profiles.
@@ -163,8 +196,9 @@ impl QueryClient {
         if self.wanted_type.is_none() {
             return Ok(Some(vec![self.selector.clone()]));
         }
-        let profile_type = self.profile_type().await?;
-        Ok(profile_type.map(|profile_type| vec![with_type(&self.selector, Some(&profile_type))]))
+        let matchers: Vec<String> =
+            self.stored_types().await?.iter().map(|id| with_type(&self.selector, Some(id))).collect();
+        Ok(Some(matchers).filter(|matchers| !matchers.is_empty()))
     }
 
     /// Lists the label names of the selected series.
@@ -203,124 +237,35 @@ impl QueryClient {
         Ok(all.into_values().collect())
     }
 
-    /// Returns time series with the sum of each step or, if `is_average` is set, its average per profile. `limit` keeps the groups with the
-    /// largest sums.
-    pub async fn points(
-        &self,
-        profile_type: &str,
-        group_by: &[String],
-        step: Duration,
-        limit: Option<usize>,
-        is_average: bool,
-    ) -> anyhow::Result<Vec<Series>> {
-        let step_ms = i64::try_from(step.as_millis()).unwrap_or(i64::MAX).max(1);
-        let requests = self.limits.steps(self.range, step_ms).map_err(UsageError)?;
-        if let [points] = requests[..] {
-            return self.select_series(points, profile_type, group_by, limit, is_average).await;
-        }
-        let mut all: BTreeMap<Vec<(String, String)>, Series> = BTreeMap::new();
-        for points in requests {
-            for mut one in self.select_series(points, profile_type, group_by, None, is_average).await? {
-                one.points.retain(|point| !points.skips_first || point.timestamp > points.range[0]);
-                if one.points.is_empty() {
-                    continue;
-                }
-                let key = one.labels.iter().map(|label| (label.name.clone(), label.value.clone())).collect();
-                match all.get_mut(&key) {
-                    Some(known) => known.points.extend(one.points),
-                    None => drop(all.insert(key, one)),
-                }
-            }
-        }
-        let mut all: Vec<Series> = all.into_values().collect();
-        if let Some(limit) = limit {
-            all.sort_by(|one, other| sum(other).total_cmp(&sum(one)));
-            all.truncate(limit);
-        }
-        Ok(all)
-    }
-
-    async fn select_series(
-        &self,
-        PointsRequest { range: [start, end], step_ms, .. }: PointsRequest,
-        profile_type: &str,
-        group_by: &[String],
-        limit: Option<usize>,
-        is_average: bool,
-    ) -> anyhow::Result<Vec<Series>> {
-        let aggregation = is_average.then_some(TimeSeriesAggregationType::Average as i32);
+    /// Returns the average of a state as Pyroscope's API defines it, for servers that have no reports.
+    pub async fn series_average(&self, profile_type: &str) -> anyhow::Result<f64> {
+        let [start, end] = self.range;
+        // A single point covers the step that ends at it, including both edges. With this step, that is exactly the range.
         let request = SelectSeriesRequest {
             profile_type_id: profile_type.to_owned(),
             label_selector: self.selector.clone(),
-            start,
+            start: end,
             end,
-            group_by: group_by.to_vec(),
-            step: step_ms as f64 / 1000.0,
-            aggregation,
-            limit: limit.map(|limit| i64::try_from(limit).unwrap_or(i64::MAX)),
+            step: (end - start).max(1) as f64 / 1000.0,
+            aggregation: Some(TimeSeriesAggregationType::Average as i32),
             ..SelectSeriesRequest::default()
         };
         let answer: SelectSeriesResponse = self.client.call(&format!("{QUERIER}/SelectSeries"), &request).await?;
-        Ok(answer.series)
-    }
-
-    /// Ranks the values of a label by their cost in the whole range, highest first. Without a label, all series form one group.
-    pub async fn groups(&self, profile_type: &str, label: Option<&str>) -> anyhow::Result<Vec<Group>> {
-        let group_by: Vec<String> = label.map(str::to_owned).into_iter().collect();
-        let mut all: BTreeMap<String, Group> = BTreeMap::new();
-        for [start, end] in self.pieces()? {
-            // A single point covers the step that ends at it, including both edges. With this step, that is exactly the range.
-            let whole = PointsRequest { range: [end, end], step_ms: (end - start).max(1), skips_first: false };
-            let of = |is_average| self.select_series(whole, profile_type, &group_by, None, is_average);
-            let (sums, averages) = tokio::try_join!(of(false), of(true))?;
-            let name = |series: &Series| series.labels.first().map(|label| label.value.clone()).unwrap_or_default();
-            let averages: BTreeMap<String, f64> = averages.iter().map(|series| (name(series), sum(series))).collect();
-            for series in sums {
-                let (name, whole) = (name(&series), sum(&series));
-                let average = averages.get(&name).copied().unwrap_or_default();
-                let new = || Group { name: name.clone(), value: 0.0, profiles: 0 };
-                let group = all.entry(name.clone()).or_insert_with(new);
-                group.value += whole;
-                group.profiles += if average > 0.0 { (whole / average).round() as i64 } else { 0 };
-            }
-        }
-        let mut all: Vec<Group> = all.into_values().collect();
-        if is_state(profile_type) {
-            all.iter_mut().for_each(|group| group.value /= group.profiles.max(1) as f64);
-        }
-        all.sort_by(|one, other| other.value.total_cmp(&one.value));
-        Ok(all)
+        Ok(answer.series.iter().flat_map(|series| &series.points).map(|point| point.value).sum())
     }
 
     /// Finds functions by name, with the services that run them.
     pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionIndex> {
-        let profile_type = match self.wanted_type {
-            Some(_) => self.profile_type().await?,
-            None => None,
-        };
+        let types = if self.wanted_type.is_some() { self.stored_types().await? } else { Vec::new() };
+        let types = if types.is_empty() { vec![None] } else { types.iter().map(|id| Some(id.as_str())).collect() };
         let mut found = FunctionIndex::default();
         for range in self.pieces()? {
-            let query = FunctionSearch {
-                text,
-                is_regex,
-                limit,
-                selector: &self.selector,
-                profile_type: profile_type.as_deref(),
-                range,
-            };
-            found.merge(FunctionIndex::parse(&self.client.get_text(&query.path()).await?)?);
+            for &profile_type in &types {
+                let query = FunctionSearch { text, is_regex, limit, selector: &self.selector, profile_type, range };
+                found.merge(FunctionIndex::parse(&self.client.get_text(&query.path()).await?)?);
+            }
         }
         Ok(found)
-    }
-
-    /// Merges all profiles of a type into one tree. For a state, such as memory in use, the tree holds the average per profile.
-    pub async fn tree(&self, profile_type: &str) -> anyhow::Result<CallTree> {
-        if !is_state(profile_type) {
-            return self.sums(profile_type).await;
-        }
-        let (mut tree, groups) = tokio::try_join!(self.sums(profile_type), self.groups(profile_type, None))?;
-        tree.divide(groups.iter().map(|group| group.profiles).sum());
-        Ok(tree)
     }
 
     /// Adds up all profiles of a type, even if it is a state.
@@ -392,6 +337,10 @@ impl QueryClient {
         };
         Ok(self.client.call_raw(&format!("{QUERIER}/SelectMergeProfile"), request.encode_to_vec()).await?)
     }
+}
+
+fn several_types(name: &str, types: &[String]) -> String {
+    format!("--type {name} matches several types: write more of the name:\n  {}", types.join("\n  "))
 }
 
 /// Fetches the limits of the tenant. A server that does not report any is treated as having no limits.

@@ -2,7 +2,9 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_client::ServerError;
+use flamelake_client::readings::{NO_READINGS, lacks_route};
+use flamelake_client::{PARTIAL_HEADER, RANGE_CUT_HEADER, ServerError};
+use http::{HeaderMap, header};
 
 /// A request to the query API.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +15,8 @@ pub(crate) enum Call {
     Get(String),
     /// A POST request with a path and a JSON body.
     Post(&'static str, String),
+    /// A request for a report, as an encoded form.
+    Readings(String),
 }
 
 /// A successful response.
@@ -22,6 +26,22 @@ pub(crate) struct Reply {
     pub(crate) body: Bytes,
     /// The value of the header `x-flamelake-partial`, which names the damaged or missing data that the result omits.
     pub(crate) missing: Option<String>,
+    /// The server's sentence if a limit has cut the range.
+    pub(crate) range_cut: Option<String>,
+}
+
+impl Reply {
+    /// Reads a response of the server. `is_readings` means that it answers [`Call::Readings`], which older servers do not know.
+    pub(crate) fn of(status: u16, headers: &HeaderMap, body: Bytes, is_readings: bool) -> Result<Self, ApiError> {
+        let text = |name: &str| headers.get(name).map(|text| String::from_utf8_lossy(text.as_bytes()).into_owned());
+        if is_readings && lacks_route(status, text(header::CONTENT_TYPE.as_str()).unwrap_or_default().as_bytes()) {
+            return Err(ApiError(NO_READINGS.to_owned()));
+        }
+        if !(200..300).contains(&status) {
+            return Err(to_api_error(status, &body));
+        }
+        Ok(Self { body, missing: text(PARTIAL_HEADER), range_cut: text(RANGE_CUT_HEADER) })
+    }
 }
 
 /// An error message for the assistant.
@@ -36,12 +56,9 @@ pub(crate) trait Api: Send + Sync {
     async fn call(&self, call: Call) -> Result<Reply, ApiError>;
 }
 
-/// The response header in which the server names the data that a result omits.
-pub(crate) const PARTIAL_HEADER: &str = "x-flamelake-partial";
-
 /// Turns an error response into a message, with a hint if authentication failed. If the body is not the usual JSON, only the status is
 /// reported.
-pub(crate) fn to_api_error(status: u16, body: &[u8]) -> ApiError {
+fn to_api_error(status: u16, body: &[u8]) -> ApiError {
     let Ok(ServerError { code, message }) = serde_json::from_slice(body) else {
         return ApiError(format!("the server answered with status {status}"));
     };
@@ -66,5 +83,11 @@ mod tests {
         assert!(of(r#"{"code":"unauthenticated","message":"no org id"}"#).contains("--tenant"));
         assert!(of(r#"{"code":"unauthenticated"}"#).contains("token"));
         assert_eq!(of("<html>"), "the server answered with status 400");
+    }
+
+    #[test]
+    fn a_server_without_readings_is_told_apart() {
+        let of = |is_readings| Reply::of(404, &HeaderMap::new(), Bytes::new(), is_readings).unwrap_err().0;
+        assert!(of(true).contains("upgrade it") && of(false).contains("status 404"));
     }
 }

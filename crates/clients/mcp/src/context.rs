@@ -11,14 +11,13 @@ pub struct Site {
     pub tenant: Option<String>,
     /// The default start of a time range.
     pub from: &'static str,
-    /// Whether profiles are collected continuously, so that a sum over a range can be shown as a rate. This is false for profiles from
-    /// files.
-    pub has_rates: bool,
+    /// Whether profiles are collected continuously, so that gaps in a range are worth a note. This is false for profiles from files.
+    pub is_continuous: bool,
 }
 
 impl Default for Site {
     fn default() -> Self {
-        Self { page: "/".to_owned(), tenant: None, from: "now-1h", has_rates: true }
+        Self { page: "/".to_owned(), tenant: None, from: "now-1h", is_continuous: true }
     }
 }
 

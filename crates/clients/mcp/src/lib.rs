@@ -16,6 +16,7 @@ mod selection;
 mod quote;
 mod link;
 mod page;
+mod readings;
 mod source_locations;
 mod tools;
 mod guide;

@@ -22,7 +22,7 @@ impl Link {
         let [start, end] = profiles.range;
         Self::view(view)
             .with("service", &profiles.service)
-            .with("type", &profiles.type_id)
+            .with("type", profiles.stored_types.first().unwrap_or(&profiles.type_id))
             .with("filter", &profiles.labels)
             .with("from", &start.to_string())
             .with("until", &end.to_string())

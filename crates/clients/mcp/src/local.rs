@@ -8,11 +8,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
+use flamelake_client::readings::{FORM_TYPE, READINGS_PATH};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, header};
 use tower::ServiceExt as _;
 
-use crate::api::{Api, ApiError, Call, PARTIAL_HEADER, Reply, to_api_error};
+use crate::api::{Api, ApiError, Call, Reply};
 use crate::context::Site;
 
 /// Maximum size of the response to a query.
@@ -69,12 +70,14 @@ struct Caller {
 #[async_trait]
 impl Api for Caller {
     async fn call(&self, call: Call) -> Result<Reply, ApiError> {
+        let is_readings = matches!(call, Call::Readings(_));
         let (method, path, kind, body) = match call {
             Call::Querier(name, message) => {
                 (Method::POST, format!("/querier.v1.QuerierService/{name}"), "application/proto", Body::from(message))
             }
             Call::Get(path) => (Method::GET, path, "", Body::empty()),
             Call::Post(path, json) => (Method::POST, path.to_owned(), "application/json", Body::from(json)),
+            Call::Readings(form) => (Method::POST, READINGS_PATH.to_owned(), FORM_TYPE, Body::from(form)),
         };
         let mut request = Request::builder().method(method).uri(path);
         if !kind.is_empty() {
@@ -88,12 +91,7 @@ impl Api for Caller {
         let (parts, body) = response.into_parts();
         let body = axum::body::to_bytes(body, ANSWER_BYTES_MAX).await;
         let body = body.map_err(|_| ApiError("the answer is too large: narrow the question".to_owned()))?;
-        if !parts.status.is_success() {
-            return Err(to_api_error(parts.status.as_u16(), &body));
-        }
-        let missing =
-            parts.headers.get(PARTIAL_HEADER).map(|text| String::from_utf8_lossy(text.as_bytes()).into_owned());
-        Ok(Reply { body, missing })
+        Reply::of(parts.status.as_u16(), &parts.headers, body, is_readings)
     }
 }
 

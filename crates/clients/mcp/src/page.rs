@@ -4,6 +4,7 @@
 //! `quote`). If not all rows fit, those with the lowest weight are omitted. The budget applies to the text and to the structured content
 //! separately.
 
+use flamelake_analysis::reading::Note;
 use serde_json::{Map, Value, json};
 
 use crate::api::ApiError;
@@ -13,8 +14,11 @@ use crate::quote::escape;
 const BYTES: usize = 8_000;
 const BYTES_MIN: usize = 2_000;
 const BYTES_MAX: usize = 100_000;
-/// Bytes reserved for the lines after the rows.
-const FOOTER_BYTES: usize = 500;
+/// Bytes reserved for the notes after the rows.
+const FOOTER_BYTES: usize = 600;
+/// Maximum number of characters of a note from the server, and of the names of missing data.
+const NOTE_CHARS_MAX: usize = 300;
+const MISSING_CHARS_MAX: usize = 125;
 
 /// A line of a table or a tree.
 #[derive(Clone, Debug)]
@@ -40,13 +44,23 @@ pub(crate) struct Page {
     text: String,
     json: Map<String, Value>,
     json_bytes: usize,
+    notes: Vec<Value>,
+    left_out: Map<String, Value>,
 }
 
 impl Page {
     /// A `max_bytes` of 0 selects the default budget.
     pub(crate) fn new(max_bytes: usize, link: String) -> Self {
         let budget = if max_bytes == 0 { BYTES } else { max_bytes.clamp(BYTES_MIN, BYTES_MAX) };
-        Self { budget, link, text: String::new(), json: Map::new(), json_bytes: 0 }
+        Self {
+            budget,
+            link,
+            text: String::new(),
+            json: Map::new(),
+            json_bytes: 0,
+            notes: Vec::new(),
+            left_out: Map::new(),
+        }
     }
 
     /// Appends a line. The caller must already have quoted any text from profiles.
@@ -59,6 +73,41 @@ impl Page {
     pub(crate) fn fact(&mut self, name: &str, value: Value) {
         self.json_bytes += name.len() + value.to_string().len() + 4;
         self.json.insert(name.to_owned(), value);
+    }
+
+    /// Appends a line that limits what the answer means. It is also part of the structured content, because some assistants show their
+    /// model nothing else. The caller must already have quoted any text from profiles.
+    pub(crate) fn note(&mut self, text: &str) {
+        self.add_note("left_out", text);
+    }
+
+    /// Appends the server's notes like [`Self::note`].
+    pub(crate) fn notes(&mut self, notes: &[Note]) {
+        for note in notes {
+            let mut text = escape(&note.text);
+            if let Some((end, _)) = text.char_indices().nth(NOTE_CHARS_MAX) {
+                text.replace_range(end.., "…");
+            }
+            self.add_note(&escape(&note.kind), &text);
+        }
+    }
+
+    /// Reports that `count` rows of the list `name` are missing, unless it is 0. `sentence` follows the number.
+    pub(crate) fn left_out(&mut self, name: &str, count: usize, sentence: &str) {
+        if count > 0 {
+            self.json_bytes += name.len() + 12;
+            self.left_out.insert(name.to_owned(), json!(count));
+            self.add_note("rows_left_out", &format!("{count} {sentence}"));
+        }
+    }
+
+    fn add_note(&mut self, kind: &str, text: &str) {
+        let note = json!({ "kind": kind, "text": text });
+        if !self.notes.contains(&note) {
+            self.line(text);
+            self.json_bytes += note.to_string().len() + 1;
+            self.notes.push(note);
+        }
     }
 
     /// Appends, in their original order, the rows that fit into the fraction `part` of the remaining budget. Returns the number of omitted
@@ -92,14 +141,33 @@ impl Page {
     /// Closes the code block and appends the link. The link is URL-encoded, so it cannot contain markup.
     pub(crate) fn finish(mut self, missing: Option<&str>) -> Answer {
         if let Some(missing) = missing {
-            let missing: String = escape(missing).chars().take(FOOTER_BYTES / 4).collect();
-            self.line(&format!("Incomplete: the server could not read all data ({missing})."));
+            let missing: String = escape(missing).chars().take(MISSING_CHARS_MAX).collect();
+            self.add_note("data_left_out", &format!("Incomplete: the server could not read all data ({missing})."));
             self.json.insert("incomplete".to_owned(), json!(missing));
+        }
+        self.json.insert("notes".to_owned(), Value::Array(self.notes));
+        if !self.left_out.is_empty() {
+            self.json.insert("left_out".to_owned(), Value::Object(self.left_out));
         }
         self.json.insert("link".to_owned(), json!(self.link));
         let text = format!("```text\n{}```\nIn the web UI: {}", self.text, self.link);
         Answer { text, json: Value::Object(self.json) }
     }
+}
+
+/// The schema of what the structured content of all tools has in common. It is brief, because the model reads it once per tool.
+pub(crate) fn output_schema() -> Map<String, Value> {
+    let properties = json!({
+        "notes": { "type": "array", "description": "What is left out or partial. Read it first." },
+        "left_out": { "type": "object", "description": "Missing rows of each list" },
+        "incomplete": { "type": "string" },
+        "measure": { "type": "string", "description": "What readings are: rate, average or sum" },
+        "reading_unit": { "type": "string" },
+        "unit": { "type": "string", "description": "Of other costs: sums, or averages of a state" },
+        "link": { "type": "string" },
+    });
+    let fields = [("type", json!("object")), ("properties", properties), ("required", json!(["notes", "link"]))];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// Formats an error with the same precautions as an answer, because the server's messages can repeat untrusted text.
@@ -127,6 +195,7 @@ mod tests {
         assert_eq!(answer.text, expected);
         assert_eq!(answer.json["rows"], json!(["one", "two"]));
         assert_eq!(answer.json["link"], "http://a/?x=1");
+        assert_eq!(answer.json["notes"][0]["kind"], "data_left_out");
     }
 
     #[test]

@@ -1,130 +1,43 @@
 //! The queries that the tools need, as requests to the public API.
-//!
-//! A point of a time series covers the step that ends at its timestamp. To get one value for a whole range, request a single point at the
-//! end of the range, with a step as long as the range.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use flamelake_analysis::call_tree::CallTree;
 use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::type_name::is_state;
-use flamelake_api::google::v1::Profile;
+use flamelake_analysis::report::Report;
 use flamelake_api::querier::v1::{
-    ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SelectSeriesRequest,
-    SelectSeriesResponse, SeriesRequest, SeriesResponse,
+    ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SeriesRequest, SeriesResponse,
 };
-use flamelake_api::types::v1::{Series, TimeSeriesAggregationType};
 use flamelake_client::functions::FunctionIndex;
-use flamelake_client::query::{Group, sum};
+use flamelake_client::readings::ReadingsRequest;
 use flamelake_model::function_series::FunctionValue;
-use flamelake_model::tree::Tree;
+use futures::future::try_join_all;
 use prost::Message;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use url::form_urlencoded::Serializer;
 
 use crate::api::{Api, ApiError, Call, Reply};
 use crate::profiles::Profiles;
+use crate::source_locations::SourceLocations;
 
 /// Maximum number of nodes in the profile that is fetched for source locations. It is enough for all functions that an answer can name.
 const SOURCE_NODES_MAX: i64 = 4_096;
+/// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
+const REPORTS_AT_ONCE: usize = 4;
 
 /// Runs the queries of one tool call.
 pub(crate) struct Queries {
     api: Arc<dyn Api>,
     /// The data that the first partial result omitted.
     missing: OnceLock<String>,
-}
-
-/// Selects the functions to list.
-#[derive(Clone, Debug)]
-pub(crate) enum Functions<'a> {
-    All,
-    Named(Vec<&'a str>),
-    /// An RE2 expression that must match the whole name.
-    Matching(&'a str),
-}
-
-/// Evenly spaced timestamps in Unix milliseconds. Each covers the step before it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Grid {
-    pub(crate) first: i64,
-    pub(crate) last: i64,
-    pub(crate) step_ms: i64,
-}
-
-impl Grid {
-    /// A single step that covers the whole range.
-    pub(crate) fn single_step([start, end]: [i64; 2]) -> Self {
-        Self { first: end, last: end, step_ms: end - start }
-    }
-
-    /// At most `points` complete steps, the last of which ends at the end of the range.
-    pub(crate) fn of([start, end]: [i64; 2], points: i64, step_min_ms: i64) -> Self {
-        let step_ms = ((end - start) / points.max(1)).max(step_min_ms).max(1);
-        let count = ((end - start) / step_ms).max(1);
-        Self { first: end - (count - 1) * step_ms, last: end, step_ms }
-    }
-
-    fn seconds(&self) -> f64 {
-        // The server truncates to milliseconds. Add a little, because the floating-point value may be just below the exact one.
-        self.step_ms as f64 / 1000.0 + 0.000_1
-    }
-}
-
-/// The response of `/api/v1/functions/series`.
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct FunctionCosts {
-    pub(crate) timestamps: Vec<i64>,
-    pub(crate) totals: Vec<i64>,
-    #[serde(default)]
-    pub(crate) groups: Vec<GroupTotals>,
-    pub(crate) functions: Vec<FunctionCost>,
-    /// Number of matching functions before the limit was applied.
-    pub(crate) found: usize,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct GroupTotals {
-    pub(crate) group: BTreeMap<String, String>,
-    pub(crate) totals: Vec<i64>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct FunctionCost {
-    pub(crate) function: String,
-    #[serde(default)]
-    pub(crate) group: BTreeMap<String, String>,
-    #[serde(rename = "self")]
-    own: Vec<i64>,
-    total: Vec<i64>,
-}
-
-impl FunctionCosts {
-    pub(crate) fn total(&self) -> i64 {
-        self.totals.iter().sum()
-    }
-}
-
-impl FunctionCost {
-    pub(crate) fn own(&self) -> i64 {
-        self.own.iter().sum()
-    }
-
-    pub(crate) fn total(&self) -> i64 {
-        self.total.iter().sum()
-    }
-
-    pub(crate) fn totals(&self) -> &[i64] {
-        &self.total
-    }
+    /// The server's sentence about the first range that a limit has cut.
+    range_cut: OnceLock<String>,
 }
 
 impl Queries {
     pub(crate) fn new(api: Arc<dyn Api>) -> Self {
-        Self { api, missing: OnceLock::new() }
+        Self { api, missing: OnceLock::new(), range_cut: OnceLock::new() }
     }
 
     /// The data that was reported as missing, if any result so far was partial.
@@ -132,10 +45,18 @@ impl Queries {
         self.missing.get().map(String::as_str)
     }
 
+    /// The server's sentence, if a limit has cut the range of any query so far.
+    pub(crate) fn range_cut(&self) -> Option<&str> {
+        self.range_cut.get().map(String::as_str)
+    }
+
     async fn call(&self, call: Call) -> Result<Reply, ApiError> {
         let reply = self.api.call(call).await?;
         if let Some(missing) = &reply.missing {
             let _ = self.missing.set(missing.clone());
+        }
+        if let Some(cut) = &reply.range_cut {
+            let _ = self.range_cut.set(cut.clone());
         }
         Ok(reply)
     }
@@ -169,83 +90,18 @@ impl Queries {
         Ok(sets)
     }
 
-    /// Returns time series with the sum of each step or, if `is_average` is set, its average per profile.
-    pub(crate) async fn series(
-        &self,
-        profiles: &Profiles,
-        group_by: Option<&str>,
-        grid: Grid,
-        is_average: bool,
-    ) -> Result<Vec<Series>, ApiError> {
-        let request = SelectSeriesRequest {
-            profile_type_id: profiles.type_id.clone(),
-            label_selector: profiles.selector.clone(),
-            start: grid.first,
-            end: grid.last,
-            group_by: group_by.into_iter().map(str::to_owned).collect(),
-            step: grid.seconds(),
-            aggregation: is_average.then_some(TimeSeriesAggregationType::Average as i32),
-            ..SelectSeriesRequest::default()
-        };
-        let answer: SelectSeriesResponse = self.querier("SelectSeries", &request).await?;
-        Ok(answer.series)
+    /// Returns the rates, averages and tables that the server computes.
+    pub(crate) async fn report(&self, request: &ReadingsRequest) -> Result<Report, ApiError> {
+        self.json("the readings", Call::Readings(request.form())).await
     }
 
-    /// Ranks the values of a label by their cost in the whole range, highest first. Without a label, all series form one group. Profiles
-    /// are counted only for states.
-    pub(crate) async fn groups(&self, profiles: &Profiles, label: Option<&str>) -> Result<Vec<Group>, ApiError> {
-        let grid = Grid::single_step(profiles.range);
-        let name = |series: &Series| series.labels.first().map(|label| label.value.clone()).unwrap_or_default();
-        let sums = self.series(profiles, label, grid, false).await?;
-        let mut groups: Vec<Group> =
-            sums.iter().map(|one| Group { name: name(one), value: sum(one), profiles: 0 }).collect();
-        if is_state(&profiles.type_id) {
-            let averages = self.series(profiles, label, grid, true).await?;
-            let averages: BTreeMap<String, f64> = averages.iter().map(|one| (name(one), sum(one))).collect();
-            for group in &mut groups {
-                let average = averages.get(&group.name).copied().unwrap_or_default();
-                group.profiles = if average > 0.0 { (group.value / average).round() as i64 } else { 0 };
-                group.value = average;
-            }
+    /// Returns the report for each request, in the same order.
+    pub(crate) async fn reports(&self, requests: Vec<ReadingsRequest>) -> Result<Vec<Report>, ApiError> {
+        let mut reports = Vec::new();
+        for some in requests.chunks(REPORTS_AT_ONCE) {
+            reports.extend(try_join_all(some.iter().map(|request| self.report(request))).await?);
         }
-        groups.sort_by(|one, other| other.value.total_cmp(&one.value));
-        Ok(groups)
-    }
-
-    /// The divisor of sums: the number of profiles for a state, and 1 for other types.
-    pub(crate) async fn count(&self, profiles: &Profiles) -> Result<i64, ApiError> {
-        if !is_state(&profiles.type_id) {
-            return Ok(1);
-        }
-        Ok(self.groups(profiles, None).await?.iter().map(|group| group.profiles).sum())
-    }
-
-    /// Returns the costs of functions, highest first. The server ranks them, so the result is exact even if a flame graph would be
-    /// truncated.
-    pub(crate) async fn functions(
-        &self,
-        profiles: &Profiles,
-        which: &Functions<'_>,
-        by: FunctionValue,
-        limit: usize,
-        grid: Grid,
-        group_by: Option<&str>,
-    ) -> Result<FunctionCosts, ApiError> {
-        let mut pairs = vec![
-            ("query", format!("{}{}", profiles.type_id, profiles.selector)),
-            ("from", grid.first.to_string()),
-            ("until", grid.last.to_string()),
-            ("step", grid.seconds().to_string()),
-            ("by", if by == FunctionValue::Own { "self" } else { "total" }.to_owned()),
-            ("limit", limit.to_string()),
-        ];
-        match which {
-            Functions::All => {}
-            Functions::Named(names) => pairs.extend(names.iter().map(|name| ("function", (*name).to_owned()))),
-            Functions::Matching(regex) => pairs.push(("regex", (*regex).to_owned())),
-        }
-        pairs.extend(group_by.map(|label| ("groupBy", label.to_owned())));
-        self.json("functions over time", Call::Get(with_query("/api/v1/functions/series?", &pairs))).await
+        Ok(reports)
     }
 
     /// Finds functions by name, with the services that run them.
@@ -255,45 +111,40 @@ impl Queries {
         regex: &str,
         limit: usize,
     ) -> Result<FunctionIndex, ApiError> {
-        let pairs = [
-            ("regex", regex.to_owned()),
-            ("query", format!("{}{}", profiles.type_id, profiles.selector)),
-            ("from", profiles.range[0].to_string()),
-            ("until", profiles.range[1].to_string()),
-            ("limit", limit.to_string()),
-        ];
-        self.json("functions by name", Call::Get(with_query("/api/v1/functions?", &pairs))).await
+        let mut index = FunctionIndex::default();
+        for type_id in &profiles.stored_types {
+            let pairs = [
+                ("regex", regex.to_owned()),
+                ("query", format!("{type_id}{}", profiles.selector)),
+                ("from", profiles.range[0].to_string()),
+                ("until", profiles.range[1].to_string()),
+                ("limit", limit.to_string()),
+            ];
+            index.merge(self.json("functions by name", Call::Get(with_query("/api/v1/functions?", &pairs))).await?);
+        }
+        Ok(index)
     }
 
-    /// Returns the merged call tree, truncated to the tenant's node limit for flame graphs.
-    pub(crate) async fn tree(&self, profiles: &Profiles) -> Result<CallTree, ApiError> {
-        let answer = self.stacktraces(profiles, ProfileFormat::Tree, None).await?;
-        let tree = Tree::from_bytes(&answer.tree).map_err(|_| decode_error("the flame graph"))?;
-        Ok(CallTree::from(&tree))
-    }
-
-    /// Returns the most expensive stacks with their files and lines.
-    pub(crate) async fn pprof(&self, profiles: &Profiles) -> Result<Profile, ApiError> {
-        let answer = self.stacktraces(profiles, ProfileFormat::Pprof, Some(SOURCE_NODES_MAX)).await?;
-        Ok(answer.pprof.and_then(|pprof| pprof.profile).unwrap_or_default())
-    }
-
-    async fn stacktraces(
-        &self,
-        profiles: &Profiles,
-        format: ProfileFormat,
-        max_nodes: Option<i64>,
-    ) -> Result<SelectMergeStacktracesResponse, ApiError> {
-        let request = SelectMergeStacktracesRequest {
-            profile_type_id: profiles.type_id.clone(),
-            label_selector: profiles.selector.clone(),
-            start: profiles.range[0],
-            end: profiles.range[1],
-            max_nodes,
-            format: format as i32,
-            ..SelectMergeStacktracesRequest::default()
-        };
-        self.querier("SelectMergeStacktraces", &request).await
+    /// Returns the files and lines of the functions in the most expensive stacks. An answer is still useful without them, so a failed
+    /// request is ignored.
+    pub(crate) async fn locations(&self, profiles: &Profiles) -> SourceLocations {
+        let mut locations = SourceLocations::default();
+        for type_id in &profiles.stored_types {
+            let request = SelectMergeStacktracesRequest {
+                profile_type_id: type_id.clone(),
+                label_selector: profiles.selector.clone(),
+                start: profiles.range[0],
+                end: profiles.range[1],
+                max_nodes: Some(SOURCE_NODES_MAX),
+                format: ProfileFormat::Pprof as i32,
+                ..SelectMergeStacktracesRequest::default()
+            };
+            let answer = self.querier::<SelectMergeStacktracesResponse>("SelectMergeStacktraces", &request).await;
+            if let Some(profile) = answer.ok().and_then(|answer| answer.pprof?.profile) {
+                locations.complete_with(SourceLocations::of(&profile));
+            }
+        }
+        locations
     }
 
     /// Finds the functions that changed, with the statistical test of `/api/v1/compare`.
@@ -318,21 +169,4 @@ fn with_query(path: &str, pairs: &[(&str, String)]) -> String {
 
 fn decode_error(what: &str) -> ApiError {
     ApiError(format!("the server's answer is not understood ({what}): is it of another version?"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn grids_end_with_the_range() {
-        let hour = [0, 3_600_000];
-        let whole = Grid::single_step(hour);
-        assert_eq!((whole.first, whole.last, whole.step_ms), (3_600_000, 3_600_000, 3_600_000));
-        let minutes = Grid::of(hour, 12, 15_000);
-        assert_eq!((minutes.first, minutes.step_ms), (300_000, 300_000));
-        let short = Grid::of([0, 60_000], 24, 15_000);
-        assert_eq!((short.first, short.last, short.step_ms), (15_000, 60_000, 15_000));
-        assert_eq!((Grid::single_step([0, 3_600_001]).seconds() * 1000.0) as i64, 3_600_001);
-    }
 }

@@ -1,6 +1,7 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
-use flamelake_analysis::type_name::{default_type, is_full_id, resolve_type, short_name};
+use flamelake_analysis::kind::{list_kinds, resolve_kind};
+use flamelake_analysis::type_name::short_name;
 use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -42,10 +43,10 @@ impl SelectionArgs {
     pub(crate) fn profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
         let range = range([&self.from, &self.until], context.site.from, context.now_ms)?;
         let (selector, labels) = selector(&self.service, &self.labels)?;
-        Ok(Profiles { type_id: String::new(), selector, service: self.service.trim().to_owned(), labels, range })
+        Ok(Profiles { selector, service: self.service.trim().to_owned(), labels, range, ..Profiles::default() })
     }
 
-    /// Returns the selection for one profile type that has data. The default is CPU time, or the only type that exists.
+    /// Returns the selection for one kind of measurement that has data. The default is CPU time, or the only kind that exists.
     pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
         let profiles = self.profiles(context)?;
         let sets = context.queries.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
@@ -54,28 +55,31 @@ impl SelectionArgs {
         if types.is_empty() {
             return Err(explain_empty(&profiles, context).await);
         }
-        Ok(Profiles { type_id: choose_type(&self.profile_type, &types)?, ..profiles })
+        with_types(profiles, &self.profile_type, &types)
     }
 }
 
-/// Resolves an informal name to one of `types`. The error lists the candidates.
-pub(crate) fn choose_type(name: &str, types: &[String]) -> Result<String, ApiError> {
+/// Narrows a selection to those of its `types` that an informal name refers to. The error lists the candidates.
+pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Result<Profiles, ApiError> {
     let name = name.trim();
-    let list = |types: &[String]| types.iter().map(|id| quote(&short_name(id))).collect::<Vec<_>>().join(", ");
-    if name.is_empty() {
-        return default_type(types)
-            .ok_or_else(|| ApiError(format!("there is no CPU time here: set profile_type to one of {}", list(types))));
-    }
-    if is_full_id(name) && types.iter().any(|id| id == name) {
-        return Ok(name.to_owned());
-    }
-    resolve_type(name, types).map_err(|several| {
-        let (what, types) = match several.is_empty() {
-            true => ("no profile type here is called", types),
-            false => ("several profile types are called", &several[..]),
-        };
-        ApiError(format!("{what} {}: set profile_type to one of {}", quote(name), list(types)))
-    })
+    let (problem, choices) = match resolve_kind(name, types) {
+        Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
+            let type_id = match &stored_types[..] {
+                [one] => one.clone(),
+                several if name.is_empty() => list_kinds(several).remove(0).name,
+                _ => name.to_owned(),
+            };
+            return Ok(Profiles { type_id, stored_types, ..profiles });
+        }
+        _ if name.is_empty() => ("there is no CPU time here".to_owned(), types.to_vec()),
+        Ok(_) => (format!("no profile type here is called {}", quote(name)), types.to_vec()),
+        Err(kinds) => (
+            format!("several profile types are called {}", quote(name)),
+            kinds.into_iter().flat_map(|kind| kind.types).collect(),
+        ),
+    };
+    let choices: Vec<String> = choices.iter().map(|id| quote(&short_name(id))).collect();
+    Err(ApiError(format!("{problem}: set profile_type to one of {}", choices.join(", "))))
 }
 
 /// Builds the error for a selection without profiles, with a hint at the likely cause.
@@ -93,7 +97,8 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Api
         let names: Vec<String> = services.iter().take(SERVICES_LISTED_MAX).map(|name| quote(name)).collect();
         format!("services with profiles then: {}", names.join(", "))
     };
-    ApiError(format!("no profiles for {}, {}; {hint}", escape(&profiles.selector), show_range(profiles.range)))
+    let cut = context.queries.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
+    ApiError(format!("no profiles for {}, {}; {hint}{cut}", escape(&profiles.selector), show_range(profiles.range)))
 }
 
 /// Returns the complete selector, and the label matchers without the service or braces.
@@ -162,6 +167,8 @@ mod tests {
     #[test]
     fn types_are_found_or_listed() {
         let types = [IN_USE, ALLOCATED, CPU].map(str::to_owned);
+        let choose_type =
+            |name: &str, types: &[String]| with_types(Profiles::default(), name, types).map(|found| found.type_id);
         for (name, expected) in
             [("", CPU), ("cpu", CPU), ("memory", IN_USE), ("memory:alloc_space", ALLOCATED), (CPU, CPU)]
         {
@@ -169,5 +176,10 @@ mod tests {
         }
         assert!(choose_type("space", &types).unwrap_err().0.contains("\"memory:alloc_space\""));
         assert!(choose_type("", &types[..2]).unwrap_err().0.contains("no CPU time"));
+        let goroutines = ["goroutine", "goroutines"].map(|name| format!("{name}:goroutine:count:goroutine:count"));
+        for name in ["", "goroutines"] {
+            let found = with_types(Profiles::default(), name, &goroutines).unwrap();
+            assert_eq!((found.type_id.as_str(), &found.stored_types[..]), ("goroutines", &goroutines[..]));
+        }
     }
 }

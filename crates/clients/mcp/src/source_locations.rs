@@ -62,6 +62,13 @@ impl SourceLocations {
         Self(locations)
     }
 
+    /// Adds the locations of the functions that have none yet.
+    pub(crate) fn complete_with(&mut self, other: Self) {
+        for (function, place) in other.0 {
+            self.0.entry(function).or_insert(place);
+        }
+    }
+
     /// Returns a suffix such as ` at "shop/cart.go:42"`, or an empty string if the location is unknown.
     pub(crate) fn at(&self, function: &str) -> String {
         self.0.get(function).map_or_else(String::new, |place| format!(" at {}", quote(&place.text())))

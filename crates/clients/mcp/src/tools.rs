@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use crate::api::ApiError;
 use crate::context::Context;
-use crate::page::Answer;
+use crate::page::{Answer, output_schema};
 use crate::quote::quote;
 
 /// A tool. The implementing type holds the arguments of one call.
@@ -88,7 +88,9 @@ fn describe<Q: ToolCall>() -> Tool {
     schema.insert("additionalProperties".to_owned(), Value::Bool(false));
     schema.insert("required".to_owned(), Q::REQUIRED.into());
     let hints = ToolAnnotations::with_title(Q::TITLE).read_only(true).idempotent(true).open_world(false);
-    Tool::new(Q::NAME, Q::ABOUT, schema).with_title(Q::TITLE).with_annotations(hints)
+    let mut tool = Tool::new(Q::NAME, Q::ABOUT, schema).with_title(Q::TITLE).with_annotations(hints);
+    tool.output_schema = Some(output_schema().into());
+    tool
 }
 
 async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Result<Answer, ApiError> {

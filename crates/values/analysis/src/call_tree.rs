@@ -16,7 +16,7 @@ use flamelake_model::tree::Tree;
 pub use self::calls::Recursion;
 pub use self::frames::{Frame, TieOrder};
 pub use self::levels::LevelsError;
-pub use self::top::{FunctionCost, ShareChange, ends_with_part, share_changes};
+pub use self::top::{FunctionCost, ShareChange, best_matches, ends_with_part, share_changes};
 
 /// A tree of function calls with their costs.
 #[derive(Debug, Default)]

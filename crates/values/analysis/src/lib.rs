@@ -13,6 +13,8 @@ pub mod moment;
 pub mod package;
 pub mod reading;
 pub mod report;
+pub mod reading_text;
+pub mod joined_report;
 pub mod step_costs;
 pub mod totals;
 pub mod type_name;

@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use flamelake_api::types::v1::Labels;
 use flamelake_client::Client;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::ReadingsRequest;
 use flamelake_config::format_duration;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -22,7 +23,7 @@ use serde_json::json;
 
 use crate::arguments::SeriesArgs;
 use crate::exit::Exit;
-use crate::hints::{explain_empty, open_queries};
+use crate::hints::{explain_empty, open_queries, show_warnings};
 use crate::output::terminal::{escape_controls, print, remark};
 use crate::target::Target;
 use crate::time;
@@ -146,6 +147,7 @@ impl Create {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
             if is_person {
                 let preview = preview(&queries, start.is_some()).await;
+                show_warnings(&client);
                 ensure!(is_confirmed(&preview, std::io::stdin().lock())?, "nothing was deleted");
             } else if is_everything(&selector) {
                 bail!(
@@ -218,7 +220,8 @@ async fn preview(queries: &QueryClient, has_start: bool) -> String {
         let series = queries.series().await?;
         let mut profiles = 0;
         for profile_type in types(&series) {
-            profiles += queries.groups(profile_type, None).await?.iter().map(|group| group.profiles).sum::<i64>();
+            let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.request() };
+            profiles += queries.report(&request).await?.total.profiles;
         }
         anyhow::Ok(format!("{profiles} profiles in {}", describe_series(&series)))
     };

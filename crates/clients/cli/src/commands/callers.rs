@@ -2,13 +2,14 @@
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use flamelake_analysis::call_tree::Recursion;
-use flamelake_analysis::type_name::unit_of;
+use flamelake_analysis::call_tree::best_matches;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
+use flamelake_model::function_series::FunctionValue;
 
 use crate::arguments::SeriesArgs;
 use crate::exit::Exit;
-use crate::hints::explain_empty;
+use crate::hints::{explain_empty, show_notes};
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
 use crate::time::show_range;
 use crate::view::View;
@@ -42,32 +43,49 @@ impl Callers {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let text = self.words.last().context("a function")?;
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
-        let (tree, profile_type) = view.tree(queries).await?;
-        let unit = unit_of(&profile_type);
-        let functions = tree.find_functions(text);
-        let Some(function) = functions.first() else {
-            ensure!(tree.total() > 0, Exit::Empty(explain_empty(queries).await));
-            bail!(Exit::Empty(format!(
-                "nothing found: no function of {} has a name with {text:?} from {}",
-                queries.selector,
-                show_range(queries.range)
-            )));
+        let functions = find_functions(view, queries, text).await?;
+        let (function, others) = functions.split_first().context("a function")?;
+        let request = ReadingsRequest {
+            include: vec![Part::Callers],
+            functions: vec![function.clone()],
+            depth: Some(self.depth),
+            ..queries.request()
         };
-        let callers = tree.callers(function, Recursion::Innermost);
-        let canvas = view.canvas(queries, &profile_type, &unit);
+        let report = view.fetch_report(queries, &request).await?;
         let table = || {
-            let share = callers.total() as f64 * 100.0 / tree.total().max(1) as f64;
+            let share = report.callers.first().map_or(0.0, |root| root.total.share * 100.0);
             let mut head = format!("{} is in {share:.1}% of all; its callers:\n", view.screen.fit_name(function, 34));
-            if let [_, others @ ..] = &functions[..]
-                && !others.is_empty()
-            {
-                let others: Vec<&str> = others.iter().take(OTHERS).copied().collect();
-                let others = format!("{text:?} is also in: {}", others.join(", "));
+            if !others.is_empty() {
+                let others = format!("{text:?} is also in: {}", others[..others.len().min(OTHERS)].join(", "));
                 head = format!("{}\n{head}", view.screen.fit_name(&others, 0));
             }
-            let lines = 1 + head.lines().count();
-            view.with_heading(queries, &profile_type, &(head + &flamegraph(&callers, cut, &canvas, lines)))
+            let lines = 1 + head.lines().count() + view.count_note_lines(&report);
+            view.with_report_head(queries, &report, &(head + &flamegraph(&report.callers, cut, &view.screen, lines)))
         };
-        view.show(queries, &flamegraph_rows(&callers, cut), table).await
+        view.show_report(queries, &request, &report, &flamegraph_rows(&report.callers, cut, &report.total), table).await
     }
+}
+
+/// Returns the functions that `text` may refer to, costliest first. It is an error if there are none.
+async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyhow::Result<Vec<String>> {
+    let request = ReadingsRequest {
+        include: vec![Part::Functions],
+        regex: Some(format!("(?is).*{}.*", escape_regex(text))),
+        by: FunctionValue::Total,
+        limit: Some(ROWS_MAX),
+        ..queries.request()
+    };
+    let report = view.fetch_report(queries, &request).await?;
+    let names: Vec<&str> = report.functions.iter().map(|row| row.function.as_str()).collect();
+    let found = best_matches(&names, text);
+    if found.is_empty() {
+        show_notes(&report, false);
+        ensure!(report.total.profiles > 0, Exit::Empty(explain_empty(queries).await));
+        bail!(Exit::Empty(format!(
+            "nothing found: no function of {} has a name with {text:?} from {}",
+            queries.selector,
+            show_range([report.from_ms, report.until_ms])
+        )));
+    }
+    Ok(found.into_iter().map(str::to_owned).collect())
 }

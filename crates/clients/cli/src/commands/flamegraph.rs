@@ -1,8 +1,8 @@
 //! `flamelake flamegraph`: a merged flame graph as indented text.
 
 use clap::Args;
-use flamelake_analysis::type_name::unit_of;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::{Part, ReadingsRequest};
 
 use crate::arguments::SeriesArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -27,10 +27,12 @@ pub(crate) struct Flamegraph {
 impl Flamegraph {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
-        let (tree, profile_type) = view.tree(queries).await?;
-        let unit = unit_of(&profile_type);
-        let canvas = view.canvas(queries, &profile_type, &unit);
-        let table = || view.with_heading(queries, &profile_type, &flamegraph(&tree, cut, &canvas, 1));
-        view.show(queries, &flamegraph_rows(&tree, cut), table).await
+        let request = ReadingsRequest { include: vec![Part::Callees], depth: Some(self.depth), ..queries.request() };
+        let report = view.fetch_report(queries, &request).await?;
+        let table = || {
+            let lines = 1 + view.count_note_lines(&report);
+            view.with_report_head(queries, &report, &flamegraph(&report.callees, cut, &view.screen, lines))
+        };
+        view.show_report(queries, &request, &report, &flamegraph_rows(&report.callees, cut, &report.total), table).await
     }
 }

@@ -51,7 +51,7 @@ async fn serve_files(server: ServerCommand, files: &[PathBuf]) -> anyhow::Result
         push.send().await?;
     }
     let target = Target { url: server.url.clone(), ..Target::default() };
-    serve(&target, Site { from: FROM_OF_FILES, has_rates: false, ..Site::default() }).await
+    serve(&target, Site { from: FROM_OF_FILES, is_continuous: false, ..Site::default() }).await
 }
 
 async fn serve(target: &Target, site: Site) -> anyhow::Result<()> {

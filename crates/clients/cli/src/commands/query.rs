@@ -59,7 +59,7 @@ pub(crate) enum QueryCommand {
         #[command(flatten)]
         which: SeriesArgs,
     },
-    /// Show totals over time.
+    /// Show the rate, or the average of a state, over time.
     Series {
         #[command(flatten)]
         which: SeriesArgs,

@@ -1,16 +1,22 @@
 //! `flamelake top`: the functions that cost most or, with `--by`, the values of a label that cost most.
 
-use anyhow::bail;
+use anyhow::ensure;
 use clap::Args;
-use flamelake_analysis::type_name::unit_of;
+use flamelake_analysis::report::Report;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
+use flamelake_model::function_series::FunctionValue;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
-use crate::hints::{explain_empty, explain_missing_label};
+use crate::hints::{explain_empty, explain_missing_label, note_lines};
 use crate::output::rows::Format;
 use crate::output::terminal::{Screen, remark};
 use crate::output::top;
 use crate::view::View;
+
+/// Lines of a terminal that are needed besides the rows and the notes.
+const FUNCTION_LINES: usize = 4;
+const GROUP_LINES: usize = 3;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -40,45 +46,64 @@ impl Top {
     }
 }
 
+/// The number of rows to request: the given number, or else what a table can show, or else all.
+fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> {
+    Some(if view.format == Format::Table { view.rows(rows, other_lines).max(1) } else { rows.unwrap_or(ROWS_MAX) })
+}
+
+fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> ReadingsRequest {
+    ReadingsRequest {
+        include: vec![Part::Functions],
+        by: if cumulative { FunctionValue::Total } else { FunctionValue::Own },
+        limit: limit(view, rows, FUNCTION_LINES),
+        ..queries.request()
+    }
+}
+
+fn draw_functions(
+    view: &View,
+    queries: &QueryClient,
+    report: &Report,
+    rows: Option<usize>,
+    cumulative: bool,
+) -> String {
+    let rows = view.rows(rows, FUNCTION_LINES + view.count_note_lines(report));
+    view.with_report_head(queries, report, &top::top(report, rows, cumulative, &view.screen))
+}
+
 async fn show_functions(
     view: &View,
     queries: &QueryClient,
     rows: Option<usize>,
     cumulative: bool,
 ) -> anyhow::Result<()> {
-    let (tree, profile_type) = view.tree(queries).await?;
-    let unit = unit_of(&profile_type);
-    let canvas = view.canvas(queries, &profile_type, &unit);
-    let found = top::top_rows(&tree, rows.unwrap_or(usize::MAX), cumulative);
-    let table = || top::top(&tree, view.rows(rows, 4), cumulative, &canvas);
-    view.show(queries, &found, || view.with_heading(queries, &profile_type, &table())).await
+    let request = functions_request(view, queries, rows, cumulative);
+    let report = view.fetch_report(queries, &request).await?;
+    let table = || draw_functions(view, queries, &report, rows, cumulative);
+    view.show_report(queries, &request, &report, &top::top_rows(&report), table).await
 }
 
 async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Option<usize>) -> anyhow::Result<()> {
-    let found = view.profile_type(queries).await?;
-    let profile_type = found.clone().unwrap_or_default();
     let label = &canonical_label(label);
-    let unit = unit_of(&profile_type);
-    let mut groups = match found {
-        Some(_) => queries.groups(&profile_type, Some(label)).await?,
-        None => Vec::new(),
+    let request =
+        ReadingsRequest { group_by: vec![label.clone()], limit: limit(view, rows, GROUP_LINES), ..queries.request() };
+    let report = view.fetch_report(queries, &request).await?;
+    let table = || {
+        let rows = view.rows(rows, GROUP_LINES + view.count_note_lines(&report));
+        view.with_report_head(queries, &report, &top::groups(&report, rows, label, &view.screen))
     };
-    let canvas = view.canvas(queries, &profile_type, &unit);
-    let table = top::groups(&groups, view.rows(rows, 3), label, &canvas);
-    let is_absent = !groups.is_empty() && groups.iter().all(|group| group.name.is_empty());
-    groups.truncate(rows.unwrap_or(usize::MAX));
-    view.show(queries, &top::group_rows(&groups), || view.with_heading(queries, &profile_type, &table)).await?;
-    if is_absent {
+    view.show_report(queries, &request, &report, &top::group_rows(&report), table).await?;
+    if report.groups_found == 1 && report.groups.iter().all(|group| group.labels.is_empty()) {
         remark(&format!("flamelake: {}", explain_missing_label(queries, label).await));
     }
     Ok(())
 }
 
-/// Returns the table of `flamelake top` as text, for `flamelake watch`.
+/// Returns the table of `flamelake top` as text, for `flamelake watch`. The notes are part of it, because the screen is cleared each time.
 pub(crate) async fn draw_top(queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
     let view = View { screen: Screen::of_stdout(), format: Format::Table, fail_if_empty: false, has_heading: true };
-    let Some(profile_type) = queries.profile_type().await? else { bail!(explain_empty(queries).await) };
-    let (tree, unit) = (queries.tree(&profile_type).await?, unit_of(&profile_type));
-    let table = top::top(&tree, view.rows(rows, 4), cumulative, &view.canvas(queries, &profile_type, &unit));
-    Ok(view.with_heading(queries, &profile_type, &table))
+    let report = queries.report(&functions_request(&view, queries, rows, cumulative)).await?;
+    ensure!(report.total.profiles > 0, explain_empty(queries).await);
+    let notes = note_lines(&report, false).into_iter().map(|line| format!("{}\n", view.screen.escape_name(&line)));
+    Ok(draw_functions(&view, queries, &report, rows, cumulative) + &notes.collect::<String>())
 }

@@ -1,31 +1,18 @@
-//! What all drawings share: the screen, the unit of the values, and the colours of shares.
-
-use flamelake_analysis::amount::{format_cores, format_value};
+//! What all drawings share: the text of values, and the colours of shares.
 
 use super::terminal::Screen;
 
-/// The screen to draw on, and the unit of the values.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Canvas<'a> {
-    pub(crate) screen: Screen,
-    pub(crate) unit: &'a str,
-    /// The length of the range if the values are CPU time, which is then also shown as a number of cores.
-    pub(crate) cpu_ms: Option<i64>,
+/// Minimum width of a column of values.
+const VALUE_COLUMNS_MIN: usize = 9;
+
+/// Adapts a value that the server has formatted to the screen. Its unit comes from a profile, so it is escaped like a name.
+pub(super) fn value_text(text: &str, screen: &Screen) -> String {
+    screen.escape_name(&text.replace('µ', screen.sign("µ", "u"))).into_owned()
 }
 
-impl Canvas<'_> {
-    pub(super) fn value(&self, number: f64) -> String {
-        format_value(number, self.unit).replace('µ', self.screen.sign("µ", "u"))
-    }
-
-    /// Returns a suffix such as `, 0.028 cores` for CPU time, and otherwise an empty string.
-    pub(super) fn cores(&self, number: f64) -> String {
-        self.cpu_ms.map_or_else(String::new, |ms| format!(", {}", format_cores(number, ms)))
-    }
-}
-
-pub(super) fn percent(part: i64, whole: i64) -> f64 {
-    if whole == 0 { 0.0 } else { part as f64 * 100.0 / whole as f64 }
+/// The width of a column that holds these values.
+pub(super) fn value_columns<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
+    texts.into_iter().map(|text| text.chars().count()).fold(VALUE_COLUMNS_MIN, usize::max)
 }
 
 pub(super) fn colour(percent: f64) -> &'static str {

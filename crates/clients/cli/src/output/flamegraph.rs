@@ -3,10 +3,13 @@
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
-use flamelake_analysis::call_tree::{CallTree, Frame, TieOrder};
+use flamelake_analysis::reading::Reading;
+use flamelake_analysis::reading_text::in_stored_unit;
+use flamelake_analysis::report::CallRow;
+use flamelake_client::readings::{frames_within, share_of_root};
 use serde_json::json;
 
-use super::canvas::{Canvas, colour, percent};
+use super::canvas::{colour, value_text};
 use super::rows::Rows;
 use super::terminal::Screen;
 
@@ -17,8 +20,12 @@ const WIDE_COLUMNS: usize = 100;
 const EIGHTHS: [char; 8] = ['▏', '▎', '▍', '▌', '▋', '▊', '▉', '█'];
 /// By default, frames below this percentage of the total are omitted.
 const MIN_PERCENT: f64 = 0.5;
-/// Columns of a line that are taken by the numbers and the spaces around the bar.
-const FLAMEGRAPH_COLUMNS: usize = 17;
+/// Columns of a line that are taken by the share and the spaces around the value and the bar.
+const FLAMEGRAPH_COLUMNS: usize = 9;
+/// Minimum width of the column of values.
+const VALUE_COLUMNS_MIN: usize = 8;
+/// The name of a row that adds up the frames that the server has cut.
+const REST: &str = "(smaller frames together)";
 
 /// The limits on which frames of a flame graph are drawn.
 #[derive(Clone, Copy, Debug)]
@@ -28,29 +35,29 @@ pub(crate) struct FrameLimits {
     pub(crate) depth_max: usize,
 }
 
-/// Draws one line per frame, indented by depth, starting with the heaviest sibling. `lines_before` is the number of lines already on the
-/// screen.
-pub(crate) fn flamegraph(tree: &CallTree, cut: FrameLimits, canvas: &Canvas<'_>, lines_before: usize) -> String {
-    let (total, screen) = (tree.total(), &canvas.screen);
-    if total == 0 {
+/// Draws one line per frame of a tree in preorder, indented by depth. `lines_before` is the number of lines already on the screen.
+pub(crate) fn flamegraph(tree: &[CallRow], cut: FrameLimits, screen: &Screen, lines_before: usize) -> String {
+    let mut frames = visible_frames(tree, cut);
+    if frames.is_empty() {
         return "no samples\n".to_owned();
     }
-    let mut frames = visible_frames(tree, cut);
     let rows = screen.rows(lines_before + 1).filter(|rows| cut.min_percent.is_none() && *rows < frames.len());
     let left_out = rows.map_or(0, |rows| keep_heaviest(&mut frames, rows));
     let columns = screen.size.map(|(columns, _)| columns);
     let bar_columns = BAR_COLUMNS[usize::from(columns.is_some_and(|columns| columns < WIDE_COLUMNS))];
-    let before = FLAMEGRAPH_COLUMNS + bar_columns;
+    let width = frames.iter().map(|frame| frame.total.text.chars().count()).fold(VALUE_COLUMNS_MIN, usize::max);
+    let before = FLAMEGRAPH_COLUMNS + width + bar_columns;
     // Deep stacks would leave no room for names. Beyond this indentation, show the depth as a number.
     let indent_max = columns.map_or(usize::MAX, |columns| columns.saturating_sub(before) / 2);
     let mut out = String::new();
-    for Frame { depth, node } in frames {
-        let share = percent(node.total, total);
+    for frame in frames {
+        let share = share_of_root(frame, tree) * 100.0;
         let bar = screen.paint(colour(share), &format!("{:bar_columns$}", bar(share, bar_columns, screen)));
-        let indent = depth.min(indent_max);
-        let deep = if depth > indent { format!("{depth}: ") } else { String::new() };
-        let name = screen.fit_name(&node.name, before + indent + deep.len());
-        let _ = writeln!(out, "{share:5.1}% {:>8} {bar} {:indent$}{deep}{name}", canvas.value(node.total as f64), "");
+        let indent = frame.depth.min(indent_max);
+        let deep = if frame.depth > indent { format!("{}: ", frame.depth) } else { String::new() };
+        let name = screen.fit_name(if frame.other { REST } else { &frame.function }, before + indent + deep.len());
+        let value = value_text(&frame.total.text, screen);
+        let _ = writeln!(out, "{share:5.1}% {value:>width$} {bar} {:indent$}{deep}{name}", "");
     }
     if left_out > 0 {
         let dots = screen.sign("…", "...");
@@ -64,9 +71,9 @@ pub(crate) fn flamegraph(tree: &CallTree, cut: FrameLimits, canvas: &Canvas<'_>,
 
 /// Keeps the `rows` heaviest frames and returns how many were removed. No frame loses its parent, because a parent is at least as heavy as
 /// its children, comes before them, and the sort is stable.
-fn keep_heaviest(frames: &mut Vec<Frame<'_>>, rows: usize) -> usize {
+fn keep_heaviest(frames: &mut Vec<&CallRow>, rows: usize) -> usize {
     let mut order: Vec<usize> = (0..frames.len()).collect();
-    order.sort_by_key(|line| std::cmp::Reverse(frames[*line].node.total));
+    order.sort_by(|one, other| frames[*other].total.value.total_cmp(&frames[*one].total.value));
     let kept: HashSet<usize> = order.into_iter().take(rows).collect();
     let all = frames.len();
     *frames = (0..all).filter(|line| kept.contains(line)).map(|line| frames[line]).collect();
@@ -74,18 +81,35 @@ fn keep_heaviest(frames: &mut Vec<Frame<'_>>, rows: usize) -> usize {
 }
 
 /// Lists the frames that are within the limits of `cut`.
-fn visible_frames(tree: &CallTree, cut: FrameLimits) -> Vec<Frame<'_>> {
-    let min_percent = cut.min_percent.unwrap_or(MIN_PERCENT);
-    tree.frames(cut.depth_max, TieOrder::LastAddedFirst, |total| percent(total, tree.total()) >= min_percent)
+fn visible_frames(tree: &[CallRow], cut: FrameLimits) -> Vec<&CallRow> {
+    frames_within(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
 }
 
-/// Returns the frames as rows for JSON and CSV.
-pub(crate) fn flamegraph_rows(tree: &CallTree, cut: FrameLimits) -> Rows {
-    let mut rows = Rows::new(&["depth", "function", "self", "total"]);
-    if tree.total() > 0 {
-        for Frame { depth, node } in visible_frames(tree, cut) {
-            rows.push(vec![json!(depth), json!(node.name), json!(node.own), json!(node.total)]);
-        }
+/// Returns the frames as rows for JSON and CSV. `whole` is the reading of the selection.
+pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Reading) -> Rows {
+    let mut rows = Rows::new(&[
+        "depth",
+        "function",
+        "self",
+        "total",
+        "self_reading",
+        "total_reading",
+        "reading_unit",
+        "measure",
+        "other",
+    ]);
+    for CallRow { depth, function, own, total, other } in visible_frames(tree, cut) {
+        rows.push(vec![
+            json!(depth),
+            json!(function),
+            json!(in_stored_unit(whole.measure, own.sum, own.value)),
+            json!(in_stored_unit(whole.measure, total.sum, total.value)),
+            json!(own.value),
+            json!(total.value),
+            json!(whole.value_unit),
+            json!(whole.measure),
+            json!(other),
+        ]);
     }
     rows
 }

@@ -1,91 +1,92 @@
 //! Draws time series as sparklines.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use flamelake_api::types::v1::Series;
-use flamelake_client::query::sum;
+use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::reading::Reading;
+use flamelake_analysis::reading_text::in_stored_unit;
+use flamelake_analysis::report::Report;
 use serde_json::json;
 
-use super::canvas::Canvas;
+use super::canvas::{value_columns, value_text};
 use super::rows::Rows;
 use super::terminal::Screen;
 
 const SPARKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const SPARKS_ASCII: [char; 8] = ['_', '.', ':', '-', '=', '+', '*', '#'];
 
-/// The time steps of a series. Each point covers the step that ends at its timestamp.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Grid {
-    pub(crate) start: i64,
-    pub(crate) end: i64,
-    pub(crate) step_ms: i64,
-    /// Maximum number of bars in a sparkline.
-    pub(crate) columns: usize,
+/// The series of one group, or of the whole selection if there are no groups.
+struct Line<'a> {
+    labels: BTreeMap<String, String>,
+    reading: &'a Reading,
+    values: &'a [Option<f64>],
+    sums: &'a [Option<i64>],
 }
 
-impl Grid {
-    fn steps(&self) -> usize {
-        usize::try_from((self.end - self.start + self.step_ms - 1) / self.step_ms).unwrap_or(0).max(1)
+fn lines(report: &Report) -> Vec<Line<'_>> {
+    if report.groups.is_empty() && report.total.profiles > 0 {
+        let Report { total: reading, series: values, sums, .. } = report;
+        return vec![Line { labels: BTreeMap::new(), reading, values, sums }];
     }
-
-    /// Number of steps that share one bar. The bar shows the highest of their values.
-    fn steps_per_bar(&self) -> usize {
-        self.steps().div_ceil(self.columns.max(1))
-    }
-
-    fn bars(&self) -> usize {
-        self.steps().div_ceil(self.steps_per_bar())
-    }
-
-    fn bar_of(&self, timestamp: i64) -> usize {
-        let step = (timestamp - self.start - 1).max(0) / self.step_ms;
-        usize::try_from(step).unwrap_or(0) / self.steps_per_bar()
-    }
+    let groups = report.groups.iter();
+    groups
+        .map(|one| Line { labels: one.labels.clone(), reading: &one.reading, values: &one.series, sums: &one.sums })
+        .collect()
 }
 
-/// The mean of a series' points.
-pub(crate) fn mean(series: &Series) -> f64 {
-    sum(series) / series.points.len().max(1) as f64
-}
-
-/// Draws one line per series, with its sparkline, its sum (its mean for a state) and its labels. `head` is the heading.
-pub(crate) fn series(series: &[Series], grid: &Grid, head: &str, is_state: bool, canvas: &Canvas<'_>) -> String {
-    if series.is_empty() {
+/// Draws one line per series, with a sparkline of at most `columns` bars, its value in the whole range, and its labels. `head` is the heading.
+pub(crate) fn series(report: &Report, columns: usize, head: &str, screen: &Screen) -> String {
+    let lines = lines(report);
+    if lines.is_empty() {
         return "no samples\n".to_owned();
     }
-    let peak = series.iter().flat_map(|one| &one.points).map(|point| point.value).fold(0.0, f64::max);
-    let of_step = Canvas { cpu_ms: canvas.cpu_ms.map(|_| grid.step_ms), ..*canvas };
-    let mut out = format!("{head}, peak {}{}\n", canvas.value(peak), of_step.cores(peak));
-    for one in series {
-        let whole = if is_state { mean(one) } else { sum(one) };
-        let labels: Vec<String> = one.labels.iter().map(|label| format!("{}={:?}", label.name, label.value)).collect();
+    let peak = lines.iter().flat_map(|line| line.values).flatten().copied().fold(0.0, f64::max);
+    let mut out = format!("{head}, peak {}\n", value_text(&format_reading(peak, &report.total.value_unit), screen));
+    let width = value_columns(lines.iter().map(|line| &line.reading.text));
+    for line in &lines {
+        let spark = spark(line.values, columns, peak, screen);
+        let labels: Vec<String> = line.labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
         let labels = format!("{{{}}}", labels.join(", "));
-        let labels = canvas.screen.fit_name(&labels, grid.bars() + 12);
-        let _ = writeln!(out, "{} {:>9}  {labels}", spark(one, grid, peak, &canvas.screen), canvas.value(whole));
+        let labels = screen.fit_name(&labels, spark.chars().count() + width + 3);
+        let _ = writeln!(out, "{spark} {:>width$}  {labels}", value_text(&line.reading.text, screen));
+    }
+    if report.groups_found > lines.len() {
+        out += &screen.more_rows(report.groups_found - lines.len());
     }
     out
 }
 
-/// Returns one row per point, for JSON and CSV.
-pub(crate) fn series_rows(series: &[Series]) -> Rows {
-    let mut rows = Rows::new(&["timestamp_ms", "value", "labels"]);
-    for one in series {
-        let labels = one.labels.iter().map(|label| (label.name.clone(), json!(label.value)));
-        let labels = serde_json::Value::Object(labels.collect());
-        one.points.iter().for_each(|point| rows.push(vec![json!(point.timestamp), json!(point.value), labels.clone()]));
+/// Returns one row per step with profiles, for JSON and CSV. The first and the last step end with the range.
+pub(crate) fn series_rows(report: &Report) -> Rows {
+    let mut rows = Rows::new(&["timestamp_ms", "value", "labels", "from_ms", "reading", "reading_unit", "measure"]);
+    for Line { labels, reading, values, sums } in lines(report) {
+        for (at, start) in report.timestamps.iter().enumerate() {
+            let (value, sum) = (values.get(at).copied().flatten(), sums.get(at).copied().flatten());
+            if value.is_none() && sum.is_none() {
+                continue;
+            }
+            rows.push(vec![
+                json!(start.saturating_add(report.step_ms).min(report.until_ms)),
+                json!(in_stored_unit(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
+                json!(labels),
+                json!(report.from_ms.max(*start)),
+                json!(value),
+                json!(reading.value_unit),
+                json!(reading.measure),
+            ]);
+        }
     }
     rows
 }
 
-fn spark(series: &Series, grid: &Grid, peak: f64, screen: &Screen) -> String {
-    let mut columns = vec![None; grid.bars()];
-    for point in &series.points {
-        if let Some(column) = columns.get_mut(grid.bar_of(point.timestamp)) {
-            *column = Some(column.map_or(point.value, |known: f64| known.max(point.value)));
-        }
-    }
+/// If there are more steps than columns, several steps share a bar, which shows the highest of their values.
+fn spark(values: &[Option<f64>], columns: usize, peak: f64, screen: &Screen) -> String {
     let sparks = if screen.has_unicode { SPARKS } else { SPARKS_ASCII };
-    columns.into_iter().map(|value| value.map_or(' ', |value| sparks[level(value, peak)])).collect()
+    let bar = |steps: &[Option<f64>]| {
+        steps.iter().flatten().copied().reduce(f64::max).map_or(' ', |value| sparks[level(value, peak)])
+    };
+    values.chunks(values.len().div_ceil(columns.max(1)).max(1)).map(bar).collect()
 }
 
 fn level(value: f64, peak: f64) -> usize {

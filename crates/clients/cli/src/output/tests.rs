@@ -1,28 +1,60 @@
 //! Tests of flame graphs, rankings and sparklines against their exact text.
 
-use flamelake_analysis::call_tree::CallTree;
-use flamelake_api::types::v1::{LabelPair, Point, Series};
-use flamelake_client::query::Group;
+use std::collections::BTreeMap;
 
-use super::canvas::Canvas;
-use super::flamegraph::{FrameLimits, flamegraph};
-use super::series::{Grid, series};
+use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::reading::{Measure, Reading};
+use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
+use serde_json::{Value, json};
+
+use super::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
+use super::rows::{Format, Rows};
+use super::series::{series, series_rows};
 use super::terminal::Screen;
-use super::top::{groups, top};
+use super::top::{group_rows, groups, top, top_rows};
 
-/// The flame graph of the stacks `a;b;c 1, a;b 2, a;d 300, e 4`.
-fn example() -> CallTree {
-    let levels: [&[i64]; 4] =
-        [&[0, 307, 0, 0], &[0, 303, 0, 2, 0, 4, 4, 1], &[0, 3, 2, 4, 0, 300, 300, 3], &[2, 1, 1, 5]];
-    CallTree::from_levels(&["total", "e", "a", "d", "b", "c"].map(str::to_owned), levels).unwrap()
+fn reading(measure: Measure, sum: i64, value: f64, value_unit: &str) -> Reading {
+    let (text, value_unit) = (format_reading(value, value_unit), value_unit.to_owned());
+    Reading { measure, sum, value, text, value_unit, profiles: 2, processes: 1.0, ..Reading::default() }
 }
 
-const COUNTS: Canvas<'_> = Canvas { screen: Screen::PIPE, unit: "count", cpu_ms: None };
+fn report(unit: &str, total: Reading) -> Report {
+    Report::new(Vec::new(), unit.to_owned(), (0, 4000), total)
+}
 
-/// A canvas for a terminal of the given size.
-fn terminal(columns: usize, lines: usize) -> Canvas<'static> {
-    let screen = Screen { is_terminal: true, size: Some((columns, lines)), ..Screen::PIPE };
-    Canvas { screen, ..COUNTS }
+/// The stacks `a;b;c 1, a;b 2, a;d 300, e 4`, in which a value is the sum multiplied by `factor`.
+fn example_in(measure: Measure, unit: &str, factor: f64, value_unit: &str) -> Report {
+    let mut report = report(unit, reading(measure, 307, 307.0 * factor, value_unit));
+    let whole = report.total.clone();
+    let amount = |sum: i64| Amount::new(sum, sum as f64 * factor, &whole);
+    for (depth, name, own, total) in
+        [(0, "total", 0, 307), (1, "a", 0, 303), (2, "d", 300, 300), (2, "b", 2, 3), (3, "c", 1, 1), (1, "e", 4, 4)]
+    {
+        let (function, own, total) = (name.to_owned(), amount(own), amount(total));
+        if depth > 0 {
+            let (function, own, total) = (function.clone(), own.clone(), total.clone());
+            report.functions.push(FunctionRow { function, own, total, ..FunctionRow::default() });
+        }
+        report.callees.push(CallRow { depth, function, own, total, other: false });
+    }
+    report.functions.sort_by_key(|row| -row.own.sum);
+    report.functions_found = 5;
+    report
+}
+
+fn example() -> Report {
+    example_in(Measure::Sum, "count", 1.0, "count")
+}
+
+const PIPE: Screen = Screen::PIPE;
+
+/// A terminal of the given size.
+fn terminal(columns: usize, lines: usize) -> Screen {
+    Screen { is_terminal: true, size: Some((columns, lines)), ..PIPE }
+}
+
+fn as_json(rows: &Rows) -> Value {
+    serde_json::from_str(&rows.text(Format::Json).unwrap()).unwrap()
 }
 
 fn cut(min_percent: f64, depth_max: usize) -> FrameLimits {
@@ -38,17 +70,18 @@ fn a_flame_graph_is_indented_text() {
   1.0%        3 ▎                      b
   1.3%        4 ▎                     e
 ";
-    assert_eq!(flamegraph(&example(), cut(0.5, 9), &COUNTS, 0), expected);
-    assert_eq!(flamegraph(&example(), cut(50.0, 1), &COUNTS, 0).lines().count(), 2);
-    let mut colours = COUNTS;
-    colours.screen.has_colours = true;
-    assert!(flamegraph(&example(), cut(0.0, 9), &colours, 0).contains("\x1b[31m"));
-    assert_eq!(flamegraph(&CallTree::default(), cut(0.0, 9), &COUNTS, 0), "no samples\n");
+    assert_eq!(flamegraph(&example().callees, cut(0.5, 9), &PIPE, 0), expected);
+    assert_eq!(flamegraph(&example().callees, cut(50.0, 1), &PIPE, 0).lines().count(), 2);
+    let mut colours = PIPE;
+    colours.has_colours = true;
+    assert!(flamegraph(&example().callees, cut(0.0, 9), &colours, 0).contains("\x1b[31m"));
+    assert_eq!(flamegraph(&[], cut(0.0, 9), &PIPE, 0), "no samples\n");
 }
 
 #[test]
 fn a_terminal_gets_the_frames_that_fit() {
-    let fitting = |min_percent| flamegraph(&example(), FrameLimits { min_percent, depth_max: 9 }, &terminal(40, 5), 0);
+    let fitting =
+        |min_percent| flamegraph(&example().callees, FrameLimits { min_percent, depth_max: 9 }, &terminal(40, 5), 0);
     let expected = "\
 100.0%      307 ██████████ total
  98.7%      303 █████████▉  a
@@ -58,18 +91,28 @@ fn a_terminal_gets_the_frames_that_fit() {
     assert_eq!(fitting(None), expected);
     assert_eq!(fitting(Some(0.5)).lines().count(), 5, "who says which frames gets them");
     let mut ascii = terminal(40, 9);
-    ascii.screen.has_unicode = false;
-    assert!(flamegraph(&example(), cut(0.5, 9), &ascii, 0).is_ascii());
+    ascii.has_unicode = false;
+    assert!(flamegraph(&example().callees, cut(0.5, 9), &ascii, 0).is_ascii());
+}
+
+#[test]
+fn the_rest_of_a_cut_tree_is_not_a_function() {
+    let mut report = example();
+    (report.callees[5].function, report.callees[5].other) = ("other".to_owned(), true);
+    assert!(flamegraph(&report.callees, cut(0.5, 9), &PIPE, 0).ends_with(" (smaller frames together)\n"));
+    let rows = as_json(&flamegraph_rows(&report.callees, cut(0.5, 9), &report.total));
+    assert_eq!((&rows[3]["other"], &rows[4]["other"], &rows[4]["total"]), (&json!(false), &json!(true), &json!(4)));
 }
 
 #[test]
 fn names_cannot_draw() {
-    let mut tree = example();
-    tree.nodes[1].name = "\x1b[2J\nfake".to_owned();
-    let seen = |canvas: &Canvas<'_>| flamegraph(&tree, cut(50.0, 1), canvas, 0);
-    assert!(seen(&COUNTS).ends_with(" \x1b[2J\\u000afake\n"), "a pipe gets the bytes, on one line");
+    let mut report = example();
+    report.callees[1].function = "\x1b[2J\nfake".to_owned();
+    report.functions[1].function = "\x1b[2J\nfake".to_owned();
+    let seen = |screen: &Screen| flamegraph(&report.callees, cut(50.0, 1), screen, 0);
+    assert!(seen(&PIPE).ends_with(" \x1b[2J\\u000afake\n"), "a pipe gets the bytes, on one line");
     assert!(seen(&terminal(200, 50)).ends_with(" \\u001b[2J\\u000afake\n"));
-    assert_eq!(top(&tree, 9, false, &COUNTS).lines().count(), 7);
+    assert_eq!(top(&report, 9, false, &PIPE).lines().count(), 7);
 }
 
 #[test]
@@ -81,33 +124,74 @@ total 307
         4   1.3%         4   1.3%  e
 … and 3 more
 ";
-    assert_eq!(top(&example(), 2, false, &COUNTS), expected);
-    assert!(top(&example(), 1, true, &COUNTS).contains("303  98.7%  a"));
-    let cpu = Canvas { unit: "nanoseconds", cpu_ms: Some(1), ..COUNTS };
-    assert!(top(&example(), 1, true, &cpu).starts_with("total 307ns, 0.00031 cores\n"));
+    assert_eq!(top(&example(), 2, false, &PIPE), expected);
+    assert!(top(&example(), 9, true, &PIPE).contains("303  98.7%  a"));
+    // The two profiles cover a microsecond.
+    let cpu = example_in(Measure::Rate, "nanoseconds", 1e-3, "cores");
+    let expected = "\
+total 0.307 cores (307ns in 2 profiles)
+       SELF              TOTAL         FUNCTION
+0.300 cores  97.7% 0.300 cores  97.7%  d
+… and 4 more
+";
+    assert_eq!(top(&cpu, 1, false, &PIPE), expected);
+}
+
+#[test]
+fn programs_get_sums_of_amounts_and_averages_of_states() {
+    let cpu = &as_json(&top_rows(&example_in(Measure::Rate, "nanoseconds", 0.5, "cores")))[0];
+    assert_eq!(
+        (&cpu["self"], &cpu["self_reading"], &cpu["reading_unit"]),
+        (&json!(300), &json!(150.0), &json!("cores"))
+    );
+    let heap = &as_json(&top_rows(&example_in(Measure::Average, "bytes", 0.5, "bytes")))[0];
+    assert_eq!((&heap["self"], &heap["measure"]), (&json!(150), &json!("average")));
+}
+
+fn group(label: &str, value: &str, reading: Reading, share: f64) -> GroupRow {
+    let labels: BTreeMap<String, String> =
+        [(label.to_owned(), value.to_owned())].into_iter().filter(|_| !value.is_empty()).collect();
+    GroupRow { labels, reading, share, series: Vec::new(), sums: Vec::new() }
 }
 
 #[test]
 fn groups_are_a_table() {
-    let of = |name: &str, value| Group { name: name.to_owned(), value, profiles: 1 };
-    let found = [of("billing", 4e9), of("", 1e6)];
-    let canvas = Canvas { unit: "bytes", ..COUNTS };
+    let heap = |value: f64| reading(Measure::Average, 2 * value as i64, value, "bytes");
+    let mut found = report("bytes", heap(2e9));
+    found.groups = vec![group("service_name", "billing", heap(4e9), 0.9), group("service_name", "", heap(1e6), 0.1)];
+    found.groups_found = 2;
     let expected = "    VALUE  SERVICE_NAME\n  3.73GiB  billing\n… and 1 more\n";
-    assert_eq!(groups(&found, 1, "service_name", &canvas), expected);
-    assert!(groups(&found, 2, "pod", &canvas).ends_with("\n 976.6KiB  -\n"));
+    assert_eq!(groups(&found, 1, "service_name", &PIPE), expected);
+    assert!(groups(&found, 2, "pod", &PIPE).ends_with("\n 976.6KiB  -\n"));
+    assert_eq!(as_json(&group_rows(&found))[0]["value"], 4e9);
+    found.groups[0].reading = Reading { processes: 3.0, together: 12e9, ..heap(4e9) };
+    assert!(
+        groups(&found, 1, "pod", &PIPE).contains("3.73GiB  billing  per process (11.2GiB in 3 processes together)\n")
+    );
+    found.groups[0].reading = reading(Measure::Rate, 1, 1.8, "cores");
+    assert!(groups(&found, 1, "pod", &PIPE).contains("\n1.80 cores  billing  (90.0%)\n"));
 }
 
 #[test]
 fn a_series_is_a_line() {
-    let point = |timestamp, value| Point { timestamp, value, ..Point::default() };
-    let labels = vec![LabelPair { name: "pod".to_owned(), value: "a".to_owned() }];
-    let one = Series { labels, points: vec![point(1000, 1.0), point(2000, 8.0), point(4000, 4.0)] };
-    let grid = Grid { start: 0, end: 4000, step_ms: 1000, columns: 60 };
+    let of = |whole: Reading| {
+        let mut found = report("count", whole.clone());
+        let (series, sums) = (vec![Some(1.0), Some(8.0), None, Some(4.0)], vec![Some(2), Some(16), None, Some(8)]);
+        found.groups = vec![GroupRow { series, sums, ..group("pod", "a", whole, 1.0) }];
+        (found.step_ms, found.timestamps, found.from_ms) = (1000, vec![0, 1000, 2000, 3000], 500);
+        found
+    };
+    let (sums, states) =
+        (of(reading(Measure::Sum, 13, 13.0, "count")), of(reading(Measure::Average, 26, 13.0 / 3.0, "count")));
     let expected = "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC, peak 8\n▂█ ▅        13  {pod=\"a\"}\n";
-    let (one, head) = ([one], "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC");
-    assert_eq!(series(&one, &grid, head, false, &COUNTS), expected);
-    assert_eq!(series(&one, &grid, head, true, &COUNTS), expected.replace("      13 ", "    4.33 "));
-    assert_eq!(series(&[], &grid, head, false, &COUNTS), "no samples\n");
-    let narrow = Grid { columns: 3, end: 3500, ..grid };
-    assert!(series(&one, &narrow, head, false, &COUNTS).contains("\n█▅        13"), "a bar for two steps");
+    let head = "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC";
+    assert_eq!(series(&sums, 60, head, &PIPE), expected);
+    assert_eq!(series(&states, 60, head, &PIPE), expected.replace("      13 ", "       4 "));
+    assert_eq!(series(&report("count", Reading::default()), 60, head, &PIPE), "no samples\n");
+    assert!(series(&sums, 3, head, &PIPE).contains("\n█▅        13"), "a bar for two steps");
+    let csv = series_rows(&of(reading(Measure::Rate, 26, 4.3, "count/s"))).text(Format::Csv).unwrap();
+    let lines: Vec<&str> = csv.lines().collect();
+    assert_eq!(lines[1], r#"1000,2.0,"{pod=""a""}",500,1.0,count/s,rate"#);
+    assert_eq!(lines.len(), 4, "a step without profiles has no row");
+    assert_eq!(as_json(&series_rows(&states))[1]["value"], 8.0);
 }

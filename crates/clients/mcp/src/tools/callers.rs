@@ -1,11 +1,11 @@
 //! `callers_and_callees`: the callers of one function, and the functions that it calls.
 
-use flamelake_analysis::call_tree::Recursion;
+use flamelake_client::readings::{Part, ReadingsRequest};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::flame_graph::{frames_below_root, rows};
+use super::flame_graph::Listing;
 use super::{ToolCall, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
@@ -13,13 +13,13 @@ use crate::link::Link;
 use crate::page::{Answer, Page};
 use crate::profiles::percent;
 use crate::quote::{escape, quote};
+use crate::readings::{cost, explain_part, reading, write_facts};
 use crate::selection::SelectionArgs;
-use crate::source_locations::SourceLocations;
 
 const DEPTH: usize = 4;
 const DEPTH_MAX: usize = 100;
 /// Frames below this percentage of the function's cost are omitted, because they say little about it.
-const PERCENT_MIN: i64 = 1;
+const PERCENT_MIN: f64 = 1.0;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -45,46 +45,50 @@ impl ToolCall for CallersAndCallees {
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let found = function_name::find(&self.function, &profiles, context).await?;
-        let queries = &context.queries;
-        let (tree, count, pprof) =
-            futures::join!(queries.tree(&profiles), queries.count(&profiles), queries.pprof(&profiles));
-        let (tree, measure) = (tree?, profiles.measure(count?, context.site.has_rates));
-        let locations = pprof.map(|profile| SourceLocations::of(&profile)).unwrap_or_default();
-        let name = found.name().to_owned();
-        let link = Link::of("explore", &profiles).with("pane", "sandwich").with("func", &name);
+        let (queries, name, depth) = (&context.queries, &found.name, limit(self.depth, DEPTH, DEPTH_MAX));
+        let request = ReadingsRequest {
+            include: vec![Part::Functions, Part::Callers, Part::Callees],
+            functions: vec![name.clone()],
+            // One more level shows whether there is anything beyond the last one.
+            depth: Some(depth + 1),
+            ..profiles.request()
+        };
+        let (report, locations) = futures::join!(queries.report(&request), queries.locations(&profiles));
+        let report = report?;
+        let (own, total) = report.functions.first().map(|row| (row.own.clone(), row.total.clone())).unwrap_or_default();
+        let link = Link::of("explore", &profiles).with("pane", "sandwich").with("func", name);
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        let (own, total) = (measure.of(found.cost.own()), measure.of(found.cost.total()));
-        page.line(&format!("{}{}, in {}:", quote(&name), locations.at(&name), profiles.title()));
+        page.line(&format!("{}{}, in {}:", quote(name), locations.at(name), profiles.title_of(&report)));
         page.line(&format!(
             "{} by itself; {} with all that it calls, {} of everything.",
-            measure.show(own),
-            measure.explain(total),
-            percent(found.cost.total() as f64, found.whole as f64)
+            escape(&own.text),
+            explain_part(&total, &report.total),
+            percent(total.share, 1.0)
         ));
+        write_facts(&mut page, &report, &context.site);
         if let Some(note) = found.note(&self.function) {
-            page.line(&note);
+            page.note(&note);
         }
-        page.fact("function", json!(escape(&name)));
-        page.fact("unit", json!(measure.unit));
-        page.fact("own", json!(own.round()));
-        page.fact("total", json!(total.round()));
-        let (up, down) = (tree.callers(&name, Recursion::Outermost), tree.callees(&name));
-        let depth = limit(self.depth, DEPTH, DEPTH_MAX);
-        let mut left_out = 0;
-        for (title, key, tree, part) in
-            [("Callers, the nearest first:", "callers", up, 0.5), ("Callees:", "callees", down, 1.0)]
-        {
-            let whole = tree.total();
-            let frames = frames_below_root(&tree, depth, (whole / 100 * PERCENT_MIN).max(1));
-            page.line(if frames.is_empty() && key == "callers" {
-                "No callers: it is where stacks begin."
-            } else {
-                title
-            });
-            left_out += page.rows(key, rows(&frames, whole, &measure), part);
+        let measure = report.total.measure;
+        page.fact("function", json!(escape(name)));
+        page.fact("own", cost(measure, own.sum, own.value));
+        page.fact("total", cost(measure, total.sum, total.value));
+        page.fact("own_reading", reading(own.value));
+        page.fact("total_reading", reading(total.value));
+        let [up, down] =
+            [&report.callers, &report.callees].map(|tree| Listing::of(tree, 1, depth, PERCENT_MIN, measure));
+        let is_entry = up.rows.is_empty() && !up.has_smaller;
+        page.line(if is_entry { "No callers: it is where stacks begin." } else { "Callers, the nearest first:" });
+        let left_out = page.rows("callers", up.rows, 0.5);
+        page.left_out("callers", left_out, "smaller callers are left out: raise max_bytes.");
+        page.line("Callees:");
+        let left_out = page.rows("callees", down.rows, 1.0);
+        page.left_out("callees", left_out, "smaller callees are left out: raise max_bytes.");
+        if up.has_deeper || down.has_deeper {
+            page.note(&format!("Calls more than {depth} levels away are left out: raise depth."));
         }
-        if left_out > 0 {
-            page.line(&format!("{left_out} smaller ones are left out: raise max_bytes."));
+        if up.has_smaller || down.has_smaller {
+            page.note(&format!("Calls with less than {PERCENT_MIN} % of the function's cost are left out."));
         }
         Ok(page.finish(queries.missing()))
     }

@@ -1,9 +1,9 @@
 //! `compare`: what changed between two times, versions or other label values, according to the server's statistical test.
 
-use std::collections::BTreeMap;
-
 use flamelake_analysis::compare::{Change, Comparison, UntestedFunction};
 use flamelake_analysis::moment::moment_ms;
+use flamelake_analysis::report::Report;
+use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::FunctionValue;
 use schemars::JsonSchema;
@@ -15,8 +15,7 @@ use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
-use crate::profiles::{Measure, Profiles, percent};
-use crate::queries::{Functions, Grid};
+use crate::profiles::{Profiles, percent};
 use crate::quote::{escape, quote};
 use crate::selection::{SelectionArgs, is_labels, replace_matchers, service_of};
 use crate::source_locations::SourceLocations;
@@ -24,9 +23,6 @@ use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
 const FUNCTIONS_MAX: usize = 100;
-/// The range of each side is divided into this many steps, to find out how much of it has profiles.
-const STEPS: i64 = 60;
-const STEP_MIN_MS: i64 = 15_000;
 /// Untested functions are mentioned only if their share differs by at least this fraction.
 const UNJUDGED_MIN: f64 = 0.005;
 
@@ -46,16 +42,11 @@ pub(super) struct Compare {
     max_bytes: usize,
 }
 
-/// One side of the comparison, with what is needed to turn its sums into rates.
+/// One side of the comparison.
 struct Side {
     profiles: Profiles,
-    measure: Measure,
-    /// The length of the part of the range that has profiles.
-    covered_ms: i64,
-    has_rates: bool,
-    /// The sums of the functions that the answer lists.
-    functions: BTreeMap<String, i64>,
-    whole: i64,
+    report: Report,
+    by: FunctionValue,
 }
 
 impl ToolCall for Compare {
@@ -78,14 +69,13 @@ impl ToolCall for Compare {
         unjudged.truncate(if found.changed.is_empty() { limit } else { 0 });
         let names: Vec<&str> = found.changed.iter().map(|change| change.function.as_str()).collect();
         let names: Vec<&str> = names.into_iter().chain(unjudged.iter().map(|one| one.function.as_str())).collect();
-        let pprof = context.queries.pprof(&after);
+        let pprof = context.queries.locations(&after);
         let (before, after, pprof) = futures::join!(
             load_side(before, &names, by, context),
             load_side(after.clone(), &names, by, context),
             pprof
         );
-        let (before, after, locations) =
-            (before?, after?, pprof.map(|profile| SourceLocations::of(&profile)).unwrap_or_default());
+        let (before, after, locations) = (before?, after?, pprof);
         let mut page = Page::new(self.max_bytes, link(&before.profiles, &after.profiles, by).at(&context.site));
         write_summary(&mut page, &found, &before, &after);
         let changes = found.changed.iter().map(|change| change_row(change, &before, &after, &locations));
@@ -132,49 +122,15 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
 }
 
 async fn load_side(profiles: Profiles, names: &[&str], by: FunctionValue, context: &Context) -> Result<Side, ApiError> {
-    let (queries, grid) = (&context.queries, Grid::single_step(profiles.range));
-    let steps = Grid::of(profiles.range, STEPS, STEP_MIN_MS);
-    let which = Functions::Named(names.to_vec());
-    let functions = async {
-        match names.is_empty() {
-            true => queries.functions(&profiles, &Functions::All, by, 1, grid, None).await,
-            false => queries.functions(&profiles, &which, by, names.len(), grid, None).await,
-        }
-    };
-    let (costs, series, count) =
-        futures::try_join!(functions, queries.series(&profiles, None, steps, false), queries.count(&profiles))?;
-    let filled = series.iter().flat_map(|one| &one.points).filter(|point| point.value > 0.0).count() as i64;
-    let value = |cost: &crate::queries::FunctionCost| if by == FunctionValue::Own { cost.own() } else { cost.total() };
-    Ok(Side {
-        measure: profiles.measure(count, context.site.has_rates),
-        covered_ms: (filled * steps.step_ms).clamp(1, profiles.length_ms()),
-        has_rates: context.site.has_rates,
-        functions: costs.functions.iter().map(|cost| (cost.function.clone(), value(cost))).collect(),
-        whole: costs.total(),
-        profiles,
-    })
+    let functions = names.iter().map(|name| (*name).to_owned()).collect();
+    let request = ReadingsRequest { include: vec![Part::Functions], functions, ..profiles.request() };
+    Ok(Side { report: context.queries.report(&request).await?, profiles, by })
 }
 
 impl Side {
-    /// Formats a sum so that sides of different length can be compared: as cores, as an average, or as a sum per minute.
-    fn rate(&self, sum: i64) -> String {
-        let value = self.measure.of(sum);
-        if self.measure.is_state || !self.has_rates {
-            return self.measure.show(value);
-        }
-        if self.measure.is_cpu() {
-            return self.measure.rate(value, self.covered_ms);
-        }
-        format!("{}/min", self.measure.show(value * 60_000.0 / self.covered_ms as f64))
-    }
-
-    fn of(&self, function: &str) -> i64 {
-        self.functions.get(function).copied().unwrap_or_default()
-    }
-
-    fn per_ms(&self) -> f64 {
-        let value = self.measure.of(self.whole);
-        if self.measure.is_state || !self.has_rates { value } else { value / self.covered_ms as f64 }
+    fn cost(&self, function: &str) -> String {
+        let row = self.report.functions.iter().find(|row| row.function == function);
+        escape(row.map_or("0", |row| if self.by == FunctionValue::Own { &row.own.text } else { &row.total.text }))
     }
 }
 
@@ -182,12 +138,16 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Side, after: &Sid
     let title = |side: &Side| format!("{}, {}", escape(&side.profiles.selector), show_range(side.profiles.range));
     page.line(&format!("Before: {}", title(before)));
     page.line(&format!("After: {}", title(after)));
-    let change = if before.whole > 0 {
-        format!(" ({:+.0} %)", (after.per_ms() / before.per_ms() - 1.0) * 100.0)
+    let change = if before.report.total.value > 0.0 {
+        format!(" ({:+.0} %)", (after.report.total.value / before.report.total.value - 1.0) * 100.0)
     } else {
         String::new()
     };
-    page.line(&format!("Whole cost: {} before, {} after{change}.", before.rate(before.whole), after.rate(after.whole)));
+    page.line(&format!(
+        "Whole cost: {} before, {} after{change}.",
+        escape(&before.report.total.text),
+        escape(&after.report.total.text)
+    ));
     let sure = found.confidence * 100.0;
     page.line(&format!(
         "{} of {} tested functions have another share of the whole, with {sure:.0} % confidence that none is \
@@ -202,13 +162,13 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Side, after: &Sid
     }
     page.fact("confidence", json!(found.confidence));
     page.fact("tested", json!(found.tested));
-    page.fact("before", json!(before.rate(before.whole)));
-    page.fact("after", json!(after.rate(after.whole)));
+    page.fact("before", json!(escape(&before.report.total.text)));
+    page.fact("after", json!(escape(&after.report.total.text)));
 }
 
 fn change_row(change: &Change, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
     let name = &change.function;
-    let costs = [before, after].map(|side| side.rate(side.of(name)));
+    let costs = [before, after].map(|side| side.cost(name));
     let text = format!(
         "{:+.1} ({:+.1} to {:+.1}); {} to {}; {} to {}; {}{}",
         change.change * 100.0,
@@ -230,7 +190,7 @@ fn change_row(change: &Change, before: &Side, after: &Side, locations: &SourceLo
 
 fn untested_row(one: &UntestedFunction, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
     let name = &one.function;
-    let costs = [before, after].map(|side| side.rate(side.of(name)));
+    let costs = [before, after].map(|side| side.cost(name));
     let (from, to) = (percent(one.baseline, 1.0), percent(one.candidate, 1.0));
     let text = format!("{from} to {to}; {} to {}; {}{}", costs[0], costs[1], quote(name), locations.at(name));
     let json = json!({
@@ -273,6 +233,7 @@ mod tests {
             service: "shop".to_owned(),
             labels: r#"version="2""#.to_owned(),
             range: [now - HOUR, now],
+            ..Profiles::default()
         };
         let of = |text| choose_baseline(text, &after, now).unwrap();
         for (text, hours) in [("", 1), ("1d", 24), ("2h ago", 2), ("2026-11-22T12:00:00Z", 2), ("now-3h", 2)] {

@@ -1,21 +1,21 @@
 //! `cost_over_time`: the cost of a service or a function as a time series, which shows when a change began.
 
-use std::collections::{BTreeMap, HashMap};
-
-use flamelake_api::types::v1::Series;
-use flamelake_model::function_series::FunctionValue;
+use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::reading::{Measure, Reading};
+use flamelake_analysis::report::{GroupRow, Report};
+use flamelake_client::readings::{Part, ReadingsRequest};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{ToolCall, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
-use crate::profiles::{Measure, Profiles};
-use crate::queries::{Functions, Grid};
+use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
+use crate::readings::{cost, reading, write_facts};
 use crate::selection::SelectionArgs;
 use crate::times::show;
 
@@ -24,6 +24,8 @@ const POINTS_MAX: usize = 200;
 const STEP_MIN_MS: i64 = 15_000;
 /// Maximum number of groups, each of which becomes a column.
 const GROUPS: usize = 5;
+/// Maximum number of groups in which a function is looked up. Each takes one request.
+const GROUPS_SEARCHED_MAX: usize = 50;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -34,14 +36,20 @@ pub(super) struct CostOverTime {
     function: String,
     /// One column for each value of this label, for example version.
     group_by: String,
-    /// How many points (default 12).
+    /// About how many points (default 12).
     points: usize,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
 }
 
-/// The name of each group, with its values by timestamp.
-type Columns = Vec<(String, BTreeMap<i64, f64>)>;
+/// The series of one group, or of the whole selection.
+struct Column {
+    name: String,
+    /// The reading that determines the measure and the unit of the values.
+    whole: Reading,
+    values: Vec<Option<f64>>,
+    sums: Vec<Option<i64>>,
+}
 
 impl ToolCall for CostOverTime {
     const NAME: &'static str = "cost_over_time";
@@ -56,113 +64,126 @@ impl ToolCall for CostOverTime {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
         };
-        let grid = Grid::of(profiles.range, limit(self.points, POINTS, POINTS_MAX) as i64, STEP_MIN_MS);
         let label = Some(self.group_by.trim()).filter(|label| !label.is_empty());
-        let measure = profiles.measure(1, context.site.has_rates);
-        let mut columns = match &found {
-            Some(found) => function_columns(found.name(), &profiles, label, grid, measure.is_state, context).await?,
-            None => series_columns(&context.queries.series(&profiles, label, grid, measure.is_state).await?),
+        let points = limit(self.points, POINTS, POINTS_MAX) as u64;
+        let step_ms = (profiles.length_ms().unsigned_abs().div_ceil(points * 1000) as i64 * 1000).max(STEP_MIN_MS);
+        let request = ReadingsRequest {
+            group_by: label.into_iter().map(str::to_owned).collect(),
+            step_ms: Some(step_ms),
+            limit: Some(if found.is_some() { GROUPS_SEARCHED_MAX } else { GROUPS }),
+            include: vec![Part::Series, Part::Sums],
+            ..profiles.request()
         };
-        let sum = |column: &BTreeMap<i64, f64>| column.values().sum::<f64>();
-        columns.sort_by(|(_, one), (_, other)| sum(other).total_cmp(&sum(one)));
-        let groups = columns.len();
+        let report = context.queries.report(&request).await?;
+        let mut columns = match &found {
+            Some(found) => function_columns(&found.name, &profiles, label, &report, context).await?,
+            None => columns(&report, label),
+        };
+        let searched = report.groups.len();
+        let groups_left_out = columns.len().saturating_sub(GROUPS) + report.groups_found.saturating_sub(searched);
         columns.truncate(GROUPS);
         let mut link = Link::of("explore", &profiles).with("group", label.unwrap_or_default());
         if let Some(found) = &found {
-            link = link.with("pane", "sandwich").with("func", found.name());
+            link = link.with("pane", "sandwich").with("func", &found.name);
         }
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
         let what = found
             .as_ref()
-            .map_or_else(String::new, |found| format!("{} with all that it calls, in ", quote(found.name())));
-        page.line(&format!("{what}{}.", profiles.title()));
+            .map_or_else(String::new, |found| format!("{} with all that it calls, in ", quote(&found.name)));
+        page.line(&format!("{what}{}.", profiles.title_of(&report)));
+        write_facts(&mut page, &report, &context.site);
         if let Some(note) = found.as_ref().and_then(|found| found.note(&self.function)) {
-            page.line(&note);
+            page.note(&note);
         }
-        let seconds = grid.step_ms / 1000;
+        let seconds = report.step_ms / 1000;
+        let meaning = match report.total.measure {
+            Measure::Rate => "the rate in",
+            Measure::Average => "the average per process in",
+            Measure::Sum => "the sum of",
+        };
         page.line(&format!(
-            "Each line is the {seconds} s from its time on{}:",
-            if measure.is_state { ", as an average profile" } else { "" }
+            "Each line is {meaning} the {seconds} s from its time on. The first and last can be shorter:"
         ));
         page.fact("step_seconds", json!(seconds));
-        page.fact("unit", json!(measure.unit));
+        page.fact("point_fields", json!(["from", "costs in unit", "readings in reading_unit", "seconds"]));
         if let Some(label) = label {
-            let names: Vec<String> = columns.iter().map(|(name, _)| quote(name)).collect();
+            let names: Vec<String> = columns.iter().map(|column| quote(&column.name)).collect();
             page.line(&format!("Columns, by {}: {}", quote(label), names.join("; ")));
-            page.fact("groups", json!(columns.iter().map(|(name, _)| escape(name)).collect::<Vec<_>>()));
+            page.fact("groups", json!(columns.iter().map(|column| escape(&column.name)).collect::<Vec<_>>()));
         }
-        let left_out = page.rows("points", rows(&columns, grid, &measure), 1.0);
-        if left_out > 0 {
-            page.line(&format!("{left_out} points did not fit: raise max_bytes or lower points."));
-        }
-        if groups > GROUPS {
-            page.line(&format!("{} cheaper groups are left out: filter by labels.", groups - GROUPS));
-        }
+        let left_out = page.rows("points", rows(&columns, &report), 1.0);
+        page.left_out("points", left_out, "earlier points did not fit: raise max_bytes or lower points.");
+        page.left_out("groups", groups_left_out, "cheaper groups are left out: filter by labels.");
         Ok(page.finish(context.queries.missing()))
     }
 }
 
-fn rows(columns: &[(String, BTreeMap<i64, f64>)], grid: Grid, measure: &Measure) -> Vec<Row> {
-    let times = (0..).map(|at| grid.first + at * grid.step_ms).take_while(|time| *time <= grid.last);
-    let row = |time: i64| {
-        let values: Vec<Option<f64>> = columns.iter().map(|(_, column)| column.get(&time).copied()).collect();
-        let text =
-            |value: &Option<f64>| value.map_or_else(|| "-".to_owned(), |value| measure.rate(value, grid.step_ms));
-        let from = show(time - grid.step_ms);
-        let texts: Vec<String> = values.iter().map(text).collect();
-        let numbers: Vec<Option<f64>> = values.iter().map(|value| value.map(f64::round)).collect();
+fn rows(columns: &[Column], report: &Report) -> Vec<Row> {
+    let row = |(at, start): (usize, &i64)| {
+        let (from, until) = (report.from_ms.max(*start), report.until_ms.min(start + report.step_ms));
+        let (mut texts, mut costs, mut readings) = (Vec::new(), Vec::new(), Vec::new());
+        for Column { whole, values, sums, .. } in columns {
+            let (value, sum) = (values.get(at).copied().flatten(), sums.get(at).copied().flatten());
+            texts.push(value.map_or_else(|| "-".to_owned(), |value| escape(&format_reading(value, &whole.value_unit))));
+            costs.push(value.map_or(Value::Null, |value| cost(whole.measure, sum.unwrap_or(0), value)));
+            readings.push(value.map_or(Value::Null, reading));
+        }
+        let json = json!([show(from), costs, readings, (until - from) / 1000]);
         // If not all points fit, keep the most recent ones, which usually matter most.
-        Row { weight: time as f64, text: format!("{from} {}", texts.join("; ")), json: json!([from, numbers]) }
+        Row { weight: from as f64, text: format!("{} {}", show(from), texts.join("; ")), json }
     };
-    times.map(row).collect()
+    report.timestamps.iter().enumerate().map(row).collect()
 }
 
-fn series_columns(series: &[Series]) -> Columns {
-    let name = |one: &Series| one.labels.first().map(|label| label.value.clone()).unwrap_or_default();
-    let points = |one: &Series| one.points.iter().map(|point| (point.timestamp, point.value)).collect();
-    series.iter().map(|one| (name(one), points(one))).collect()
+fn group_name(group: &GroupRow) -> String {
+    group.labels.values().next().cloned().unwrap_or_default()
 }
 
+fn columns(report: &Report, label: Option<&str>) -> Vec<Column> {
+    if label.is_none() {
+        let (values, sums) = (report.series.clone(), report.sums.clone());
+        return vec![Column { name: String::new(), whole: report.total.clone(), values, sums }];
+    }
+    let column = |group: &GroupRow| Column {
+        name: group_name(group),
+        whole: group.reading.clone(),
+        values: group.series.clone(),
+        sums: group.sums.clone(),
+    };
+    report.groups.iter().map(column).collect()
+}
+
+/// Returns the series of a function in each group of `all` that runs it, costliest first.
 async fn function_columns(
     function: &str,
     profiles: &Profiles,
     label: Option<&str>,
-    grid: Grid,
-    is_state: bool,
+    all: &Report,
     context: &Context,
-) -> Result<Columns, ApiError> {
-    let (queries, which) = (&context.queries, Functions::Named(vec![function]));
-    let costs = queries.functions(profiles, &which, FunctionValue::Total, POINTS_MAX, grid, label).await?;
-    // For a state, the sum of a step is meaningless. Divide it by the number of profiles in the step.
-    let counts: HashMap<(String, i64), f64> = if is_state {
-        let (sums, averages) = futures::try_join!(
-            queries.series(profiles, label, grid, false),
-            queries.series(profiles, label, grid, true)
-        )?;
-        let averages: BTreeMap<String, BTreeMap<i64, f64>> = series_columns(&averages).into_iter().collect();
-        let count =
-            |name: &str, time: i64, sum: f64| Some(sum / averages.get(name)?.get(&time)?.max(f64::MIN_POSITIVE));
-        let mut counts = HashMap::new();
-        for (name, points) in series_columns(&sums) {
-            for (time, sum) in points {
-                if let Some(count) = count(&name, time, sum) {
-                    counts.insert((name.clone(), time), count);
-                }
-            }
-        }
-        counts
-    } else {
-        HashMap::new()
-    };
-    let name = |group: &BTreeMap<String, String>| group.values().next().cloned().unwrap_or_default();
-    let columns = costs.functions.iter().map(|cost| {
-        let name = name(&cost.group);
-        let value = |(time, total): (&i64, &i64)| {
-            let count = counts.get(&(name.clone(), *time)).copied().unwrap_or(1.0).max(1.0);
-            (*time, *total as f64 / count)
+) -> Result<Vec<Column>, ApiError> {
+    let names: Vec<String> =
+        if label.is_some() { all.groups.iter().map(group_name).collect() } else { vec![String::new()] };
+    let mut requests = Vec::new();
+    for name in &names {
+        let whole = match label {
+            Some(label) => profiles.request_for(label, name)?,
+            None => profiles.request(),
         };
-        let points = costs.timestamps.iter().zip(cost.totals()).map(value).collect();
-        (name, points)
-    });
-    Ok(columns.collect())
+        requests.push(ReadingsRequest {
+            step_ms: Some(all.step_ms),
+            include: vec![Part::Functions, Part::FunctionSeries, Part::Sums],
+            functions: vec![function.to_owned()],
+            ..whole
+        });
+    }
+    let mut columns = Vec::new();
+    for (name, mut report) in names.into_iter().zip(context.queries.reports(requests).await?) {
+        let Some(row) = report.functions.pop().filter(|row| row.total.sum != 0) else { continue };
+        columns.push((
+            row.total.value,
+            Column { name, whole: report.total, values: row.total_series, sums: row.total_sums },
+        ));
+    }
+    columns.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+    Ok(columns.into_iter().map(|(_, column)| column).collect())
 }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_client::functions::IndexedService;
+use flamelake_analysis::report::{FunctionRow, Report};
+use flamelake_client::functions::FunctionIndex;
+use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
-use flamelake_model::label_name;
+use flamelake_model::label_name::SERVICE_NAME;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -15,12 +17,14 @@ use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
-use crate::queries::{Functions, Grid};
 use crate::quote::{candidate_names, escape, quote, substring_pattern};
+use crate::readings::{cost, explain_part, reading, write_facts};
 use crate::selection::SelectionArgs;
 
 const FUNCTIONS: usize = 20;
 const FUNCTIONS_MAX: usize = 200;
+/// Maximum number of services in which the functions are measured. Each takes one request.
+const SERVICES_MAX: usize = 200;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -50,68 +54,91 @@ impl ToolCall for FindFunction {
         }
         let profiles = self.which.resolve_profiles(context).await?;
         let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), substring_pattern(&candidate_names(text)));
-        let (queries, grid, which) =
-            (&context.queries, Grid::single_step(profiles.range), Functions::Matching(&pattern));
-        let by_service = Some(label_name::SERVICE_NAME);
-        let (index, costs, groups) = futures::try_join!(
-            queries.index(&profiles, &pattern, limit),
-            queries.functions(&profiles, &which, FunctionValue::Total, limit, grid, by_service),
-            queries.groups(&profiles, by_service)
-        )?;
-        let link = Link::of("functions", &profiles).with("find", text);
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        page.line(&format!("Functions with {} in their names, {}:", quote(text), profiles.title()));
-        let locations: BTreeMap<(&str, &str), &IndexedService> = index
-            .functions
-            .iter()
-            .flat_map(|one| {
-                one.services.iter().map(|service| ((one.name.as_str(), service.service_name.as_str()), service))
-            })
-            .collect();
-        let file =
-            |function: &str, service: &str| locations.get(&(function, service)).and_then(|place| place.files.first());
-        let service =
-            |group: &BTreeMap<String, String>| group.get(label_name::SERVICE_NAME).cloned().unwrap_or_default();
-        let mut with_cost: Vec<(String, String)> = Vec::new();
-        let mut rows: Vec<Row> = Vec::new();
-        for cost in &costs.functions {
-            let service = service(&cost.group);
-            let whole: i64 =
-                costs.groups.iter().filter(|one| one.group == cost.group).flat_map(|one| &one.totals).sum();
-            let count = groups.iter().find(|group| group.name == service).map_or(1, |group| group.profiles);
-            let measure = profiles.measure(count, context.site.has_rates);
-            let (own, total) = (measure.of(cost.own()), measure.of(cost.total()));
-            let share = percent(cost.total() as f64, whole as f64);
-            let at = file(&cost.function, &service);
-            let text = format!(
-                "{}: {} with all that it calls ({share} of the service), {} by itself; {}{}",
-                quote(&service),
-                measure.show(total),
-                measure.show(own),
-                quote(&cost.function),
-                at.map_or_else(String::new, |file| format!(" in {}", quote(file)))
-            );
-            let json = json!({
-                "service": escape(&service), "function": escape(&cost.function), "own": own.round(), "total": total.round(),
-                "file": at.map(|file| escape(file)),
+        let queries = &context.queries;
+        let by_service =
+            ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
+        let (index, all) = futures::try_join!(queries.index(&profiles, &pattern, limit), queries.report(&by_service))?;
+        let files = files(&index);
+        // If the index is cut, any service can run one of the functions that it does not list.
+        let may_run = |service: &&str| index.more || files.keys().any(|(_, of)| of == service);
+        let services = all.groups.iter().filter_map(|group| group.labels.get(SERVICE_NAME)).map(String::as_str);
+        let services: Vec<&str> = services.filter(may_run).collect();
+        let mut requests = Vec::new();
+        for service in services.iter().take(SERVICES_MAX) {
+            requests.push(ReadingsRequest {
+                include: vec![Part::Functions],
+                regex: Some(pattern.clone()),
+                by: FunctionValue::Total,
+                limit: Some(limit),
+                ..profiles.request_for(SERVICE_NAME, service)?
             });
-            rows.push(Row { weight: -(rows.len() as f64), text, json });
-            with_cost.push((cost.function.clone(), service));
         }
-        for (function, service) in locations.keys() {
-            if !with_cost.iter().any(|(one, of)| one == function && of == service) && rows.len() < limit {
+        let reports = queries.reports(requests).await?;
+        let mut costs: Vec<(&str, &Report, &FunctionRow)> = Vec::new();
+        for (service, report) in services.iter().zip(&reports) {
+            costs.extend(report.functions.iter().map(|row| (*service, report, row)));
+        }
+        costs.sort_by(|(.., one), (.., other)| other.total.value.total_cmp(&one.total.value));
+        let mut rows: Vec<Row> = Vec::new();
+        for (service, report, row) in costs.iter().take(limit) {
+            let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
+            rows.push(cost_row(rows.len(), service, report, row, file));
+        }
+        let mut found: usize = reports.iter().map(|report| report.functions_found).sum();
+        for (function, service) in files.keys() {
+            let is_measured = costs.iter().any(|(of, _, row)| of == service && row.function == *function);
+            if !is_measured && services.len() <= SERVICES_MAX && rows.len() < limit {
                 let text = format!("{}: too little to be measured; {}", quote(service), quote(function));
                 let json = json!({ "service": escape(service), "function": escape(function), "own": 0, "total": 0 });
                 rows.push(Row { weight: -(rows.len() as f64), text, json });
+                found += 1;
             }
         }
+        let link = Link::of("functions", &profiles).with("find", text);
+        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        page.line(&format!("Functions with {} in their names, {}:", quote(text), profiles.title_of(&all)));
+        write_facts(&mut page, &all, &context.site);
         if rows.is_empty() {
-            page.line("None. Look further back with from, or use a shorter part of the name.");
+            page.note("None. Look further back with from, or use a shorter part of the name.");
         }
-        let left_out = page.rows("functions", rows, 1.0) + costs.found.saturating_sub(costs.functions.len());
-        if left_out > 0 || index.more {
-            page.line("Cheaper ones are left out: give more of the name or a service, or raise limit or max_bytes.");
-        }
+        let shown = rows.len() - page.rows("functions", rows, 1.0);
+        let advice = "cheaper ones are left out: give more of the name or a service, or raise limit or max_bytes.";
+        page.left_out("functions", found.saturating_sub(shown), advice);
+        let unsearched = services.len().saturating_sub(SERVICES_MAX);
+        page.left_out("services", unsearched, "cheaper services were not searched: filter by labels.");
         Ok(page.finish(queries.missing()))
     }
+}
+
+/// The source file of each function in each service that runs it.
+fn files(index: &FunctionIndex) -> BTreeMap<(&str, &str), Option<&str>> {
+    let mut files = BTreeMap::new();
+    for function in &index.functions {
+        for service in &function.services {
+            files.insert(
+                (function.name.as_str(), service.service_name.as_str()),
+                service.files.first().map(String::as_str),
+            );
+        }
+    }
+    files
+}
+
+fn cost_row(place: usize, service: &str, report: &Report, row: &FunctionRow, file: Option<&str>) -> Row {
+    let (FunctionRow { function, own, total, .. }, measure) = (row, report.total.measure);
+    let text = format!(
+        "{}: {} with all that it calls ({} of the service), {} by itself; {}{}",
+        quote(service),
+        explain_part(total, &report.total),
+        percent(total.share, 1.0),
+        escape(&own.text),
+        quote(function),
+        file.map_or_else(String::new, |file| format!(" in {}", quote(file)))
+    );
+    let json = json!({
+        "service": escape(service), "function": escape(function), "own": cost(measure, own.sum, own.value),
+        "total": cost(measure, total.sum, total.value), "own_reading": reading(own.value),
+        "total_reading": reading(total.value), "reading_unit": escape(&report.total.value_unit), "file": file.map(escape),
+    });
+    Row { weight: -(place as f64), text, json }
 }

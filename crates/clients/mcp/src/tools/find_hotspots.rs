@@ -1,5 +1,7 @@
 //! `find_hotspots`: the functions that cost most, with their source locations.
 
+use flamelake_analysis::report::FunctionRow;
+use flamelake_client::readings::{Part, ReadingsRequest};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -10,10 +12,9 @@ use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
-use crate::queries::{Functions, Grid};
 use crate::quote::{escape, quote};
+use crate::readings::{cost, explain, reading, write_facts};
 use crate::selection::SelectionArgs;
-use crate::source_locations::SourceLocations;
 
 const FUNCTIONS: usize = 15;
 const FUNCTIONS_MAX: usize = 200;
@@ -40,41 +41,43 @@ impl ToolCall for FindHotspots {
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
         let profiles = self.which.resolve_profiles(context).await?;
-        let (queries, limit) = (&context.queries, limit(self.limit, FUNCTIONS, FUNCTIONS_MAX));
-        let grid = Grid::single_step(profiles.range);
-        let functions = queries.functions(&profiles, &Functions::All, self.sort_by.into(), limit, grid, None);
-        let (costs, count, pprof) = futures::join!(functions, queries.count(&profiles), queries.pprof(&profiles));
-        // The answer is still useful without source locations, so ignore a failure to fetch them.
-        let (costs, count, locations) =
-            (costs?, count?, pprof.map(|profile| SourceLocations::of(&profile)).unwrap_or_default());
-        let (measure, whole) = (profiles.measure(count, context.site.has_rates), costs.total());
+        let queries = &context.queries;
+        let request = ReadingsRequest {
+            include: vec![Part::Functions],
+            by: self.sort_by.into(),
+            limit: Some(limit(self.limit, FUNCTIONS, FUNCTIONS_MAX)),
+            ..profiles.request()
+        };
+        let (report, locations) = futures::join!(queries.report(&request), queries.locations(&profiles));
+        let report = report?;
         let sort = if self.sort_by == By::Own { "self" } else { "total" };
         let link = Link::of("explore", &profiles).with("pane", "table").with("sort", sort);
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        page.line(&format!("{}: {} in all.", profiles.title(), measure.explain(measure.of(whole))));
+        let whole = &report.total;
+        page.line(&format!("{}: in all {}.", profiles.title_of(&report), explain(whole, &report.unit)));
+        write_facts(&mut page, &report, &context.site);
+        page.fact("whole", cost(whole.measure, whole.sum, whole.value));
         page.line("Own cost and share; total cost with all that is called; function at the line with most own cost:");
-        page.fact("unit", json!(measure.unit));
-        page.fact("whole", json!(measure.of(whole)));
-        let share = |part: i64| percent(part as f64, whole as f64);
-        let rows = costs.functions.iter().enumerate().map(|(place, cost)| {
-            let (own, total) = (measure.of(cost.own()), measure.of(cost.total()));
-            let name = &cost.function;
+        let rows = report.functions.iter().enumerate().map(|(place, FunctionRow { function, own, total, .. })| {
             let text = format!(
                 "{} {}; {} {}; {}{}",
-                measure.show(own),
-                share(cost.own()),
-                measure.show(total),
-                share(cost.total()),
-                quote(name),
-                locations.at(name)
+                escape(&own.text),
+                percent(own.share, 1.0),
+                escape(&total.text),
+                percent(total.share, 1.0),
+                quote(function),
+                locations.at(function)
             );
-            let json = json!({ "function": escape(name), "own": own.round(), "total": total.round(), "at": locations.json(name) });
+            let json = json!({
+                "function": escape(function), "own": cost(whole.measure, own.sum, own.value),
+                "total": cost(whole.measure, total.sum, total.value), "own_reading": reading(own.value),
+                "total_reading": reading(total.value), "at": locations.json(function),
+            });
             Row { weight: -(place as f64), text, json }
         });
-        let shown = costs.functions.len() - page.rows("functions", rows.collect(), 1.0);
-        if costs.found > shown {
-            page.line(&format!("{} cheaper functions are left out: raise limit or max_bytes.", costs.found - shown));
-        }
+        let shown = report.functions.len() - page.rows("functions", rows.collect(), 1.0);
+        let left_out = report.functions_found.saturating_sub(shown);
+        page.left_out("functions", left_out, "cheaper functions are left out: raise limit or max_bytes.");
         Ok(page.finish(queries.missing()))
     }
 }

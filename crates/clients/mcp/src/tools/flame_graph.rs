@@ -1,7 +1,8 @@
 //! `explore_flame_graph`: the merged call tree as indented text, either complete or below one function.
 
-use flamelake_analysis::call_tree::{CallTree, Frame, TieOrder};
-use flamelake_model::tree::OTHER;
+use flamelake_analysis::reading::Measure;
+use flamelake_analysis::report::CallRow;
+use flamelake_client::readings::{Part, ReadingsRequest, frames_within, share_of_root};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -11,8 +12,9 @@ use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
-use crate::profiles::{Measure, percent};
+use crate::profiles::percent;
 use crate::quote::{escape, quote};
+use crate::readings::{cost, explain, explain_part, reading, write_facts};
 use crate::selection::SelectionArgs;
 
 const DEPTH: usize = 30;
@@ -47,63 +49,79 @@ impl ToolCall for ExploreFlameGraph {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
         };
-        let (tree, count) = futures::try_join!(context.queries.tree(&profiles), context.queries.count(&profiles))?;
-        let tree = match &found {
-            Some(found) => tree.callees(found.name()),
-            None => tree,
+        // A function is listed as the first level. The root of the whole graph is not a function, and is not listed.
+        let first = usize::from(found.is_none());
+        let levels = limit(self.depth, DEPTH, DEPTH_MAX);
+        let request = ReadingsRequest {
+            include: vec![Part::Callees],
+            functions: found.iter().map(|found| found.name.clone()).collect(),
+            // One more level shows whether there is anything below the last one.
+            depth: Some(first + levels),
+            ..profiles.request()
         };
-        let (measure, whole) = (profiles.measure(count, context.site.has_rates), tree.total());
-        let least = self.min_percent.unwrap_or(MIN_PERCENT).clamp(0.0, 100.0);
-        let (depth, total_min) = (limit(self.depth, DEPTH, DEPTH_MAX), ((whole as f64 * least / 100.0) as i64).max(1));
-        let frames = match found {
-            // The root is the function, and is listed as the first level.
-            Some(_) if whole >= total_min => tree.frames(depth - 1, TieOrder::ByName, |total| total >= total_min),
-            _ => frames_below_root(&tree, depth, total_min),
-        };
-        let mut link = Link::of("explore", &profiles);
-        link = match &found {
-            Some(found) => link.with("pane", "sandwich").with("func", found.name()),
-            None => link.with("pane", "flame"),
+        let report = context.queries.report(&request).await?;
+        let link = match &found {
+            Some(found) => Link::of("explore", &profiles).with("pane", "sandwich").with("func", &found.name),
+            None => Link::of("explore", &profiles).with("pane", "flame"),
         };
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        let root = found.as_ref().map_or_else(String::new, |found| format!(", below {}", quote(found.name())));
-        page.line(&format!("{}{root}: {}.", profiles.title(), measure.explain(measure.of(whole))));
+        let (title, measure) = (profiles.title_of(&report), report.total.measure);
+        let root = report.callees.first().map(|root| root.total.clone()).unwrap_or_default();
+        page.line(&match &found {
+            Some(found) => format!("{title}, below {}: {}.", quote(&found.name), explain_part(&root, &report.total)),
+            None => format!("{title}: {}.", explain(&report.total, &report.unit)),
+        });
+        write_facts(&mut page, &report, &context.site);
         if let Some(note) = found.and_then(|found| found.note(&self.function)) {
-            page.line(&note);
+            page.note(&note);
         }
         page.line("Share of the root, total cost, function; deeper lines are called by those above:");
-        page.fact("unit", json!(measure.unit));
-        page.fact("whole", json!(measure.of(whole)));
-        let left_out = page.rows("frames", rows(&frames, whole, &measure), 1.0);
-        let more = if left_out > 0 { format!(" {left_out} more did not fit: raise max_bytes.") } else { String::new() };
-        page.line(&format!(
-            "Frames below {least} % are left out: lower min_percent, or give function to look into one.{more}"
-        ));
+        page.fact("whole", cost(measure, root.sum, root.value));
+        let least = self.min_percent.unwrap_or(MIN_PERCENT).clamp(0.0, 100.0);
+        let listing = Listing::of(&report.callees, first, levels, least, measure);
+        let left_out = page.rows("frames", listing.rows, 1.0);
+        page.left_out("frames", left_out, "more frames did not fit: raise max_bytes.");
+        if listing.has_deeper {
+            page.note(&format!("Frames deeper than {levels} levels are left out: raise depth."));
+        }
+        if listing.has_smaller {
+            page.note(&format!(
+                "Frames below {least} % are left out: lower min_percent, or give function to look into one."
+            ));
+        }
         Ok(page.finish(context.queries.missing()))
     }
 }
 
-/// Lists up to `levels` levels below the root, the first of them at depth 0. Frames with a total below `total_min` are omitted.
-pub(super) fn frames_below_root(tree: &CallTree, levels: usize, total_min: i64) -> Vec<Frame<'_>> {
-    let frames = tree.frames(levels, TieOrder::ByName, |total| total >= total_min);
-    frames.into_iter().skip(1).map(|frame| Frame { depth: frame.depth - 1, ..frame }).collect()
+/// The indented rows of a tree, and the reasons why other frames are missing.
+pub(super) struct Listing {
+    pub(super) rows: Vec<Row>,
+    pub(super) has_deeper: bool,
+    pub(super) has_smaller: bool,
 }
 
-/// Formats frames as indented rows.
-pub(super) fn rows(frames: &[Frame<'_>], whole: i64, measure: &Measure) -> Vec<Row> {
-    let row = |frame: &Frame<'_>| {
-        let total = measure.of(frame.node.total);
-        // `other` is the server's sum of truncated nodes, not a function.
-        let name = if frame.node.name == OTHER { "smaller ones together".to_owned() } else { quote(&frame.node.name) };
-        let text = format!(
-            "{:indent$}{} {} {name}",
-            "",
-            percent(frame.node.total as f64, whole as f64),
-            measure.show(total),
-            indent = frame.depth
-        );
-        let json = json!({ "depth": frame.depth, "function": escape(&frame.node.name), "total": total.round() });
-        Row { weight: frame.node.total as f64, text, json }
-    };
-    frames.iter().map(row).collect()
+impl Listing {
+    /// Lists `levels` levels, of which the one at depth `first` is not indented. Frames below `percent_min` of the root are omitted.
+    pub(super) fn of(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
+        let last = first + levels - 1;
+        let frames = frames_within(tree, last, percent_min / 100.0);
+        let row = |frame: &CallRow| {
+            let (depth, total) = (frame.depth - first, &frame.total);
+            let name = if frame.other { "smaller ones together".to_owned() } else { quote(&frame.function) };
+            let share = percent(share_of_root(frame, tree), 1.0);
+            let mut json = json!({
+                "depth": depth, "function": escape(&frame.function), "total": cost(measure, total.sum, total.value),
+                "reading": reading(total.value),
+            });
+            if frame.other {
+                json["other"] = json!(true);
+            }
+            Row { weight: total.value, text: format!("{:depth$}{share} {} {name}", "", escape(&total.text)), json }
+        };
+        Self {
+            has_deeper: frames_within(tree, last + 1, percent_min / 100.0).len() > frames.len(),
+            has_smaller: frames_within(tree, last, 0.0).len() > frames.len(),
+            rows: frames.into_iter().filter(|frame| frame.depth >= first).map(row).collect(),
+        }
+    }
 }

@@ -1,12 +1,12 @@
 //! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
 use flamelake_analysis::call_tree::ends_with_part;
+use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
 
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::profiles::Profiles;
-use crate::queries::{FunctionCost, FunctionCosts, Functions, Grid};
 use crate::quote::{candidate_names, quote, substring_pattern};
 
 /// Maximum number of matching functions to fetch.
@@ -14,21 +14,15 @@ const CANDIDATES: usize = 50;
 /// Maximum number of other matches to mention besides the chosen one.
 const OTHERS: usize = 4;
 
-/// The chosen function with its exact cost.
+/// The chosen function.
 #[derive(Clone, Debug)]
 pub(super) struct FunctionMatch {
-    pub(super) cost: FunctionCost,
-    /// The total cost of the selected profiles.
-    pub(super) whole: i64,
+    pub(super) name: String,
     /// The other functions that match.
     others: Vec<String>,
 }
 
 impl FunctionMatch {
-    pub(super) fn name(&self) -> &str {
-        &self.cost.function
-    }
-
     /// Returns a line that lists the other matches, if there are any.
     pub(super) fn note(&self, text: &str) -> Option<String> {
         let others: Vec<String> = self.others.iter().take(OTHERS).map(|name| quote(name)).collect();
@@ -42,14 +36,20 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
         return Err(ApiError("say which function: its name, or a part of it that find_hotspots shows".to_owned()));
     }
     let names = candidate_names(text);
-    let exact = fetch_costs(Functions::Named(names.iter().map(String::as_str).collect()), profiles, context).await?;
-    let whole = exact.total();
-    if let Some(cost) = exact.functions.into_iter().next() {
-        return Ok(FunctionMatch { cost, whole, others: Vec::new() });
+    let request = ReadingsRequest {
+        include: vec![Part::Functions],
+        by: FunctionValue::Total,
+        limit: Some(CANDIDATES),
+        ..profiles.request()
+    };
+    let exact = fetch_names(ReadingsRequest { functions: names.clone(), ..request.clone() }, context).await?;
+    if let Some(name) = exact.into_iter().next() {
+        return Ok(FunctionMatch { name, others: Vec::new() });
     }
-    let mut fitting = fetch_costs(Functions::Matching(&substring_pattern(&names)), profiles, context).await?.functions;
-    let ends = |name: &str| names.iter().any(|part| ends_with_part(name, part.trim()));
-    let at = fitting.iter().position(|cost| ends(&cost.function)).unwrap_or(0);
+    let mut fitting =
+        fetch_names(ReadingsRequest { regex: Some(substring_pattern(&names)), ..request }, context).await?;
+    let ends = |name: &String| names.iter().any(|part| ends_with_part(name, part.trim()));
+    let at = fitting.iter().position(ends).unwrap_or(0);
     if fitting.is_empty() {
         return Err(ApiError(format!(
             "no function of {} has {} in its name: see find_hotspots, or find_function for other services",
@@ -57,11 +57,10 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
             quote(text)
         )));
     }
-    let cost = fitting.remove(at);
-    Ok(FunctionMatch { cost, whole, others: fitting.into_iter().map(|cost| cost.function).collect() })
+    Ok(FunctionMatch { name: fitting.remove(at), others: fitting })
 }
 
-async fn fetch_costs(which: Functions<'_>, profiles: &Profiles, context: &Context) -> Result<FunctionCosts, ApiError> {
-    let grid = Grid::single_step(profiles.range);
-    context.queries.functions(profiles, &which, FunctionValue::Total, CANDIDATES, grid, None).await
+async fn fetch_names(request: ReadingsRequest, context: &Context) -> Result<Vec<String>, ApiError> {
+    let rows = context.queries.report(&request).await?.functions.into_iter();
+    Ok(rows.filter(|row| row.total.sum != 0).map(|row| row.function).collect())
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_analysis::reading::{Measure, Note};
+use flamelake_client::readings::ReadingsRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -13,11 +15,14 @@ use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::quote::{escape, quote};
+use crate::readings::{cost, explain, reading, write_facts};
 use crate::selection::{SelectionArgs, explain_empty};
 use crate::times::show_range;
 
 /// Number of example values listed for each label.
 const EXAMPLES: usize = 4;
+/// Maximum number of values to request. The largest answer has no room for more.
+const VALUES_MAX: usize = 2_000;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -60,6 +65,9 @@ impl LabelValues {
         }
         let mut page = Page::new(self.max_bytes, Link::of("explore", &profiles).at(&context.site));
         page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
+        if let Some(cut) = context.queries.range_cut() {
+            page.notes(&[Note::new("range_cut", cut)]);
+        }
         let rows = labels.iter().map(|(name, values)| {
             let examples: Vec<String> = values.iter().take(EXAMPLES).map(|value| quote(value)).collect();
             let dots = if values.len() > EXAMPLES { ", …" } else { "" };
@@ -67,37 +75,42 @@ impl LabelValues {
             let examples: Vec<String> = values.iter().take(EXAMPLES).map(|value| escape(value)).collect();
             Row { weight: 0.0, text, json: json!({ "label": escape(name), "count": values.len(), "values": examples }) }
         });
-        if page.rows("labels", rows.collect(), 1.0) > 0 {
-            page.line("Further labels are left out: raise max_bytes.");
-        }
-        page.line("For all values of one with their cost, give label.");
+        let left_out = page.rows("labels", rows.collect(), 1.0);
+        page.left_out("labels", left_out, "further labels are left out: raise max_bytes.");
+        page.note(&format!(
+            "At most {EXAMPLES} values of each label are listed. For all values of one with their cost, give label."
+        ));
         Ok(page.finish(context.queries.missing()))
     }
 
     async fn values(&self, label: &str, context: &Context) -> Result<Answer, ApiError> {
         let profiles = self.which.resolve_profiles(context).await?;
-        let groups = context.queries.groups(&profiles, Some(label)).await?;
-        let measure = profiles.measure(1, context.site.has_rates);
-        let whole: f64 = groups.iter().map(|group| group.value).sum();
+        let request =
+            ReadingsRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
+        let report = context.queries.report(&request).await?;
         let link = Link::of("explore", &profiles).with("group", label);
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        page.line(&format!("Values of the label {}, {}, the costliest first:", quote(label), profiles.title()));
-        page.fact("unit", json!(measure.unit));
-        let rows = groups.iter().map(|group| {
-            let name = if group.name.is_empty() { "(without this label)".to_owned() } else { quote(&group.name) };
-            // The averages of a state do not add up to a total, so they have no share.
-            let share = if measure.is_state { String::new() } else { format!(", {}", percent(group.value, whole)) };
-            let text = format!("{name}: {}{share}", measure.explain(group.value));
-            Row {
-                weight: group.value,
-                text,
-                json: json!({ "value": escape(&group.name), "cost": group.value.round() }),
-            }
+        page.line(&format!(
+            "Values of the label {}, {}, the costliest first:",
+            quote(label),
+            profiles.title_of(&report)
+        ));
+        write_facts(&mut page, &report, &context.site);
+        let rows = report.groups.iter().map(|group| {
+            let (value, of) = (group.labels.get(label).map_or("", String::as_str), &group.reading);
+            let name = if value.is_empty() { "(without this label)".to_owned() } else { quote(value) };
+            // The averages of different processes do not add up to the total, so they get no share.
+            let share =
+                if of.measure == Measure::Average { String::new() } else { format!(", {}", percent(group.share, 1.0)) };
+            let json = json!({
+                "value": escape(value), "cost": cost(of.measure, of.sum, of.value), "reading": reading(of.value),
+                "reading_unit": escape(&of.value_unit), "processes": reading(of.processes),
+            });
+            Row { weight: of.value, text: format!("{name}: {}{share}", explain(of, &report.unit)), json }
         });
-        let left_out = page.rows("values", rows.collect(), 1.0);
-        if left_out > 0 {
-            page.line(&format!("{left_out} cheaper values are left out: raise max_bytes, or filter by labels."));
-        }
+        let shown = report.groups.len() - page.rows("values", rows.collect(), 1.0);
+        let left_out = report.groups_found.saturating_sub(shown);
+        page.left_out("values", left_out, "cheaper values are left out: raise max_bytes, or filter by labels.");
         Ok(page.finish(context.queries.missing()))
     }
 }

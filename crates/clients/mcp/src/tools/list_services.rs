@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::type_name::{is_state, short_name};
-use flamelake_model::label_name;
+use flamelake_analysis::kind::list_kinds;
+use flamelake_analysis::reading::Reading;
+use flamelake_analysis::report::Report;
+use flamelake_analysis::type_name::short_name;
+use flamelake_client::readings::{ROWS_MAX, ReadingsRequest};
+use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME};
 use futures::future::try_join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -15,13 +19,13 @@ use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
-use crate::queries::Grid;
 use crate::quote::{escape, quote};
-use crate::selection::{SelectionArgs, choose_type, explain_empty};
+use crate::readings::{cost, explain, reading, write_facts, write_notes};
+use crate::selection::{SelectionArgs, explain_empty, with_types};
 use crate::times::show_range;
 
-/// Maximum number of profile types whose costs are queried.
-const TYPES_MAX: usize = 8;
+/// Maximum number of kinds of measurement whose costs are queried.
+const KINDS_MAX: usize = 8;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -32,13 +36,20 @@ pub(super) struct ListServices {
     max_bytes: usize,
 }
 
-/// A service, with the profile type by which it is ranked.
-struct Service {
-    name: String,
-    types: Vec<String>,
-    type_id: String,
-    cost: f64,
-    before: f64,
+/// The profile types of each service, by its name.
+type ServiceTypes = BTreeMap<String, Vec<String>>;
+
+/// The services that are ranked by one kind of measurement. Values of different kinds cannot be compared.
+struct Ranking<'a> {
+    profiles: Profiles,
+    services: Vec<&'a str>,
+}
+
+/// The costs of a ranking's services.
+struct Costs {
+    now: Report,
+    /// The costs in the equally long time before. The answer is still useful without them.
+    before: Result<Report, ApiError>,
 }
 
 impl ToolCall for ListServices {
@@ -50,111 +61,136 @@ impl ToolCall for ListServices {
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
         let all = self.which.profiles(context)?;
-        let mut services = services(&self.which, &all, context).await?;
-        add_costs(&mut services, &all, context).await?;
-        // Values of different types cannot be compared, so group the services by type, starting with the most common one.
-        let mut count: BTreeMap<String, usize> = BTreeMap::new();
-        services.iter().for_each(|service| *count.entry(service.type_id.clone()).or_default() += 1);
-        services.sort_by(|one, other| {
-            let rank = |service: &Service| (std::cmp::Reverse(count[&service.type_id]), service.type_id.clone());
-            rank(one).cmp(&rank(other)).then_with(|| other.cost.total_cmp(&one.cost))
-        });
-        let common = common_types(&services);
-        let link = Link::of("services", &Profiles { type_id: services[0].type_id.clone(), ..all.clone() });
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        page.line(&format!("{} services with profiles, {}.", services.len(), show_range(all.range)));
-        page.line(&format!("Profile types, unless a line names others: {}", short_names(&common)));
+        let types = service_types(&all, context).await?;
+        let rankings = rankings(&self.which.profile_type, &all, &types)?;
+        let costs =
+            try_join_all(rankings.iter().take(KINDS_MAX).map(|one| fetch_costs(&one.profiles, context))).await?;
+        let listed: Vec<&str> = rankings.iter().flat_map(|ranking| ranking.services.iter().copied()).collect();
+        let common = common_types(listed.iter().map(|name| &types[*name][..]));
+        let mut page = Page::new(self.max_bytes, Link::of("services", &rankings[0].profiles).at(&context.site));
+        let first = &costs[0].now;
+        page.line(&format!(
+            "{} services with profiles, {}.",
+            listed.len(),
+            show_range([first.from_ms, first.until_ms])
+        ));
+        write_facts(&mut page, first, &context.site);
+        costs.iter().for_each(|costs| write_cost_notes(&mut page, costs, context));
+        let advice = "services are left out because they do not have this profile type: leave out profile_type.";
+        page.left_out("services_without_type", types.len() - listed.len(), advice);
+        page.line(&format!("Profile types, unless a line names others: {}", short_names(common)));
         page.line("Cost; change against the time just before, equally long; service:");
         page.fact("profile_types", json!(common.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>()));
-        let rows = services.iter().enumerate().map(|(place, service)| row(place, service, &common, &all, context));
-        let left_out = page.rows("services", rows.collect(), 1.0);
-        if left_out > 0 {
-            page.line(&format!("{left_out} cheaper services are left out: raise max_bytes, or filter by labels."));
+        let mut rows = Vec::new();
+        for (ranking, costs) in rankings.iter().zip(&costs) {
+            for group in &costs.now.groups {
+                let name = group.labels.get(SERVICE_NAME).map_or("", String::as_str);
+                if ranking.services.contains(&name) {
+                    let own_types = Some(&types[name][..]).filter(|own| *own != common);
+                    rows.push(row(rows.len(), name, &group.reading, costs, own_types));
+                }
+            }
         }
+        let shown = rows.len() - page.rows("services", rows, 1.0);
+        page.left_out(
+            "services",
+            listed.len() - shown,
+            "more services are left out: raise max_bytes, or filter by labels.",
+        );
         Ok(page.finish(context.queries.missing()))
     }
 }
 
-async fn services(which: &SelectionArgs, all: &Profiles, context: &Context) -> Result<Vec<Service>, ApiError> {
-    let sets = context.queries.label_sets(all, &[label_name::SERVICE_NAME, label_name::PROFILE_TYPE]).await?;
-    let mut types: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for mut set in sets {
-        let Some(id) = set.remove(label_name::PROFILE_TYPE) else { continue };
-        types.entry(set.remove(label_name::SERVICE_NAME).unwrap_or_default()).or_default().push(id);
+async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes, ApiError> {
+    let mut types = ServiceTypes::new();
+    for mut set in context.queries.label_sets(all, &[SERVICE_NAME, PROFILE_TYPE]).await? {
+        let Some(id) = set.remove(PROFILE_TYPE) else { continue };
+        types.entry(set.remove(SERVICE_NAME).unwrap_or_default()).or_default().push(id);
     }
-    if types.is_empty() {
-        return Err(explain_empty(all, context).await);
-    }
-    let is_open = which.profile_type.trim().is_empty();
-    let mut services = Vec::new();
-    let mut last_error = None;
-    for (name, types) in types {
-        match choose_type(&which.profile_type, &types) {
-            Ok(type_id) => services.push(Service { name, types, type_id, cost: 0.0, before: 0.0 }),
-            // A service without CPU time is ranked by its first profile type.
-            Err(_) if is_open => {
-                services.push(Service { name, type_id: types[0].clone(), types, cost: 0.0, before: 0.0 })
-            }
-            Err(error) => last_error = Some(error),
-        }
-    }
-    match (services.is_empty(), last_error) {
-        (true, Some(error)) => Err(error),
-        _ => Ok(services),
-    }
+    if types.is_empty() { Err(explain_empty(all, context).await) } else { Ok(types) }
 }
 
-/// Fetches the cost of each service in two steps: the range itself, and an equally long period before it.
-async fn add_costs(services: &mut [Service], all: &Profiles, context: &Context) -> Result<(), ApiError> {
-    let mut types: Vec<String> = services.iter().map(|service| service.type_id.clone()).collect();
-    types.sort();
-    types.dedup();
-    let [start, end] = all.range;
-    let grid = Grid { first: start, last: end, step_ms: end - start };
-    let asked = types.iter().take(TYPES_MAX).map(|type_id| async move {
-        let profiles = Profiles { type_id: type_id.clone(), ..all.clone() };
-        let series = context.queries.series(&profiles, Some(label_name::SERVICE_NAME), grid, is_state(type_id)).await?;
-        Ok::<_, ApiError>((type_id.clone(), series))
-    });
-    for (type_id, series) in try_join_all(asked).await? {
-        for one in series {
-            let name = one.labels.first().map_or("", |label| label.value.as_str());
-            let Some(service) = services.iter_mut().find(|service| service.name == name && service.type_id == type_id)
-            else {
-                continue;
-            };
-            for point in one.points {
-                let side = if point.timestamp >= end { &mut service.cost } else { &mut service.before };
-                *side += point.value;
-            }
+/// Returns at least one ranking. If no type is wanted, each service is ranked by the most common kind that it has, usually CPU time.
+fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result<Vec<Ranking<'a>>, ApiError> {
+    let mut stored: Vec<String> = types.values().flatten().cloned().collect();
+    stored.sort();
+    stored.dedup();
+    let mut names: Vec<String> = list_kinds(&stored).into_iter().map(|kind| kind.name).collect();
+    if !wanted.trim().is_empty() {
+        names = vec![wanted.to_owned()];
+    } else if with_types(all.clone(), "cpu", &stored).is_ok() {
+        // If CPU time is stored only as samples, it is not first in the list of kinds.
+        names.insert(0, "cpu".to_owned());
+    }
+    let mut unranked: Vec<&str> = types.keys().map(String::as_str).collect();
+    let mut rankings = Vec::new();
+    for name in names {
+        let profiles = with_types(all.clone(), &name, &stored)?;
+        let has_kind = |service: &&str| types[*service].iter().any(|id| profiles.stored_types.contains(id));
+        let services: Vec<&str>;
+        (services, unranked) = unranked.into_iter().partition(has_kind);
+        if !services.is_empty() {
+            rankings.push(Ranking { profiles, services });
         }
     }
-    Ok(())
+    Ok(rankings)
+}
+
+async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ApiError> {
+    let now = ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
+    let start = profiles.range[0];
+    let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
+    let (now, before) = futures::join!(context.queries.report(&now), context.queries.report(&before));
+    Ok(Costs { now: now?, before })
+}
+
+fn write_cost_notes(page: &mut Page, costs: &Costs, context: &Context) {
+    write_notes(page, &costs.now, &context.site);
+    match &costs.before {
+        Ok(before) => {
+            for cut in before.notes.iter().filter(|note| note.kind == "range_cut") {
+                page.note(&format!("About the time before: {}", escape(&cut.text)));
+            }
+        }
+        Err(error) => page.note(&format!("The time before could not be read: {}", escape(&error.0))),
+    }
 }
 
 /// The most common set of profile types among the services.
-fn common_types(services: &[Service]) -> Vec<String> {
+fn common_types<'a>(sets: impl Iterator<Item = &'a [String]>) -> &'a [String] {
     let mut count: BTreeMap<&[String], usize> = BTreeMap::new();
-    services.iter().for_each(|service| *count.entry(&service.types).or_default() += 1);
-    count.into_iter().max_by_key(|(_, count)| *count).map(|(types, _)| types.to_vec()).unwrap_or_default()
+    sets.for_each(|types| *count.entry(types).or_default() += 1);
+    count.into_iter().max_by_key(|(_, count)| *count).map(|(types, _)| types).unwrap_or_default()
 }
 
 fn short_names(types: &[String]) -> String {
     types.iter().map(|id| quote(&short_name(id))).collect::<Vec<_>>().join(", ")
 }
 
-fn row(place: usize, service: &Service, common: &[String], all: &Profiles, context: &Context) -> Row {
-    let profiles = Profiles { type_id: service.type_id.clone(), ..all.clone() };
-    let measure = profiles.measure(1, context.site.has_rates);
-    let change = match service.before {
-        before if before > 0.0 => format!("{:+.0} %", (service.cost / before - 1.0) * 100.0),
-        _ => "none before".to_owned(),
+/// `own_types` are the types of the service if they differ from the common ones.
+fn row(place: usize, name: &str, now: &Reading, costs: &Costs, own_types: Option<&[String]>) -> Row {
+    let mut groups = costs.before.iter().flat_map(|report| &report.groups);
+    let before = groups.find(|group| group.labels.get(SERVICE_NAME).map_or("", String::as_str) == name);
+    let before = before.map(|group| &group.reading);
+    // A rate cannot be compared with the sum of profiles that have no duration.
+    let comparable = before.filter(|before| before.measure == now.measure);
+    let change = match (comparable, before) {
+        (Some(before), _) if before.value > 0.0 => format!("{:+.0} %", (now.value / before.value - 1.0) * 100.0),
+        (Some(_), _) => "0 before".to_owned(),
+        (None, None) if costs.before.is_ok() => "none before".to_owned(),
+        (None, _) => "change unknown".to_owned(),
     };
-    let mut text = format!("{}; {change}; {}", measure.explain(service.cost), quote(&service.name));
-    let mut json = json!({ "service": escape(&service.name), "cost": service.cost, "before": service.before, "unit": measure.unit });
-    if service.types != common {
-        text += &format!("; types: {}", short_names(&service.types));
-        json["profile_types"] = json!(service.types.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>());
+    let unit = &costs.now.unit;
+    let mut text = format!("{}; {change}; {}", explain(now, unit), quote(name));
+    let mut json = json!({
+        "service": escape(name), "cost": cost(now.measure, now.sum, now.value), "unit": escape(unit),
+        "before": before.map_or(json!(0.0), |before| cost(before.measure, before.sum, before.value)),
+        "reading": reading(now.value), "reading_before": comparable.map(|before| reading(before.value)),
+        "reading_unit": escape(&now.value_unit), "measure": now.measure,
+    });
+    if let Some(types) = own_types {
+        text += &format!("; types: {}", short_names(types));
+        json["profile_types"] = json!(types.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>());
     }
     Row { weight: -(place as f64), text, json }
 }

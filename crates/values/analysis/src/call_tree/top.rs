@@ -71,21 +71,25 @@ impl CallTree {
         functions
     }
 
-    /// Returns the functions that `text` may refer to, highest total first. The first of these rules that matches anything decides:
-    ///
-    /// 1. The name equals the text.
-    /// 2. The name ends with the text, as defined by [`ends_with_part`].
-    /// 3. The name contains the text, ignoring case.
+    /// Returns the functions that `text` may refer to, highest total first. See [`best_matches`].
     pub fn find_functions(&self, text: &str) -> Vec<&str> {
         let mut functions = self.functions();
         functions.sort_by_key(|cost| Reverse(cost.total));
-        let lower = text.to_lowercase();
-        let rules: [&dyn Fn(&str) -> bool; 3] =
-            [&|name| name == text, &|name| ends_with_part(name, text), &|name| name.to_lowercase().contains(&lower)];
-        let names = || functions.iter().map(|cost| cost.name);
-        let mut matches = rules.into_iter().map(|rule| names().filter(|name| rule(name)).collect::<Vec<_>>());
-        matches.find(|names| !names.is_empty()).unwrap_or_default()
+        best_matches(&functions.iter().map(|cost| cost.name).collect::<Vec<_>>(), text)
     }
+}
+
+/// Returns the names that `text` may refer to, in their given order. The first of these rules that matches anything decides:
+///
+/// 1. The name equals the text.
+/// 2. The name ends with the text, as defined by [`ends_with_part`].
+/// 3. The name contains the text, ignoring case.
+pub fn best_matches<'a>(names: &[&'a str], text: &str) -> Vec<&'a str> {
+    let lower = text.to_lowercase();
+    let rules: [&dyn Fn(&str) -> bool; 3] =
+        [&|name| name == text, &|name| ends_with_part(name, text), &|name| name.to_lowercase().contains(&lower)];
+    let mut matches = rules.into_iter().map(|rule| names.iter().copied().filter(|name| rule(name)).collect::<Vec<_>>());
+    matches.find(|names| !names.is_empty()).unwrap_or_default()
 }
 
 /// Whether a qualified name ends with `part` after a separator: `Marshal` matches `json.Marshal`, but not `json.reMarshal`.

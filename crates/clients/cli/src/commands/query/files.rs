@@ -5,18 +5,22 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::type_name::{default_type, is_cpu, is_full_id, is_state};
+use flamelake_analysis::kind::{resolve_kind, supersedes};
+use flamelake_analysis::reading::Measure;
+use flamelake_analysis::type_name::{is_cpu, is_state};
 use flamelake_api::go_pgo_refusal;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
+use flamelake_client::CallError;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::ReadingsRequest;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;
 
 use crate::exit::Exit;
-use crate::hints::explain_empty;
-use crate::output::terminal::{Screen, print, print_bytes};
+use crate::hints::{explain_empty, show_warnings};
+use crate::output::terminal::{Screen, print, print_bytes, remark};
 use crate::time::show_range;
 
 /// Padding for output to a pipe. `go tool pprof` first reads eight bytes to check for a perf file, and on a pipe those bytes are then lost.
@@ -24,13 +28,17 @@ use crate::time::show_range;
 const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
-    let Some(profile_type) = queries.profile_type().await? else { bail!(Exit::Empty(explain_empty(queries).await)) };
-    let mut profile = queries.pprof(&profile_type).await?;
-    ensure!(!profile.is_empty(), Exit::Empty(explain_empty(queries).await));
-    if is_state(&profile_type) {
-        let groups = queries.groups(&profile_type, None).await?;
-        let profiles = groups.iter().map(|group| group.profiles).sum();
-        profile = average(Profile::decode(profile).context("cannot read the server's profile")?, profiles);
+    let profile_type = choose_one(queries.stored_types().await?);
+    let mut profile = match &profile_type {
+        Some(profile_type) => queries.pprof(profile_type).await?,
+        None => Bytes::new(),
+    };
+    show_warnings(queries.client());
+    let Some(profile_type) = profile_type.filter(|_| !profile.is_empty()) else {
+        bail!(Exit::Empty(explain_empty(queries).await))
+    };
+    if let Some(average) = fetch_average(queries, &profile_type).await? {
+        profile = scale_to(Profile::decode(profile).context("cannot read the server's profile")?, average);
     }
     if output == Path::new("-") {
         return save(output, &[&PIPE_PADDING, &profile[..]].concat());
@@ -45,6 +53,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
         ..StackTraceSelector::default()
     };
     let profile = queries.merged(&cpu_type(queries).await?, selector).await?;
+    show_warnings(queries.client());
     ensure!(!profile.is_empty(), Exit::Empty(explain_empty(queries).await));
     let refusal = go_pgo_refusal(&Profile::decode(&profile[..]).context("cannot read the server's profile")?);
     match refusal {
@@ -55,36 +64,58 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
 
 /// Resolves the profile type, which must be a CPU profile because `go build` accepts no other type.
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
-    let mut types = match queries.wanted_type.as_deref() {
-        Some(whole) if is_full_id(whole) => vec![whole.to_owned()],
-        Some(_) => queries.profile_type().await?.into_iter().collect(),
+    let mut types = match queries.wanted_type {
+        Some(_) => queries.stored_types().await?,
         None => queries.selected_types().await?,
     };
-    if let (Some(_), [given]) = (&queries.wanted_type, &types[..])
-        && !is_cpu(given)
+    if let (Some(_), [given, ..]) = (&queries.wanted_type, &types[..])
+        && !types.iter().any(|profile_type| is_cpu(profile_type))
     {
         bail!("go build -pgo accepts CPU profiles only, not {given}");
     }
     types.retain(|profile_type| is_cpu(profile_type));
-    match (types.len(), default_type(&types)) {
-        (0, _) => bail!(
-            "no CPU profiles for {} from {}: go build -pgo accepts no other type",
-            queries.selector,
-            show_range(queries.range)
-        ),
-        (_, Some(one)) => Ok(one),
-        _ => bail!(Exit::Usage(format!(
+    let Ok(same_kind) = resolve_kind("", &types) else {
+        bail!(Exit::Usage(format!(
             "there are several types of CPU profiles: specify one with --type:\n  {}",
             types.join("\n  ")
-        ))),
+        )))
+    };
+    choose_one(same_kind).with_context(|| {
+        let range = show_range(queries.range);
+        format!("no CPU profiles for {} from {range}: go build -pgo accepts no other type", queries.selector)
+    })
+}
+
+/// Chooses the most usual of the stored types of one measurement, because a file holds only one, and names the others.
+fn choose_one(mut types: Vec<String>) -> Option<String> {
+    let best = (0..types.len()).reduce(|best, at| if supersedes(&types[at], &types[best]) { at } else { best })?;
+    let chosen = types.remove(best);
+    if !types.is_empty() {
+        remark(&format!(
+            "note: The file holds only {chosen}. Left out, unless you name it with --type: {}",
+            types.join(", ")
+        ));
+    }
+    Some(chosen)
+}
+
+/// Returns the average that `top` shows for a state, or `None` if the type is not a state.
+async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Result<Option<f64>> {
+    let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.request() };
+    let lacks_route = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(CallError::Refused { code, .. }) if code == "unimplemented");
+    match queries.report(&request).await {
+        Ok(report) => Ok((report.total.measure == Measure::Average).then_some(report.total.value)),
+        Err(error) if !lacks_route(&error) => Err(error),
+        Err(_) if is_state(profile_type) => queries.series_average(profile_type).await.map(Some),
+        Err(_) => Ok(None),
     }
 }
 
-/// Divides all values by the number of profiles, as `top` does, because the sum of a state is meaningless.
-fn average(mut profile: Profile, profiles: i64) -> Bytes {
-    let profiles = profiles.max(1);
+/// Scales all values so that they add up to `average`, because the sum of a state is meaningless.
+fn scale_to(mut profile: Profile, average: f64) -> Bytes {
+    let sum: f64 = profile.sample.iter().flat_map(|sample| &sample.value).map(|value| *value as f64).sum();
     let values = profile.sample.iter_mut().flat_map(|sample| &mut sample.value);
-    values.for_each(|value| *value = (*value + profiles / 2) / profiles);
+    values.for_each(|value| *value = (*value as f64 * average / sum).round() as i64);
     profile.sample.retain(|sample| sample.value.iter().any(|value| *value != 0));
     profile.encode_to_vec().into()
 }

@@ -3,7 +3,7 @@
 use flamelake_client::query::QueryClient;
 use serde_json::json;
 
-use crate::hints::explain_missing_label;
+use crate::hints::{explain_missing_label, show_warnings};
 use crate::output::rows::Rows;
 use crate::view::View;
 
@@ -20,6 +20,7 @@ pub(super) async fn list(
 pub(super) async fn label_values(view: &View, queries: &QueryClient, label: &str) -> anyhow::Result<()> {
     let (rows, table) = rows_and_table(view, "value", &queries.label_values(label).await?);
     view.print(&rows, || table)?;
+    show_warnings(queries.client());
     match rows.is_empty() {
         true if queries.label_names().await?.is_empty() => view.report_empty(queries).await,
         true => view.report_missing(explain_missing_label(queries, label).await),

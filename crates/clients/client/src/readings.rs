@@ -1,0 +1,182 @@
+//! The request of `/api/v1/readings`, the route that computes rates, averages and tables for people, and the choice of rows in its trees.
+
+use anyhow::Context as _;
+use flamelake_analysis::report::{CallRow, Report};
+use flamelake_config::without_passwords;
+use flamelake_model::function_series::FunctionValue;
+use url::form_urlencoded::Serializer;
+
+use crate::{CallError, Client};
+
+/// The path of the route.
+pub const READINGS_PATH: &str = "/api/v1/readings";
+/// The content type of the request's body.
+pub const FORM_TYPE: &str = "application/x-www-form-urlencoded";
+/// Maximum number of rows that the server returns for a table.
+pub const ROWS_MAX: usize = 100_000;
+/// The error message for a server that lacks the route.
+pub const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
+    that this is the public port of a Flamelake server";
+
+/// A part that a report contains only on request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The value of the selection and of each group in each step.
+    Series,
+    /// The sum of the stored values in each step, beside each series.
+    Sums,
+    /// The table of functions.
+    Functions,
+    /// The value of each listed function in each step.
+    FunctionSeries,
+    /// The callers of one function.
+    Callers,
+    /// The callees of one function. Without a function, they are the whole call tree.
+    Callees,
+}
+
+impl Part {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Series => "series",
+            Self::Sums => "sums",
+            Self::Functions => "functions",
+            Self::FunctionSeries => "function_series",
+            Self::Callers => "callers",
+            Self::Callees => "callees",
+        }
+    }
+}
+
+/// The parameters of one request. Those that are left out get the server's defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReadingsRequest {
+    /// A type ID, or a name such as `memory` that the server resolves.
+    pub profile_type: String,
+    /// The label selector, in braces.
+    pub selector: String,
+    /// Unix milliseconds, both ends included.
+    pub range: [i64; 2],
+    /// The labels whose values form the groups.
+    pub group_by: Vec<String>,
+    /// The length of a step of a series.
+    pub step_ms: Option<i64>,
+    /// Maximum number of groups and of functions.
+    pub limit: Option<usize>,
+    /// The cost by which functions are ranked.
+    pub by: FunctionValue,
+    /// The parts that the report must contain.
+    pub include: Vec<Part>,
+    /// The exact names of the functions to list. Callers and callees are those of the first one.
+    pub functions: Vec<String>,
+    /// An expression that the whole name of a listed function must match.
+    pub regex: Option<String>,
+    /// Maximum number of levels of callers and callees.
+    pub depth: Option<usize>,
+}
+
+impl ReadingsRequest {
+    /// Creates the request for the total of a selection.
+    pub fn new(profile_type: &str, selector: &str, range: [i64; 2]) -> Self {
+        Self { profile_type: profile_type.to_owned(), selector: selector.to_owned(), range, ..Self::default() }
+    }
+
+    /// Encodes the body of the POST request.
+    pub fn form(&self) -> String {
+        let mut form = Serializer::new(String::new());
+        form.append_pair("query", &format!("{}{}", self.profile_type, self.selector))
+            .append_pair("from", &format_time(self.range[0]))
+            .append_pair("until", &format_time(self.range[1]))
+            .append_pair("by", if self.by == FunctionValue::Own { "self" } else { "total" })
+            .extend_pairs(self.group_by.iter().map(|label| ("groupBy", label)))
+            .extend_pairs(self.step_ms.map(|ms| ("step", format!("{ms}ms"))))
+            .extend_pairs(self.limit.map(|limit| ("limit", limit.min(ROWS_MAX).to_string())))
+            .extend_pairs(self.include.iter().map(|part| ("include", part.name())))
+            .extend_pairs(self.functions.iter().map(|name| ("function", name)))
+            .extend_pairs(self.regex.iter().map(|regex| ("regex", regex)))
+            .extend_pairs(self.depth.map(|depth| ("depth", depth.to_string())));
+        form.finish()
+    }
+}
+
+/// The server recognises milliseconds by their 13 digits, so earlier times are moved to the first time that has as many.
+fn format_time(ms: i64) -> String {
+    ms.max(1_000_000_000_000).to_string()
+}
+
+impl Client {
+    /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
+    pub async fn readings(&self, request: &ReadingsRequest) -> Result<Report, CallError> {
+        let post = self.request(reqwest::Method::POST, READINGS_PATH).header(reqwest::header::CONTENT_TYPE, FORM_TYPE);
+        let response = post.body(request.form()).send().await.map_err(|error| self.connection_error(error))?;
+        let content_type = response.headers().get(reqwest::header::CONTENT_TYPE);
+        if lacks_route(response.status().as_u16(), content_type.map_or(&[], |text| text.as_bytes())) {
+            let message = format!("{}: {NO_READINGS}", without_passwords(self.base()));
+            return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
+        }
+        let body = self.read_body(response).await?;
+        Ok(serde_json::from_slice(&body).context("cannot read the server's readings")?)
+    }
+}
+
+/// Whether a response means that the server does not know the route. Some servers answer every unknown path with their web page.
+pub fn lacks_route(status: u16, content_type: &[u8]) -> bool {
+    matches!(status, 404 | 405 | 501) || (status == 200 && content_type.starts_with(b"text/html"))
+}
+
+/// Escapes a text, so that a regular expression matches it literally.
+pub fn escape_regex(text: &str) -> String {
+    let is_special = |char: char| r"\.+*?()|[]{}^$".contains(char);
+    text.chars().flat_map(|char| is_special(char).then_some('\\').into_iter().chain([char])).collect()
+}
+
+/// The part of a tree's root that passes through one of its rows, from 0 to 1.
+pub fn share_of_root(row: &CallRow, tree: &[CallRow]) -> f64 {
+    tree.first().filter(|root| root.total.value != 0.0).map_or(0.0, |root| row.total.value / root.total.value)
+}
+
+/// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root
+/// is less than `share_min`. A tree without cost has no rows.
+pub fn frames_within(tree: &[CallRow], depth_max: usize, share_min: f64) -> Vec<&CallRow> {
+    // Rates are not exact, and a row with just the minimum share must not be lost by rounding.
+    const SLACK: f64 = 1e-12;
+    let mut omitted_at = None;
+    let is_within = |row: &&CallRow| {
+        if omitted_at.is_some_and(|depth| row.depth > depth) {
+            return false;
+        }
+        let is_within = match row.depth {
+            0 => row.total.value != 0.0,
+            depth => depth <= depth_max && share_of_root(row, tree) + SLACK >= share_min,
+        };
+        omitted_at = (!is_within).then_some(row.depth);
+        is_within
+    };
+    tree.iter().filter(is_within).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_are_forms() {
+        let request = ReadingsRequest {
+            group_by: vec!["pod".to_owned()],
+            step_ms: Some(1_500),
+            limit: Some(usize::MAX),
+            include: vec![Part::Series, Part::Callers],
+            regex: Some(escape_regex("a.(*b)<c>")),
+            ..ReadingsRequest::new("cpu", "{}", [1, 1_795_359_600_000])
+        };
+        let expected = "query=cpu%7B%7D&from=1000000000000&until=1795359600000&by=self&groupBy=pod&step=1500ms&limit=100000\
+            &include=series&include=callers&regex=a%5C.%5C%28%5C*b%5C%29%3Cc%3E";
+        assert_eq!(request.form(), expected);
+    }
+
+    #[test]
+    fn a_web_page_is_not_the_route() {
+        assert!(lacks_route(404, b"text/plain") && lacks_route(200, b"text/html; charset=utf-8"));
+        assert!(!lacks_route(200, b"application/json") && !lacks_route(502, b"text/html"));
+    }
+}

@@ -1,0 +1,90 @@
+//! Writes the server's readings into an answer, so that the text and the structured content say the same.
+
+use flamelake_analysis::reading::{Measure, Reading};
+use flamelake_analysis::reading_text::{explain_value, in_stored_unit};
+use flamelake_analysis::report::{Amount, Report};
+use serde_json::{Value, json};
+
+use crate::context::Site;
+use crate::page::Page;
+use crate::quote::escape;
+use crate::times::show;
+
+/// Number of significant digits of a reading in structured content. More would only take up the budget.
+const DIGITS: usize = 4;
+
+/// Formats a reading with its meaning: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
+pub(crate) fn explain(whole: &Reading, unit: &str) -> String {
+    let average = if whole.measure == Measure::Average { " on average" } else { "" };
+    escape(&format!("{}{average}{}", whole.text, explain_value(whole, unit)))
+}
+
+/// Formats a part of `whole`, such as the cost of a function, with its meaning.
+pub(crate) fn explain_part(part: &Amount, whole: &Reading) -> String {
+    let average = if whole.measure == Measure::Average { " on average per process" } else { "" };
+    format!("{}{average}", escape(&part.text))
+}
+
+/// A cost for structured content, in the unit of the profile type.
+pub(crate) fn cost(measure: Measure, sum: i64, value: f64) -> Value {
+    json!(in_stored_unit(measure, sum, value) as f64)
+}
+
+/// A rate, an average or a sum for structured content. Digits before the point are never rounded away.
+pub(crate) fn reading(value: f64) -> Value {
+    let short = format!("{value:.*e}", DIGITS - 1).parse::<f64>().unwrap_or(value);
+    json!(if short.abs() >= 1e3 { value.round() } else { short })
+}
+
+/// Adds what every answer about a report contains: its units, its measure, the data that it is based on, and the server's notes.
+pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &Site) {
+    let whole = &report.total;
+    page.fact("unit", json!(escape(&report.unit)));
+    page.fact("measure", json!(whole.measure));
+    page.fact("reading_unit", json!(escape(&whole.value_unit)));
+    let selection = json!({
+        "types": report.profile_types.iter().map(|id| escape(id)).collect::<Vec<_>>(),
+        "from": show(report.from_ms), "until": show(report.until_ms), "reading": reading(whole.value),
+        "profiles": whole.profiles, "seconds": reading(whole.seconds), "processes": reading(whole.processes),
+    });
+    page.fact("selection", selection);
+    write_notes(page, report, site);
+}
+
+/// Adds the server's notes. The tools count the rows that they leave out themselves, and name their own arguments in that note.
+pub(crate) fn write_notes(page: &mut Page, report: &Report, site: &Site) {
+    let is_relevant = |kind: &str| match kind {
+        "rows_left_out" => false,
+        "partial_coverage" => site.is_continuous,
+        _ => true,
+    };
+    report.notes.iter().filter(|note| is_relevant(&note.kind)).for_each(|note| page.notes(std::slice::from_ref(note)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_are_averages_and_cpu_time_is_cores() {
+        let of = |measure, text: &str, sum| Reading {
+            measure,
+            text: text.to_owned(),
+            sum,
+            profiles: 4,
+            ..Reading::default()
+        };
+        assert_eq!(explain(&of(Measure::Average, "1.00MiB", 4 << 20), "bytes"), "1.00MiB on average");
+        let cpu = of(Measure::Rate, "0.500 cores", 1_800_000_000_000);
+        assert_eq!(explain(&cpu, "nanoseconds"), "0.500 cores (30.0 min in 4 profiles)");
+        assert_eq!(explain(&of(Measure::Sum, "1.00KiB", 1024), "bytes"), "1.00KiB");
+    }
+
+    #[test]
+    fn readings_are_short_and_large_ones_whole() {
+        assert_eq!(
+            [1.0 / 36.0, 6.654_32, 67_108_864.4, 0.0].map(reading),
+            [0.02778, 6.654, 67_108_864.0, 0.0].map(|x| json!(x))
+        );
+    }
+}

@@ -1,0 +1,251 @@
+//! Joins the reports of consecutive ranges. It is only needed if an operator has set `max_query_length` below the range of a query.
+//!
+//! Sums are exact. A rate is weighted by the time that each piece covers, and an average by its number of pushes.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use flamelake_model::function_series::FunctionValue;
+
+use crate::amount::format_reading;
+use crate::reading::{Measure, Note, Reading, coverage_note};
+use crate::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
+
+/// Adds up the costs of one row in all pieces.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tally {
+    sum: i64,
+    /// The sum of each piece's value multiplied by its weight.
+    weighted: f64,
+}
+
+/// The measure of the joined report, and the rules that follow from it.
+#[derive(Clone, Copy, Debug)]
+struct Weighing(Measure);
+
+impl Weighing {
+    fn weight(self, reading: &Reading) -> f64 {
+        if self.0 == Measure::Rate { reading.seconds } else { reading.profiles as f64 }
+    }
+
+    fn add(self, tally: &mut Tally, sum: i64, value: f64, piece: &Reading) {
+        tally.sum = tally.sum.saturating_add(sum);
+        tally.weighted += value * self.weight(piece);
+    }
+
+    fn value(self, tally: Tally, weight: f64) -> f64 {
+        if self.0 == Measure::Sum { tally.sum as f64 } else { divide(tally.weighted, weight) }
+    }
+
+    fn amount(self, tally: Tally, whole: &Reading) -> Amount {
+        Amount::new(tally.sum, self.value(tally, self.weight(whole)), whole)
+    }
+}
+
+fn divide(value: f64, divisor: f64) -> f64 {
+    if divisor > 0.0 { value / divisor } else { 0.0 }
+}
+
+/// Joins totals, groups, series, functions, callers and callees. The pieces must be in order of time, and their tables must be complete.
+/// `limit` cuts the joined tables. Returns `None` if there are no pieces.
+pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Option<Report> {
+    let range = (pieces.first()?.from_ms, pieces.last()?.until_ms);
+    let filled: Vec<&Report> = pieces.iter().filter(|piece| piece.total.profiles > 0).collect();
+    let first = filled.first().copied().unwrap_or(&pieces[0]);
+    let is_uniform = filled.iter().all(|piece| piece.total.measure == first.total.measure);
+    let weighing = Weighing(if is_uniform { first.total.measure } else { Measure::Sum });
+    let value_unit = if is_uniform { &first.total.value_unit } else { &first.unit };
+    let totals: Vec<(&Reading, &Reading)> = filled.iter().map(|piece| (&piece.total, &piece.total)).collect();
+    let types: BTreeSet<&String> = pieces.iter().flat_map(|piece| &piece.profile_types).collect();
+    let total = join_readings(&totals, None, weighing, value_unit);
+    let mut report = Report::new(types.into_iter().cloned().collect(), first.unit.clone(), range, total);
+    report.step_ms = first.step_ms;
+    report.timestamps = pieces.iter().flat_map(|piece| piece.timestamps.iter().copied()).collect();
+    report.timestamps.dedup();
+    let lines = filled.iter().map(|piece| (*piece, &piece.series[..], &piece.sums[..]));
+    (report.series, report.sums) = join_series(lines, &report.timestamps, weighing);
+    report.groups = join_groups(&filled, &report, weighing);
+    report.groups_found = report.groups.len();
+    report.groups.truncate(limit);
+    report.functions = join_functions(&filled, &report.total, by, weighing);
+    report.functions_found = report.functions.len();
+    report.functions.truncate(limit);
+    report.callers = join_calls(filled.iter().map(|piece| (&piece.callers[..], &piece.total)), &report.total, weighing);
+    report.callees = join_calls(filled.iter().map(|piece| (&piece.callees[..], &piece.total)), &report.total, weighing);
+    report.notes = join_notes(pieces, &report);
+    Some(report)
+}
+
+/// Each part is a reading with the total of its piece. `whole` is the joined total if the readings share its denominator.
+fn join_readings(
+    parts: &[(&Reading, &Reading)],
+    whole: Option<&Reading>,
+    weighing: Weighing,
+    value_unit: &str,
+) -> Reading {
+    let (mut tally, mut joined) = (Tally::default(), Reading { measure: weighing.0, ..Reading::default() });
+    let (mut process_seconds, mut together) = (0.0, 0.0);
+    for (part, piece) in parts {
+        weighing.add(&mut tally, part.sum, part.value, if whole.is_some() { piece } else { part });
+        joined.profiles += part.profiles;
+        joined.seconds += part.seconds;
+        joined.processes = joined.processes.max(part.processes);
+        process_seconds += part.processes * part.seconds;
+        together += part.together * part.seconds;
+    }
+    joined.sum = tally.sum;
+    joined.value = weighing.value(tally, weighing.weight(whole.unwrap_or(&joined)));
+    if joined.seconds > 0.0 {
+        joined.processes = process_seconds / joined.seconds;
+    }
+    (joined.per_process, joined.together) = match weighing.0 {
+        Measure::Rate => (divide(tally.weighted, process_seconds), joined.value),
+        Measure::Average => (joined.value, divide(together, joined.seconds)),
+        Measure::Sum => (divide(joined.value, joined.processes), joined.value),
+    };
+    joined.first_ms = parts.first().map_or(0, |(part, _)| part.first_ms);
+    joined.last_ms = parts.last().map_or(0, |(part, _)| part.last_ms);
+    Reading { text: format_reading(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
+}
+
+/// A step is in several pieces only if it is longer than they are. Each of these pieces then has no other step.
+fn join_series<'a>(
+    lines: impl Iterator<Item = (&'a Report, &'a [Option<f64>], &'a [Option<i64>])>,
+    timestamps: &[i64],
+    weighing: Weighing,
+) -> (Vec<Option<f64>>, Vec<Option<i64>>) {
+    let mut steps: Vec<Option<(Tally, f64)>> = vec![None; timestamps.len()];
+    for (piece, values, sums) in lines {
+        for (at, (time, value)) in piece.timestamps.iter().zip(values).enumerate() {
+            let sum = sums.get(at).copied().flatten();
+            let Some(step) = timestamps.binary_search(time).ok().filter(|_| value.is_some() || sum.is_some()) else {
+                continue;
+            };
+            let (tally, weight) = steps[step].get_or_insert_default();
+            weighing.add(tally, sum.unwrap_or(0), value.unwrap_or(0.0), &piece.total);
+            *weight += weighing.weight(&piece.total);
+        }
+    }
+    let join =
+        |step: Option<(Tally, f64)>| step.map(|(tally, weight)| (weighing.value(tally, weight), tally.sum)).unzip();
+    steps.into_iter().map(join).unzip()
+}
+
+fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<GroupRow> {
+    let mut parts: BTreeMap<&BTreeMap<String, String>, Vec<(&Report, &GroupRow)>> = BTreeMap::new();
+    for piece in pieces {
+        piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
+    }
+    // If a push counts in several groups, they are those of a sample label, and a group is zero in the pieces that lack it.
+    let shares_pushes =
+        |piece: &&Report| piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles;
+    let whole = (weighing.0 != Measure::Average || pieces.iter().any(shares_pushes)).then_some(&joined.total);
+    let mut groups = Vec::new();
+    for (labels, parts) in parts {
+        let readings: Vec<(&Reading, &Reading)> =
+            parts.iter().map(|(piece, group)| (&group.reading, &piece.total)).collect();
+        // A group can lack durations although the selection has them.
+        let reading = if readings.iter().all(|(part, _)| part.measure == weighing.0) {
+            join_readings(&readings, whole, weighing, &joined.total.value_unit)
+        } else {
+            join_readings(&readings, None, Weighing(Measure::Sum), &joined.unit)
+        };
+        let lines = parts.iter().map(|(piece, group)| (*piece, &group.series[..], &group.sums[..]));
+        let (series, sums) = join_series(lines, &joined.timestamps, Weighing(reading.measure));
+        let share = if reading.measure == weighing.0 {
+            divide(reading.value, joined.total.value)
+        } else {
+            divide(reading.sum as f64, joined.total.sum as f64)
+        };
+        groups.push(GroupRow { labels: labels.clone(), reading, share, series, sums });
+    }
+    groups.sort_by(|one, other| other.share.total_cmp(&one.share));
+    groups
+}
+
+fn join_functions(pieces: &[&Report], whole: &Reading, by: FunctionValue, weighing: Weighing) -> Vec<FunctionRow> {
+    let mut tallies: BTreeMap<&str, ([Tally; 2], usize)> = BTreeMap::new();
+    for piece in pieces {
+        for row in &piece.functions {
+            let ([own, total], services) = tallies.entry(&row.function).or_default();
+            weighing.add(own, row.own.sum, row.own.value, &piece.total);
+            weighing.add(total, row.total.sum, row.total.value, &piece.total);
+            *services = row.services.max(*services);
+        }
+    }
+    let mut rows = Vec::new();
+    for (function, (tallies, services)) in tallies {
+        let [own, total] = tallies.map(|tally| weighing.amount(tally, whole));
+        rows.push(FunctionRow { function: function.to_owned(), own, total, services, ..FunctionRow::default() });
+    }
+    rows.sort_by(|one, other| {
+        let (own, total) = (other.own.value.total_cmp(&one.own.value), other.total.value.total_cmp(&one.total.value));
+        if by == FunctionValue::Own { own.then(total) } else { total.then(own) }
+    });
+    rows
+}
+
+/// Matches the rows of trees in preorder by their call path.
+fn join_calls<'a>(
+    trees: impl Iterator<Item = (&'a [CallRow], &'a Reading)>,
+    whole: &Reading,
+    weighing: Weighing,
+) -> Vec<CallRow> {
+    let mut nodes: Vec<(&CallRow, [Tally; 2])> = Vec::new();
+    let mut ids: HashMap<(Option<usize>, &str, bool), usize> = HashMap::new();
+    let mut children: HashMap<Option<usize>, Vec<usize>> = HashMap::new();
+    for (tree, piece) in trees {
+        let mut path: Vec<usize> = Vec::new();
+        for row in tree {
+            path.truncate(row.depth);
+            let parent = path.last().copied();
+            let id = *ids.entry((parent, &row.function, row.other)).or_insert_with(|| {
+                children.entry(parent).or_default().push(nodes.len());
+                nodes.push((row, Default::default()));
+                nodes.len() - 1
+            });
+            let [own, total] = &mut nodes[id].1;
+            weighing.add(own, row.own.sum, row.own.value, piece);
+            weighing.add(total, row.total.sum, row.total.value, piece);
+            path.push(id);
+        }
+    }
+    let (mut rows, mut todo) = (Vec::new(), children.remove(&None).unwrap_or_default());
+    while let Some(id) = todo.pop() {
+        let (row, tallies) = nodes[id];
+        let [own, total] = tallies.map(|tally| weighing.amount(tally, whole));
+        rows.push(CallRow { own, total, ..row.clone() });
+        let mut below = children.remove(&Some(id)).unwrap_or_default();
+        let value = |id: &usize| weighing.value(nodes[*id].1[1], 1.0);
+        below.sort_by(|one, other| value(other).total_cmp(&value(one)));
+        todo.extend(below.into_iter().rev());
+    }
+    rows
+}
+
+/// The coverage is that of the whole range. Of each other kind of note, the first is kept.
+fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
+    let range_ms = joined.until_ms.saturating_sub(joined.from_ms) as f64;
+    let mut notes: Vec<Note> =
+        coverage_note(joined.total.measure, joined.total.seconds * 1000.0, range_ms).into_iter().collect();
+    // A piece without the requested type lists the types that it has instead, which says nothing about the whole range.
+    let is_read = |piece: &&Report| !piece.profile_types.is_empty() || joined.profile_types.is_empty();
+    for note in pieces.iter().filter(is_read).flat_map(|piece| &piece.notes) {
+        if note.kind != "partial_coverage" && notes.iter().all(|known| known.kind != note.kind) {
+            let text = match note.kind.as_str() {
+                // The server has counted the profiles of one piece.
+                "no_duration" if joined.total.measure == Measure::Sum => {
+                    "Profiles without a duration are shown as sums instead of rates."
+                }
+                "no_duration" => {
+                    "Some profiles have no duration. The rate spreads their amount over the time of the other profiles."
+                }
+                _ => &note.text,
+            };
+            notes.push(Note::new(&note.kind, text));
+        }
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,81 @@
+//! Checks joined reports against loads whose values are known.
+
+use super::*;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// The report of one hour. Each function is also a group, and is called by `main`. A profile covers ten seconds.
+fn piece(hour: i64, measure: Measure, profiles: u64, functions: &[(&str, f64)]) -> Report {
+    let seconds = profiles as f64 * 10.0;
+    let sum = |value: f64| (value * if measure == Measure::Rate { seconds } else { profiles as f64 }) as i64;
+    let reading = |value: f64| Reading {
+        sum: sum(value),
+        profiles,
+        seconds,
+        processes: 1.0,
+        measure,
+        value,
+        value_unit: if measure == Measure::Rate { "count/s" } else { "count" }.to_owned(),
+        ..Reading::default()
+    };
+    let whole = functions.iter().map(|(_, value)| value).sum();
+    let range = (hour * HOUR_MS, (hour + 1) * HOUR_MS - 1);
+    let mut report = Report::new(vec!["a:b:count:c:d".to_owned()], "count".to_owned(), range, reading(whole));
+    let amount = |value: f64| Amount::new(sum(value), value, &reading(whole));
+    let call = |depth, name: &str, value| CallRow {
+        depth,
+        function: name.to_owned(),
+        total: amount(value),
+        ..CallRow::default()
+    };
+    (report.timestamps, report.series, report.sums) = (vec![range.0], vec![Some(whole)], vec![Some(sum(whole))]);
+    report.callees.push(call(0, "main", whole));
+    for &(name, value) in functions {
+        let (own, total) = (amount(value), amount(value));
+        report.functions.push(FunctionRow { function: name.to_owned(), own, total, ..FunctionRow::default() });
+        report.callees.push(call(1, name, value));
+        let labels = BTreeMap::from([("handler".to_owned(), name.to_owned())]);
+        let (series, sums) = (vec![Some(value)], vec![Some(sum(value))]);
+        report.groups.push(GroupRow { labels, reading: reading(value), share: 0.0, series, sums });
+    }
+    report
+}
+
+fn pieces(measure: Measure) -> [Report; 3] {
+    [
+        piece(0, measure, 30, &[("serve", 12.0)]),
+        piece(1, measure, 0, &[]),
+        piece(2, measure, 10, &[("export", 40.0), ("serve", 12.0)]),
+    ]
+}
+
+#[test]
+fn a_row_that_is_absent_from_a_piece_counts_as_zero() {
+    for (measure, sum) in [(Measure::Rate, 8_800), (Measure::Average, 880)] {
+        let all = join_reports(&pieces(measure), FunctionValue::Own, 9).unwrap();
+        assert_eq!((all.total.value, all.total.sum, all.total.profiles, all.total.seconds), (22.0, sum, 40, 400.0));
+        let functions: Vec<_> = all.functions.iter().map(|row| (row.function.as_str(), row.own.value)).collect();
+        assert_eq!(functions, [("serve", 12.0), ("export", 10.0)]);
+        let calls: Vec<_> = all.callees.iter().map(|row| (row.depth, row.function.as_str(), row.total.value)).collect();
+        assert_eq!(calls, [(0, "main", 22.0), (1, "serve", 12.0), (1, "export", 10.0)]);
+        assert_eq!(all.groups.iter().map(|group| group.reading.value).collect::<Vec<_>>(), [12.0, 10.0]);
+        assert_eq!(all.series, [Some(12.0), None, Some(52.0)]);
+        assert_eq!(all.notes.iter().map(|note| note.kind.as_str()).collect::<Vec<_>>(), ["partial_coverage"]);
+    }
+}
+
+#[test]
+fn a_step_can_be_longer_than_the_pieces() {
+    let pieces = pieces(Measure::Rate).map(|piece| Report { timestamps: vec![0], ..piece });
+    let all = join_reports(&pieces, FunctionValue::Total, 1).unwrap();
+    assert_eq!((all.series, all.sums), (vec![Some(22.0)], vec![Some(8_800)]));
+    assert_eq!((all.functions.len(), all.functions_found, all.groups.len(), all.groups_found), (1, 2, 1, 2));
+}
+
+#[test]
+fn rates_and_sums_are_joined_as_sums() {
+    let pieces = [piece(0, Measure::Rate, 2, &[("serve", 3.0)]), piece(1, Measure::Sum, 1, &[("serve", 5.0)])];
+    let total = join_reports(&pieces, FunctionValue::Own, 9).unwrap().total;
+    assert_eq!((total.measure, total.value, total.text.as_str()), (Measure::Sum, 65.0, "65"));
+    assert_eq!(join_reports(&[], FunctionValue::Own, 9), None);
+}

@@ -1,0 +1,50 @@
+//! Presents a reading in the same way on the command line and in MCP.
+
+use crate::amount::{format_reading, format_value};
+use crate::reading::{Measure, Reading};
+
+/// Up to this average number of processes, a state is presented as that of one process. Restarts make processes overlap briefly.
+const ONE_PROCESS_MAX: f64 = 1.05;
+
+/// Returns what follows the text of a value so that it is not misread: ` (30.0 min in 360 profiles)` after a rate, and
+/// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `unit` is the unit of the sum.
+pub fn explain_value(reading: &Reading, unit: &str) -> String {
+    match reading.measure {
+        Measure::Rate => {
+            let plural = if reading.profiles == 1 { "" } else { "s" };
+            format!(" ({} in {} profile{plural})", format_value(reading.sum as f64, unit), reading.profiles)
+        }
+        Measure::Average if reading.processes > ONE_PROCESS_MAX => {
+            let together = format_reading(reading.together, &reading.value_unit);
+            format!(" per process ({together} in {} processes together)", (reading.processes * 10.0).round() / 10.0)
+        }
+        Measure::Average | Measure::Sum => String::new(),
+    }
+}
+
+/// Returns a cost as a whole number in the unit of the profile type: the average of a state, and the sum of anything else.
+pub fn in_stored_unit(measure: Measure, sum: i64, value: f64) -> i64 {
+    if measure == Measure::Average { value.round() as i64 } else { sum }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_name_their_sum_and_averages_their_processes() {
+        let cpu = Reading { measure: Measure::Rate, sum: 1_800_000_000_000, profiles: 360, ..Reading::default() };
+        assert_eq!(explain_value(&cpu, "nanoseconds"), " (30.0 min in 360 profiles)");
+        let heap = |processes: f64| Reading {
+            measure: Measure::Average,
+            value_unit: "bytes".to_owned(),
+            together: 1024.0 * processes,
+            processes,
+            ..Reading::default()
+        };
+        assert_eq!(explain_value(&heap(1.01), "bytes"), "");
+        assert_eq!(explain_value(&heap(2.0), "bytes"), " per process (2.00KiB in 2 processes together)");
+        assert_eq!(explain_value(&heap(2.5), "bytes"), " per process (2.50KiB in 2.5 processes together)");
+        assert_eq!([Measure::Rate, Measure::Average, Measure::Sum].map(|of| in_stored_unit(of, 40, 9.9)), [40, 10, 40]);
+    }
+}
