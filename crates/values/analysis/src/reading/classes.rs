@@ -1,7 +1,7 @@
 //! Sorts profiles into a few classes of equal weight.
 //!
 //! Samples are summed as exact integers, and often ahead of time in rollups, so a profile's weight cannot be applied to each of them.
-//! Instead each class is summed by itself and then multiplied. Agents that profile all the time form a single class.
+//! Instead each class is summed by itself and then multiplied. Agents that profile all the time differ only at the edges of a range.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,9 @@ use super::{Measure, Process, Readings, Stint};
 const CLASSES_MAX: usize = 8;
 /// The weights of amounts in one class differ by at most this part.
 const RATE_TOLERANCE: f64 = 0.02;
+/// If that takes no more than [`FINE_CLASSES_MAX`] classes, they differ by at most this part, which is below the digits that are shown.
+const FINE_TOLERANCE: f64 = 0.0005;
+const FINE_CLASSES_MAX: usize = 4;
 /// Weights or intervals that differ by more than this part belong to different rhythms.
 const RHYTHM_TOLERANCE: f64 = 0.25;
 /// Snapshots that are closer together than this were sent by hand. Their interval says nothing.
@@ -80,7 +83,9 @@ impl Readings {
             }
         }
         let weight = |run: &Run| run.weighted_sum / run.sum;
-        let floors = cluster(members.iter().map(|(_, _, run)| weight(run)).collect(), RATE_TOLERANCE);
+        let weights: Vec<f64> = members.iter().map(|(_, _, run)| weight(run)).collect();
+        let fine = cluster(weights.clone(), FINE_TOLERANCE);
+        let floors = if fine.len() <= FINE_CLASSES_MAX { fine } else { cluster(weights, RATE_TOLERANCE) };
         let mut classes = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
             let (ranges, sum, weighted_sum) = &mut classes[find_cluster(&floors, weight(&run))];

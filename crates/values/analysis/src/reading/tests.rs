@@ -220,8 +220,10 @@ fn a_process_does_not_count_more_because_it_pushes_more_often() {
 }
 
 #[test]
-fn agents_that_profile_all_the_time_need_one_query() {
-    let mut pushes = [agent("a", 1.0, 10, 10, 3..3600), agent("b", 0.2, 15, 15, 9..3600)].concat();
+fn many_agents_that_profile_all_the_time_need_one_query() {
+    let pods = ["a", "b", "c", "d", "e", "f"].into_iter().zip(0..);
+    let mut pushes: Vec<Push> =
+        pods.flat_map(|(pod, at)| agent(pod, 0.2, 10 + at, 10 + at as usize, at..3600)).collect();
     pushes.iter_mut().enumerate().for_each(|(at, push)| push.time_ms += at as i64 * 37 % 90);
     pushes.remove(100);
     let readings = read(CPU, &pushes, 3600, &[], None);
@@ -247,6 +249,8 @@ fn a_function_has_the_weight_of_its_own_profiles() {
     let all = rhythms();
     let readings = read(CPU, &all.concat(), 3600, &[], None);
     all.iter().for_each(|pushes| assert_near(by_classes(&readings, pushes), 1.0, 0.03));
+    let few = read(CPU, &all[..4].concat(), 3600, &[], None);
+    all[..4].iter().for_each(|pushes| assert_near(by_classes(&few, pushes), 1.0, 0.0005));
     // A function that runs only after the change of interval.
     assert_near(by_classes(&readings, &all[6][180..]), 0.5, 0.03);
 }
