@@ -191,7 +191,8 @@ async fn an_import_keeps_rates_and_averages() -> anyhow::Result<()> {
     send(&client, "process_cpu steady a", (0..20).map(|at| cpu(start + 10 * at, 10, 1))).await?;
     send(&client, "process_cpu steady b", (0..8).map(|at| cpu(start + 25 * at, 25, 2))).await?;
     send(&client, "process_cpu scraped a", (0..4).map(|at| cpu(start + 60 * at, 10, 1))).await?;
-    send(&client, "process_cpu bursts a", (0..24).map(|at| cpu(start + 10 * at, 10, i64::from(at % 12 == 0)))).await?;
+    send(&client, "process_cpu bursts a", (0..24).map(|at| cpu(start - 20 + 10 * at, 10, i64::from(at % 12 == 0))))
+        .await?;
     let goroutines = (0..16).map(|at| {
         let mut profile = ProfileBuilder::new(&[("goroutine", "count")]).time_ns((start - 20 + 15 * at) * SECOND);
         for (handler, count) in [("cart", 12), ("export", if at % 4 == 0 { 40 } else { 0 })] {

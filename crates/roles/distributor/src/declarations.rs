@@ -16,8 +16,8 @@ pub(crate) const ALL_TYPES: &str = "*";
 const CUMULATIVE: &str = "the profile declares cumulative values, but the server does not subtract one profile from the next, so \
                           sums over time count them repeatedly: send differences, for example with ?seconds= or flamelake push";
 
-/// Returns the value of `__states__` to store for a profile: those of its sample types that are states only by declaration. `None` if there
-/// are none, so that the usual declarations of SDKs add no label.
+/// Returns the value of `__states__` to store for a profile: those of its sample types that are states only by declaration. `None` if it
+/// has no such type, so that the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
     let is_known = |kind: &&String| is_state(&format!("{name}:{kind}"));
     // One word for a whole Go heap profile means its memory in use, not its allocations.

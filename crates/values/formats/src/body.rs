@@ -221,7 +221,7 @@ fn read(
             let folded::FoldedStacks { stacks, per_count, skipped } = folded::groups(&text, limits)?;
             let mut decoded =
                 DecodedBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
-            // Text that could not be read is no sign that the process was idle.
+            // Text that could not be read does not show that the process was idle.
             if !decoded.skipped.is_empty() {
                 decoded.idle.clear();
             }
