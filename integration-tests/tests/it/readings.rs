@@ -289,6 +289,9 @@ async fn a_kind_covers_the_states_of_all_agents_once() -> anyhow::Result<()> {
             "{ambiguous}"
         );
     }
+    minutes.push(["memory", "freed", "e"], (0, 15), ProfileBuilder::heap().stack("main.load", &[1, MIB, 0, 0])).await?;
+    let freed = minutes.get("?query=memory%7Bservice_name%3D%22freed%22%7D").await?;
+    ensure!(freed["total"]["text"] == "0B" && freed["total"]["profiles"] == 1, "{freed}");
     Ok(())
 }
 

@@ -23,14 +23,6 @@ pub fn format_value(value: f64, unit: &str) -> String {
     format!("{scaled:.digits$}{name}")
 }
 
-/// Formats CPU time as the average number of cores that it kept busy during the range: `0.028 cores`.
-pub fn format_cores(cpu_ns: f64, range_ms: i64) -> String {
-    let cores = cpu_ns / 1e6 / range_ms.max(1) as f64;
-    // Show two significant digits.
-    let digits = if cores <= 0.0 { 0 } else { (1 - cores.log10().floor() as i64).clamp(0, 6) as usize };
-    format!("{cores:.digits$} cores")
-}
-
 /// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0MiB/s`, `9000`.
 ///
 /// The web UI has the same function. Both are tested with the cases of `testdata/amounts.json`.
@@ -115,13 +107,13 @@ mod tests {
     #[test]
     fn cpu_time_is_a_number_of_cores() {
         for (seconds, expected) in [
-            (100.0, "0.028 cores"),
-            (3600.0, "1.0 cores"),
-            (46_800.0, "13 cores"),
+            (100.0, "0.0278 cores"),
+            (3600.0, "1.00 cores"),
+            (46_800.0, "13.0 cores"),
             (0.0, "0 cores"),
-            (0.1, "0.000028 cores"),
+            (0.1, "0.0000278 cores"),
         ] {
-            assert_eq!(format_cores(seconds * 1e9, 3_600_000), expected);
+            assert_eq!(format_reading(seconds / 3600.0, "cores"), expected);
         }
     }
 }

@@ -1,11 +1,9 @@
-//! The call tree of a query result, and the views of it that the command line and the MCP tools share: top functions, callers and callees.
+//! The call tree of a flame graph as a client receives it, and the costs of its functions. Exact tables come from `weighted_tree`.
 //!
 //! A [`CallTree`] is built from either wire format of a merged profile. Unlike [`Tree`], which is optimised for merging on the server, it
 //! stores the total and the children of every node. All traversals use an explicit stack, because a profile can be deeper than the stack
 //! of a thread.
 
-mod calls;
-mod frames;
 mod levels;
 mod top;
 
@@ -13,15 +11,13 @@ use std::collections::HashMap;
 
 use flamelake_model::tree::Tree;
 
-pub use self::calls::Recursion;
-pub use self::frames::{Frame, TieOrder};
 pub use self::levels::LevelsError;
-pub use self::top::{FunctionCost, ShareChange, best_matches, ends_with_part, share_changes};
+pub use self::top::FunctionCost;
 
 /// A tree of function calls with their costs.
 #[derive(Debug, Default)]
 pub struct CallTree {
-    /// All nodes, each after its parent. Node 0 is the root: the whole profile, or the function in a tree of callers or callees.
+    /// All nodes, each after its parent. Node 0 is the root, which is the whole profile.
     pub nodes: Vec<Node>,
 }
 
@@ -79,20 +75,7 @@ impl CallTree {
         if self.nodes.is_empty() {
             self.nodes.push(Node::new(&root.name));
         }
-        self.merge_subtree(other, 0);
-    }
-
-    /// Divides all costs by the number of profiles, which turns a sum of snapshots into their average.
-    pub fn divide(&mut self, profiles: i64) {
-        for node in &mut self.nodes {
-            node.total /= profiles.max(1);
-            node.own /= profiles.max(1);
-        }
-    }
-
-    /// Adds the node `start` of `other` to the root of this tree, and its descendants below the root.
-    fn merge_subtree(&mut self, other: &Self, start: usize) {
-        let mut todo = vec![(0, start)];
+        let mut todo = vec![(0, 0)];
         while let Some((target, source)) = todo.pop() {
             let node = &other.nodes[source];
             self.nodes[target].total = self.nodes[target].total.saturating_add(node.total);

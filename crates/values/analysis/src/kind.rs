@@ -208,6 +208,11 @@ pub fn usual_type(name: &str) -> &'static str {
     Known::named(name).unwrap_or(&KNOWN[0]).usual
 }
 
+/// If the name is that of a known kind and none of the types holds this kind, returns the type that most agents store for it.
+pub fn missing_type(name: &str, types: &[String]) -> Option<&'static str> {
+    Known::named(name).filter(|known| types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
+}
+
 /// Whether two types hold the same measurement.
 pub fn is_same_kind(one: &str, other: &str) -> bool {
     Measurement::of(one) == Measurement::of(other)

@@ -6,6 +6,7 @@ pub mod amount;
 pub mod call_tree;
 pub mod compare;
 pub mod cost;
+pub mod function_name;
 pub mod function_table;
 pub mod goroutines;
 pub mod kind;

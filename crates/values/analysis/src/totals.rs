@@ -56,17 +56,13 @@ impl Totals {
         // A group without durations has a sum, which cannot be compared with the rates of the others.
         let is_sum = |reading: &Reading| reading.measure == Measure::Sum;
         groups.sort_by(|(_, one), (_, other)| is_sum(one).cmp(&is_sum(other)).then(other.value.total_cmp(&one.value)));
-        // Averages of different processes do not add up, but what they have together does.
-        let by_sums = groups.iter().any(|(_, reading)| is_sum(reading) && reading.sum != 0);
-        let part = |reading: &Reading| if by_sums { reading.sum as f64 } else { reading.together };
-        let whole: f64 = groups.iter().map(|(_, reading)| part(reading)).sum();
-        let row = |(group, reading): (Group, Reading)| {
+        let shares = shares(&self.total(), &groups.iter().map(|(_, reading)| reading).collect::<Vec<_>>());
+        let row = |((group, reading), share): ((Group, Reading), f64)| {
             let labels = group_by.iter().zip(&group).filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-            let share = if whole == 0.0 { 0.0 } else { part(&reading) / whole };
             let row = GroupRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
             (group, row)
         };
-        groups.into_iter().map(row).collect()
+        groups.into_iter().zip(shares).map(row).collect()
     }
 
     /// The value of a group, or of the whole selection, in each step.
@@ -109,5 +105,42 @@ impl Totals {
             }
         };
         Reading { text: format_reading(part.value, &part.value_unit), ..part }
+    }
+}
+
+/// Returns each group's part of the total. The parts add up to 1.
+///
+/// Averages of different processes do not add up, but what they have together does. Groups without durations have no rate of their own,
+/// so they split what the other groups leave of the total.
+fn shares(total: &Reading, groups: &[&Reading]) -> Vec<f64> {
+    let divide = |part: f64, whole: f64| if whole == 0.0 { 0.0 } else { part / whole };
+    let by_sum = |group: &Reading| total.measure == Measure::Sum || group.measure == Measure::Sum;
+    let sums: f64 = groups.iter().filter(|group| by_sum(group)).map(|group| group.sum as f64).sum();
+    let timed: f64 = groups.iter().filter(|group| !by_sum(group)).map(|group| group.together).sum();
+    let whole = if sums == 0.0 { timed } else { total.together.max(timed) };
+    let rest = 1.0 - divide(timed, whole);
+    let share = |group: &&Reading| match by_sum(group) {
+        true => rest * divide(group.sum as f64, sums),
+        false => divide(group.together, whole),
+    };
+    groups.iter().map(share).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reading(measure: Measure, sum: i64, together: f64) -> Reading {
+        Reading { measure, sum, together, ..Reading::default() }
+    }
+
+    #[test]
+    fn a_group_without_durations_does_not_turn_the_shares_of_rates_into_shares_of_sums() {
+        let (steady, scraped) = (reading(Measure::Rate, 60, 1.0), reading(Measure::Rate, 20, 2.0));
+        let (small, large) = (reading(Measure::Sum, 15, 15.0), reading(Measure::Sum, 45, 45.0));
+        let groups = [&steady, &scraped, &small, &large];
+        assert_eq!(shares(&reading(Measure::Rate, 140, 4.0), &groups), [0.25, 0.5, 0.0625, 0.1875]);
+        assert_eq!(shares(&reading(Measure::Sum, 80, 80.0), &[&scraped, &small, &large]), [0.25, 0.1875, 0.5625]);
+        assert_eq!(shares(&reading(Measure::Sum, 0, 0.0), &[&reading(Measure::Sum, 0, 0.0)]), [0.0]);
     }
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use flamelake_analysis::call_tree::best_matches;
+use flamelake_analysis::function_name::best_matches;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use flamelake_model::function_series::FunctionValue;
@@ -66,7 +66,7 @@ impl Callers {
     }
 }
 
-/// Returns the functions that `text` may refer to, costliest first. It is an error if there are none.
+/// Returns the functions that `text` may refer to, costliest first. It fails if no function matches.
 async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyhow::Result<Vec<String>> {
     let request = ReadingsRequest {
         include: vec![Part::Functions],

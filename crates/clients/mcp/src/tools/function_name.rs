@@ -1,6 +1,6 @@
 //! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
-use flamelake_analysis::call_tree::ends_with_part;
+use flamelake_analysis::function_name::ends_with_part;
 use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
 

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_analysis::kind::{Kind, is_same_family, is_same_kind, list_kinds, resolve_kind, supersedes, usual_type};
-use flamelake_analysis::reading::{Measure, Note};
+use flamelake_analysis::kind::{
+    Kind, is_same_family, is_same_kind, list_kinds, missing_type, resolve_kind, supersedes, usual_type,
+};
+use flamelake_analysis::reading::{Measure, Note, Readings};
 use flamelake_analysis::report::{KindList, KindRow};
 use flamelake_analysis::type_name::unit_of;
 use flamelake_model::query::{PartialQuery, Selection};
@@ -68,6 +70,13 @@ impl Querier {
         let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
         // Parsing drops the sixth part that an ID can have.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
+        // A type whose profiles are all empty is in no list of types. A heap that is all freed must not fall back to allocations.
+        if let Some(id) = missing_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
+            let selections = vec![typed(presumed_type(id)?)];
+            if self.survey_one(caller, selections[0].clone()).await?.value.total().profiles > 0 {
+                return Ok(Answer { value: Resolved { selections, is_stored: true, notes: Vec::new() }, set_aside });
+            }
+        }
         let ids = resolve_kind(&name, &stored.ids()).map_err(|kinds| ambiguous(&name, &kinds))?;
         if ids.is_empty() {
             let kinds = list_kinds(&stored.ids());
@@ -139,13 +148,18 @@ impl Querier {
         let Answer { value: candidates, set_aside } = self.stored_types(caller, &selection).await?;
         let mut states = Vec::new();
         for id in candidates.ids().into_iter().filter(|id| !is_state(id)) {
-            let selections = vec![Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() }];
-            let input = SurveyInput { selections, profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
-            if Box::pin(self.survey(caller, &input)).await?.value.readings.total().measure == Measure::Average {
+            let typed = Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
+            if self.survey_one(caller, typed).await?.value.total().measure == Measure::Average {
                 states.push(id);
             }
         }
         Ok(Answer { value: states, set_aside })
+    }
+
+    async fn survey_one(&self, caller: &Caller, selection: Selection) -> Result<Answer<Readings>, StatusError> {
+        let input =
+            SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+        Ok(Box::pin(self.survey(caller, &input)).await?.map(|survey| survey.readings))
     }
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<Answer<StoredTypes>, StatusError> {
@@ -175,11 +189,9 @@ impl Querier {
             return Ok(twice);
         }
         for (side, selection) in both.into_iter().enumerate() {
-            let selections = vec![of_services(selection, MatchOp::Matches, services)?];
-            let input = SurveyInput { selections, profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
-            let survey = self.survey(caller, &input).await?;
+            let survey = self.survey_one(caller, of_services(selection, MatchOp::Matches, services)?).await?;
             twice.set_aside = merge_set_aside(twice.set_aside, survey.set_aside);
-            for process in survey.value.readings.processes() {
+            for process in survey.value.processes() {
                 let (Some(first), Some(last)) = (process.stints.first(), process.stints.last()) else { continue };
                 let (first_ms, last_ms) = (first.first_ms, last.last_ms);
                 if side == 0 {

@@ -1,8 +1,6 @@
-//! Tests of decoding, merging, top functions, callers and callees on small trees.
+//! Tests of decoding, merging and the costs of functions on small trees.
 
 use super::*;
-
-const RECURSIVE: &str = "main;a;f;x 1, main;b;f;x 2, main;b;f;y 4, main;b;f;g;f;x 8, main;b 16, main;c 32";
 
 fn decode(names: &[&str], levels: &[&[i64]]) -> Result<CallTree, LevelsError> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -37,15 +35,6 @@ fn edges(tree: &CallTree) -> Vec<String> {
     edges
 }
 
-fn lines(tree: &CallTree) -> Vec<String> {
-    let frames = tree.frames(9, TieOrder::ByName, |total| total > 0);
-    frames.iter().map(|Frame { depth, node }| format!("{}{} {}", " ".repeat(*depth), node.name, node.total)).collect()
-}
-
-fn names_below_root<'a>(frames: &[Frame<'a>]) -> Vec<&'a str> {
-    frames[1..].iter().map(|frame| frame.node.name.as_str()).collect()
-}
-
 #[test]
 fn bars_find_their_parents() {
     let tree = example();
@@ -68,7 +57,7 @@ fn nonsense_is_an_error() {
 #[test]
 fn both_wire_formats_give_the_same_tree() {
     let converted = tree("a;b;c 1, a;b 2, a;d 300, e 4");
-    assert_eq!(lines(&converted), lines(&example()));
+    assert_eq!(edges(&converted), edges(&example()));
     assert_eq!(converted.functions(), example().functions());
 }
 
@@ -88,65 +77,4 @@ fn trees_add_up() {
     tree.merge(&CallTree::default());
     assert_eq!(tree.total(), 614);
     assert_eq!(edges(&tree), ["a>b 6", "a>d 600", "b>c 2", "total>a 606", "total>e 8"]);
-}
-
-#[test]
-fn callers_are_a_tree_from_the_function_up() {
-    let callers = |function| example().callers(function, Recursion::Innermost);
-    assert_eq!((callers("b").total(), edges(&callers("b"))), (3, vec!["b>a 3".to_owned()]));
-    assert_eq!(edges(&callers("c")), ["b>a 1", "c>b 1"]);
-    assert_eq!(callers("x").total(), 0);
-}
-
-#[test]
-fn a_recursive_function_calls_itself() {
-    let tree = tree("main;f;g;f 10, main;f 5, main;f;g 2, main;other 1, main;f;f;f 3");
-    let callers = tree.callers("f", Recursion::Innermost);
-    assert_eq!((callers.total(), callers.nodes[0].own), (20, 18));
-    assert_eq!(edges(&callers), ["f>g 10", "f>main 10", "f>main 10", "g>f 10"]);
-}
-
-#[test]
-fn callers_are_a_tree_too() {
-    let callers = |function| lines(&tree(RECURSIVE).callers(function, Recursion::Outermost));
-    assert_eq!(callers("f"), ["f 15", " b 14", "  main 14", " a 1", "  main 1"]);
-    assert_eq!(callers("main"), ["main 63"]);
-}
-
-#[test]
-fn a_function_has_one_tree_of_calls() {
-    assert_eq!(lines(&tree(RECURSIVE).callees("f")), ["f 15", " g 8", "  f 8", "   x 8", " y 4", " x 3"]);
-    assert_eq!(lines(&tree(RECURSIVE).callees("nobody")), ["nobody 0"]);
-}
-
-#[test]
-fn small_and_deep_frames_are_cut() {
-    let tree = tree(RECURSIVE);
-    let names = |depth, least| names_below_root(&tree.frames(depth, TieOrder::ByName, |total| total >= least));
-    assert_eq!(names(2, 1), ["main", "c", "b", "a"]);
-    assert_eq!(names(9, 16), ["main", "c", "b"]);
-}
-
-#[test]
-fn siblings_of_equal_cost_follow_the_tie_order() {
-    let tree = tree("z 1, other 1, a 1, b 1, heavy 2");
-    let names = |ties| names_below_root(&tree.frames(1, ties, |_| true));
-    assert_eq!(names(TieOrder::ByName), ["heavy", "a", "b", "z", "other"]);
-    assert_eq!(names(TieOrder::LastAddedFirst), ["heavy", "b", "a", "other", "z"]);
-}
-
-#[test]
-fn a_function_is_found_by_a_part_of_its_name() {
-    let mut tree = example();
-    tree.nodes[1].name = "json.Marshal".to_owned();
-    tree.nodes[2].name = "xml.Marshal".to_owned();
-    tree.nodes[4].name = "reMarshalled".to_owned();
-    for (text, expected) in [
-        ("xml.Marshal", &["xml.Marshal"][..]),
-        ("Marshal", &["json.Marshal", "xml.Marshal"]),
-        ("marsh", &["json.Marshal", "reMarshalled", "xml.Marshal"]),
-        ("nothing", &[]),
-    ] {
-        assert_eq!(tree.find_functions(text), expected, "{text}");
-    }
 }

@@ -80,6 +80,12 @@ fn a_cut_changes_no_listed_number() {
 }
 
 #[test]
+fn siblings_of_equal_cost_are_sorted_by_name() {
+    let rows = callees("z 1, a 1, b 1, heavy 2, zz 1", None, CallLimits { depth: 1, rows: 4 });
+    assert_eq!(rows, ["total 6", " heavy 2", " a 1", " b 1", " z 1", " other* 1"]);
+}
+
+#[test]
 fn weights_decide_the_order_and_the_widths() {
     let tree = weighted(&[("main;steady 60", 1.0 / 60.0), ("main;scraped 20", 0.1)]);
     let rows = tree.callees(Some("main"), ALL, &cores(3.0));

@@ -1,0 +1,37 @@
+//! Finds the functions that a person means by a part of a name.
+
+/// Returns the names that `text` may refer to, in their given order. The first of these rules that matches anything decides:
+///
+/// 1. The name equals the text.
+/// 2. The name ends with the text, as defined by [`ends_with_part`].
+/// 3. The name contains the text, ignoring case.
+pub fn best_matches<'a>(names: &[&'a str], text: &str) -> Vec<&'a str> {
+    let lower = text.to_lowercase();
+    let rules: [&dyn Fn(&str) -> bool; 3] =
+        [&|name| name == text, &|name| ends_with_part(name, text), &|name| name.to_lowercase().contains(&lower)];
+    let mut matches = rules.into_iter().map(|rule| names.iter().copied().filter(|name| rule(name)).collect::<Vec<_>>());
+    matches.find(|names| !names.is_empty()).unwrap_or_default()
+}
+
+/// Whether a qualified name ends with `part` after a separator: `Marshal` matches `json.Marshal`, but not `json.reMarshal`.
+pub fn ends_with_part(name: &str, part: &str) -> bool {
+    name.strip_suffix(part).is_some_and(|before| before.ends_with(|c: char| !c.is_alphanumeric()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_function_is_found_by_a_part_of_its_name() {
+        let names = ["json.Marshal", "reMarshalled", "d", "xml.Marshal"];
+        for (text, expected) in [
+            ("xml.Marshal", &["xml.Marshal"][..]),
+            ("Marshal", &["json.Marshal", "xml.Marshal"]),
+            ("marsh", &["json.Marshal", "reMarshalled", "xml.Marshal"]),
+            ("nothing", &[]),
+        ] {
+            assert_eq!(best_matches(&names, text), expected, "{text}");
+        }
+    }
+}
