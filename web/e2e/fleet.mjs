@@ -26,7 +26,7 @@ const goroutines = (name, service, timeMs, stacks) => ({
   profile: pprof({ types: [['goroutine', 'count']], samples: stacks.map(([path, value]) => ({ stack: path.split(';'), values: [value] })), timeMs, duration: 0, period: 1 }),
 });
 
-async function seed(url, now) {
+export async function seedFleet(url, now) {
   // The fleet ends a day ago, so that the last hour has only the other services.
   for (let service = 0; service < SERVICES; service++) {
     const cores = [[`main.serve;${ENCODE}`, 0.03], ['main.serve;go.uber.org/zap/zapcore.(*jsonEncoder).AddInt', 0.01], [`main.serve;shop/app${service}.Run`, 0.01 * (service + 1)]];
@@ -45,5 +45,5 @@ async function seed(url, now) {
 }
 
 export const test = base.extend({
-  server: [({}, use) => provideServer(seed, use, ['--validation.reject-older-than=0']), PER_WORKER],
+  server: [({}, use) => provideServer(seedFleet, use, ['--validation.reject-older-than=0']), PER_WORKER],
 });

@@ -11,7 +11,7 @@ import { graphOf } from '../src/data/graph';
 import { chosenKind, fromWire, kindLabel, typeFields } from '../src/data/kinds';
 import { chartOf, stepsOf, unfinished } from '../src/data/lines';
 import { readings, type Amount, type CallRow, type Reading, type Report } from '../src/data/readings';
-import { tableOf, treeOfCalls, type Source } from '../src/data/tables';
+import { rowsBelow, tableOf, treeOfCalls, type Source } from '../src/data/tables';
 import { fixed, step } from '../src/data/time';
 import { formatValue, partTimeText, processesText, readingText } from '../src/data/units';
 import { changeOf } from '../src/data/comparison';
@@ -120,19 +120,18 @@ describe('a total', () => {
 });
 
 describe('tables', () => {
-  const source: Source = { queries: [], narrowed: {}, inSums: false };
+  const source: Source = { queries: [], narrowed: {} };
   const diff: Source = { ...source, sides: { leftTicks: 1, rightTicks: 4, byShare: false } };
   const call = (depth: number, name: string, value: number): CallRow => ({ depth, function: name, self: amount(0), total: amount(value) });
-  const report = { tree: { flamebearer: { names: ['total', 'f'], levels: [[0, 8, 0, 0], [0, 8, 8, 1]] }, scale: 1 / 16 }, functions: [{ function: 'f', self: { ...amount(0.5), sum: 1800e9 }, total: amount(0.5) }] };
+  const report = { tree: { flamebearer: { names: ['total', 'f'], levels: [[0, 8, 0, 0], [0, 8, 8, 1]] }, scale: 1 / 16 }, functions: [{ function: 'f', self: amount(0.5), total: amount(0.5) }] };
   it('and their graph are in the unit of the total', async () => {
     serve(report);
     const { tree, unit, table } = await graphOf(QUERY, { maxNodes: 9 }, CALL);
     expect([tree.total[1], unit, table?.rows[0].self]).toEqual([0.5, 'cores', 0.5]);
   });
-  it('of spans are sums', async () => {
-    serve(report);
-    const { tree, unit, table } = await graphOf(QUERY, { maxNodes: 9, spans: ['a'] }, CALL);
-    expect([tree.total[1], unit, table?.rows[0].self]).toEqual([1800e9, 'nanoseconds', 1800e9]);
+  it('below a block do not list its callers, unless it calls them again', () => {
+    const tree = treeOf('main;walk;f;g 4\nmain;walk;f;walk 1');
+    expect(rowsBelow(functions(tree), ['main', 'walk', 'f'], functions(tree, 3)).map(({ label, self, total }) => [label, self, total])).toEqual([['walk', 1, 1], ['f', 0, 5], ['g', 4, 4]]);
   });
   it('of a cut tree do not list the rest as a function', () => {
     const tree = treeOf('main;f 5\nmain;other 3\nmain;f;other 2');
@@ -154,13 +153,14 @@ describe('tables', () => {
 });
 
 describe('functions over time', () => {
-  const row = { function: 'f', self: amount(0.3), total: amount(0.6), self_series: [0.3, 0.3], total_series: [0.6, null] };
+  const row = { function: 'f', self: amount(0.3), total: amount(0.6), self_series: [0.3, 0.3], total_series: [0.6, 0] };
   const report = { step_ms: 10_000, timestamps: [0, 10_000], series: [0.6, 0.6], functions: [row] };
   it('are parts of what each step costs', () => {
     expect(functionSteps(report, 'self')).toEqual({ times: [5000, 15_000], totals: [0.6, 0.6], functions: [{ name: 'f', values: [0.3, 0.3] }] });
     expect(functionSteps(report, 'total').functions[0].values).toEqual([0.6, 0]);
   });
-  it('have no step without profiles', () => {
+  it('have no step without profiles, and none in which their shares are unknown', () => {
+    expect(functionSteps({ ...report, functions: [{ ...row, self_series: [0.3, null] }] }, 'self')).toEqual({ times: [5000], totals: [0.6], functions: [{ name: 'f', values: [0.3] }] });
     expect(functionSteps({ ...report, series: [null, 0.6] }, 'self')).toEqual({ times: [15_000], totals: [0.6], functions: [{ name: 'f', values: [0.3] }] });
     expect(functionSteps({ ...report, series: [null, null] }, 'self').times).toEqual([]);
   });

@@ -102,11 +102,15 @@ test('the table, the search and the callers are exact in a graph that is cut', a
   await drawn(page);
   await expect(await describeBlock(page.locator('.half').first(), [])).toHaveText(/^malloc: total 1\.00 cores/);
   await expect(await describeBlock(page.locator('.half').first(), ['ArrowUp'])).toHaveText(/^g\d+: total 0\.0167 cores/);
-  // Below a focused block only the graph is known, and the table says what it lacks.
-  await page.goto(`/?${toQuery({ service: 'wide', type: CPU, nodes: 2048, sort: 'name' })}`);
+  // The block after `big` is one of a hundred equal ones.
+  await page.goto(`/?${toQuery({ service: 'wide', type: CPU, nodes: 2048 })}`);
   await drawn(page);
   const box = await graph(page).boundingBox();
-  await page.mouse.click(box.x + box.width / 2, box.y + 28);
+  await page.mouse.click(box.x + box.width * 0.336, box.y + 48);
+  await expect(page.locator('.table-row').first()).toHaveText(/^malloc[\s\S]*0\.0100 cores\s+66\.7 %/, RENDERED);
+  expect(await functionNames(page)).not.toContain('main');
+  // With hidden frames only the graph is known, and the table says what it lacks.
+  await page.goto(`/?${toQuery({ service: 'wide', type: CPU, nodes: 2048, frames: '~big' })}`);
   await page.getByText(/ % is in blocks that are too small for this graph/).waitFor();
   expect(await functionNames(page)).not.toContain('other');
 });
@@ -145,6 +149,8 @@ test('goroutines of two profilers are one kind, in whole numbers, whichever type
     await expect(page.locator('.service-row').filter({ has: page.locator('.value') })).toHaveText([/^scraped\s+9000\s/, /^pushed\s+22\s/], RENDERED);
     await page.keyboard.press('t');
     await expect(page.getByRole('option')).toHaveText([/^CPU/, /^Goroutines/]);
+    await page.goto(`/?${toQuery({ view: 'functions', type })}`);
+    await expect(page.locator('.function-list > li').first()).toHaveText(/^main\.leak\s+9000\s+in 1 service/, RENDERED);
     await page.goto(`/?${toQuery({ service: 'pushed', type })}`);
     await expect(row(page, 'main.export')).toHaveText(/10\s+46\.3 %\s+10\s+46\.3 %/, RENDERED);
     expect(await functionNames(page)).toEqual(['main.export', 'main.serve']);

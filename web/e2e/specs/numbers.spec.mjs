@@ -16,14 +16,13 @@ function expectNear(value, wanted, where, tolerance = 0.03) {
 async function expectEverywhere({ open, server }, type, unit, wanted) {
   const range = lastMinutes(server, 50);
   const page = await open(toQuery({ service: KNOWN, type, ...range }));
-  const expectLoad = (locator, where, cut = (text) => text) => expect(async () => expectNear(numberIn(cut(await locator.innerText()), unit), wanted, where)).toPass();
+  const expectLoad = (locator, where) => expect(async () => expectNear(numberIn(await locator.innerText(), unit), wanted, where)).toPass();
   await drawn(page);
   await page.locator('.series .muted').getByText('mean').first().waitFor();
   await expectLoad(page.locator('.series .card-head .muted').first(), 'the chart');
   await expectLoad(page.locator('.crumb-value'), 'the graph');
   if (type === HEAP) {
-    // The first number of the row is the function's own value.
-    await expectLoad(page.locator('.table-row').filter({ hasText: 'main.serve' }), 'the table', (text) => text.replace(/^[\s\S]*?0 MiB/, ''));
+    await expectLoad(page.locator('.table-row').filter({ hasText: 'main.serve' }).locator('.value').last(), 'the table');
     const lines = (await download(page, /^Folded/)).bytes.toString().trim().split('\n');
     expectNear(lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0) / 2 ** 20, wanted, 'the export');
   }

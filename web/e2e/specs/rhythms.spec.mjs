@@ -79,7 +79,6 @@ test('known loads in every rhythm are the same numbers in all clients', async ({
   const { from, until } = rangeOf(server.seededAt);
   const page = await open(toQuery({ view: 'services', from, until }));
   await settled(page, '.service-row .value');
-  // The list has one denominator for all services, so a service that was down for a while costs that much less.
   const listed = Object.fromEntries(await page.locator('.service-row').evaluateAll((rows) => rows.map((row) => [row.querySelector('button').textContent, row.querySelector('.value').textContent])));
   const ranking = await flamelake('top', '--by', 'service_name', '--url', url, '--from', from, '--until', until);
   const services = await mcp(url, 'list_services', { from: String(from), until: String(until) });

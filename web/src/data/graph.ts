@@ -27,20 +27,16 @@ export interface Graph {
 export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, call: Call): Promise<Graph> {
   const report = await readings(query, { include: ['tree', 'functions'], limit: TABLE_ROWS, maxNodes, ...narrowed }, call);
   const { total, notes } = report;
-  // A span is one request: people want to know what it cost, not what it would cost per second of the range.
-  const inSums = total.measure === 'rate' && Boolean(narrowed.spans?.length || narrowed.traces?.length);
-  const whole = inSums ? total.sum : total.value;
-  const source = { queries: [query], narrowed, inSums };
-  const about = { unit: inSums ? report.unit : total.value_unit, total, sumUnit: report.unit, types: report.profile_types, notes, source };
+  const source = { queries: [query], narrowed };
+  const about = { unit: total.value_unit, total, sumUnit: report.unit, types: report.profile_types, notes, source };
   const { names, levels = [] } = report.tree?.flamebearer ?? {};
   const tree = fromLevels({ names, levels: levels.map((values) => ({ values })) });
   if (isEmpty(tree) && total.sum > 0) {
     // Stacks of a native program have no names until somebody uploads them. The profile itself has their addresses.
     const bare = treeOf(parseProfile(await pprof(query, narrowed, call)));
-    if (!isEmpty(bare)) return { ...about, tree: scaled(bare, whole / total.sum), table: null, nameless: true };
+    if (!isEmpty(bare)) return { ...about, tree: scaled(bare, total.value / total.sum), table: null, nameless: true };
   }
-  const scale = inSums ? whole / (tree.total[0] || 1) : (report.tree?.scale ?? 1);
-  return { ...about, tree: scaled(tree, scale), table: tableOf([report], source), nameless: isNameless(tree) };
+  return { ...about, tree: scaled(tree, report.tree?.scale ?? 1), table: tableOf([report], source), nameless: isNameless(tree) };
 }
 
 /** The pprof of one stored type. The API returns sums, so the sum of a state is scaled to its average. */

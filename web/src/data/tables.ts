@@ -11,8 +11,6 @@ export interface Source {
   /** One query, or the two sides of a diff. */
   queries: Query[];
   narrowed: Omit<Stacks, 'maxNodes'>;
-  /** Whether the graph shows sums although the profiles have a rate. */
-  inSums: boolean;
   /** The totals of a diff, to which the shares of each side are scaled. */
   sides?: Pick<Sides, 'leftTicks' | 'rightTicks' | 'byShare'>;
 }
@@ -28,9 +26,9 @@ export const TABLE_ROWS = 4000;
 /** The largest depth of callers and callees that the server accepts. */
 const DEPTH_MAX = 1000;
 
-function valueOf(amount: Amount, side: number, { inSums, sides }: Source): number {
+function valueOf(amount: Amount, side: number, { sides }: Source): number {
   if (sides) return amount.share * (side === 0 ? sides.leftTicks : sides.rightTicks);
-  return inSums ? amount.sum : amount.value;
+  return amount.value;
 }
 
 const reportsOf = ({ queries, narrowed }: Source, options: ReportOptions, call: Call): Promise<Report[]> => Promise.all(queries.map((query) => readings(query, { ...options, ...narrowed }, call)));
@@ -49,9 +47,19 @@ export function tableOf(reports: Pick<Report, 'functions' | 'functions_found'>[]
   return { rows: [...rows.values()], found: Math.max(rows.size, ...reports.map((report) => report.functions_found)) };
 }
 
-export async function functionTable(source: Source, options: Pick<ReportOptions, 'by' | 'function' | 'regex'>, call: Call): Promise<Table> {
+export async function functionTable(source: Source, options: Pick<ReportOptions, 'by' | 'function' | 'regex' | 'callSite'>, call: Call): Promise<Table> {
   // In a diff, a function that only one side lists would look new.
   return tableOf(await reportsOf(source, { ...options, include: ['functions'], limit: source.sides ? ROWS_MAX : TABLE_ROWS }, call), source);
+}
+
+/**
+ * Keeps the functions below a block, of a table of all stacks that start with the block's call path. The block's callers are in each of these
+ * stacks, so the table does not show how much of their total is below the block. That is taken from `inTree`.
+ */
+export function rowsBelow(rows: FunctionRow[], path: string[], inTree: FunctionRow[]): FunctionRow[] {
+  const above = new Set(path.filter((name) => name !== path.at(-1)));
+  const totals = new Map(inTree.map(({ label, total }) => [label, total]));
+  return rows.map((row) => (above.has(row.label) ? { ...row, total: Math.max(row.self, totals.get(row.label) ?? 0) } : row)).filter(({ total }) => total > 0);
 }
 
 /** The callers and the callees of a function, as two trees whose root is that function; null if it has no cost. */
@@ -63,11 +71,12 @@ export async function callTrees(source: Source, name: string, maxNodes: number, 
 
 /** Builds a tree from the rows of each side, which are in preorder. */
 export function treeOfCalls(rowsBySide: CallRow[][], source: Source): FlameTree {
-  const names = [...new Set(rowsBySide.flatMap((rows) => rows.map((row) => row.function)))];
+  // The first name of a tree is that of the virtual root, which has no colour.
+  const names = [...new Set(['total', ...rowsBySide.flatMap((rows) => rows.map((row) => row.function))])];
   const numbers = new Map(names.map((name, i) => [name, i]));
   const template = allocate(names, [1], source.sides !== undefined);
   if (template.sides) Object.assign(template.sides, source.sides);
-  const builder = new Builder(names, template, 0);
+  const builder = new Builder(names, template, numbers.get(rowsBySide.flat()[0].function)!);
   rowsBySide.forEach((rows, side) => {
     const nodes: number[] = [];
     // The part of each bar that has no bar below it.

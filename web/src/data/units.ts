@@ -17,9 +17,13 @@ export function formatValue(value: number, unit: string): string {
 /** Processes overlap at a restart, which does not make them several. */
 const SEVERAL = 1.5;
 
+/** Whether a value is the average of several processes. */
+export const isPerProcess = ({ measure, processes }: Reading): boolean => measure === 'average' && processes >= SEVERAL;
+
 /** `mean 0.420 cores`, `mean 64.0 MiB per process`, `sum 30.0 s`. */
-export function readingText({ measure, value, value_unit: unit, processes }: Reading): string {
-  return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${measure === 'average' && processes >= SEVERAL ? ' per process' : ''}`;
+export function readingText(reading: Reading): string {
+  const { measure, value, value_unit: unit } = reading;
+  return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${isPerProcess(reading) ? ' per process' : ''}`;
 }
 
 /** `4 processes, 0.420 cores each`, `4 processes, 256.0 MiB together`; '' for one process. */

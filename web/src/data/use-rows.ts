@@ -3,10 +3,10 @@
 import { useMemo } from 'react';
 import { functions, restOf, type FunctionRow } from '../flame/functions';
 import { asRegex } from '../flame/search';
-import type { FlameTree } from '../flame/tree';
+import { callSite, OTHER, type FlameTree } from '../flame/tree';
 import { regexProblem } from './selector';
 import { usePage } from './state';
-import { functionTable, type Source, type Table } from './tables';
+import { functionTable, rowsBelow, type Source, type Table } from './tables';
 import { formatCount, formatShare } from './units';
 import { useQuery } from './use-query';
 
@@ -31,23 +31,32 @@ interface Inputs {
   search: string;
 }
 
-export function useRows({ tree, root, isCut, source, table, search }: Inputs): Rows {
+export function useRows({ tree, root, isCut, source, table: whole, search }: Inputs): Rows {
   const { state } = usePage();
-  const isExact = source !== null && root === 0;
+  const path = useMemo(() => (root > 0 ? callSite(tree, root) : []), [tree, root]);
+  // Below a block, only a cut tree lacks functions. The server finds the block by its call path, which collapsing changes.
+  const isExact = source !== null && (root === 0 || (isCut && !source.sides && !state.collapse && path.at(-1) !== OTHER));
+  const table = root === 0 ? whole : null;
   const wanted = asRegex(search);
   const isValid = !wanted || !('regex' in wanted) || !regexProblem(wanted.regex);
   // The table that came with the tree holds the highest own costs. If that is not all, a search or another order needs its own.
-  const options = { by: state.sort === 'total' ? ('total' as const) : ('self' as const), ...(isValid ? wanted : null) };
+  const options = { by: state.sort === 'total' ? ('total' as const) : ('self' as const), ...(isValid ? wanted : null), callSite: path };
   const needsMore = !table || (table.found > table.rows.length && (options.by === 'total' || wanted !== null));
   const asked = source?.sides ? {} : options;
-  const answer = useQuery('the table of functions', isExact && needsMore ? `table|${state.tenant}|${JSON.stringify([source, asked])}` : null, (signal, progress) =>
-    functionTable(source!, asked, { tenant: state.tenant, signal, progress }),
-  );
-  const exact = isExact ? ((needsMore && !answer.error && !answer.cancelled ? answer.data : null) ?? table) : null;
-  const rows = useMemo(() => exact?.rows ?? functions(tree, root, isCut), [exact, tree, root, isCut]);
+  const scope = `${state.tenant}|${JSON.stringify([source, path])}`;
+  const answer = useQuery('the table of functions', isExact && needsMore ? `table|${scope}|${JSON.stringify(asked)}` : null, async (signal, progress) => ({
+    scope,
+    ...(await functionTable(source!, asked, { tenant: state.tenant, signal, progress })),
+  }));
+  const exact: Table | null = !isExact ? null : needsMore && answer.data?.scope === scope && !answer.error && !answer.cancelled ? answer.data : table;
+  const rows = useMemo(() => {
+    if (exact && root === 0) return exact.rows;
+    const inTree = functions(tree, root, isCut);
+    return exact ? rowsBelow(exact.rows, path, inTree) : inTree;
+  }, [exact, tree, root, isCut, path]);
   const rest = useMemo(() => (exact || !isCut ? 0 : restOf(tree, root)), [exact, isCut, tree, root]);
   const stale = isExact && needsMore && answer.stale && !answer.error && !answer.cancelled;
   if (isExact && answer.error) return { rows, stale, missing: `This table may be incomplete: ${answer.error}` };
-  if (exact && exact.found > rows.length) return { rows, stale, missing: `The ${formatCount(rows.length)} costliest of ${formatCount(exact.found)} functions. The search finds all of them.` };
+  if (exact && exact.found > exact.rows.length) return { rows, stale, missing: `The ${formatCount(rows.length)} costliest of ${formatCount(exact.found)} functions. The search finds all of them.` };
   return { rows, stale, missing: rest > 0 && !stale ? `${formatShare(rest, tree.total[root])} is in blocks that are too small for this graph. To list their functions, increase the number of nodes (Display).` : '' };
 }

@@ -104,7 +104,9 @@ export function sortRows(rows: FunctionRow[], key: SortKey, descending: boolean,
   }[key];
   const sign = descending ? -1 : 1;
   const byName = (a: FunctionRow, b: FunctionRow) => (a.label < b.label ? -1 : a.label > b.label ? 1 : 0);
-  return [...rows].sort((a, b) => (key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b)) || byName(a, b)));
+  // As on the server, the other cost decides between equal ones.
+  const other = (row: FunctionRow) => (key === 'self' ? row.total : key === 'total' ? row.self : 0);
+  return [...rows].sort((a, b) => (key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b) || other(a) - other(b)) || byName(a, b)));
 }
 
 /** The heaviest node of a function, -1 if it has none. */

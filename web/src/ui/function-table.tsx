@@ -3,6 +3,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'react';
 import type { Place } from '../data/pprof';
 import { columnFormat, columnName, formatChange, formatShare, formatValue } from '../data/units';
+import { confirmedChanges } from '../flame/color';
 import { change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
 import { matcher } from '../flame/search';
 import { wholes, type FlameTree } from '../flame/tree';
@@ -19,6 +20,7 @@ interface Props {
   unit: string;
   /** Whether each value is written as the server writes it. Otherwise a column has one unit. */
   isReading: boolean;
+  isPerProcess: boolean;
   search: string;
   sort: SortKey;
   ascending: boolean;
@@ -44,9 +46,10 @@ const DOUBLE: { key: SortKey; text: string }[] = [
   { key: 'change', text: 'Change' },
 ];
 
-export function FunctionTable({ tree, root, all, stale, unit, isReading, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
+export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerProcess, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
   const scroller = useRef<HTMLDivElement>(null);
   const sides = tree.sides;
+  const confirmed = useMemo(() => confirmedChanges(tree), [tree]);
   const columns = sides ? DOUBLE : SINGLE;
   const key = columns.some((column) => column.key === sort) ? sort : sides ? 'change' : 'self';
   const [left, right] = sides ? wholes(sides) : [0, 0];
@@ -71,7 +74,7 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, search,
   };
   return (
     <div
-      className={`table${sides ? (sides.byShare ? ' double' : ' double values') : ''}${isReading ? ' readings' : ''}${stale ? ' stale' : ''}`}
+      className={`table${sides ? (sides.byShare ? ' double' : ' double values') : ''}${stale ? ' stale' : ''}`}
       ref={scroller}
       tabIndex={0}
       role="table"
@@ -99,6 +102,7 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, search,
             <button type="button" tabIndex={-1} onClick={() => setSort(column.key, key === column.key ? !ascending : column.key === 'name')}>
               {column.text}
               {column.key === 'name' && sides && !sides.byShare && <span className="column-unit">in {columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}</span>}
+              {column.key === 'name' && !sides && (unit === 'cores' || isPerProcess) && <span className="column-unit">{isPerProcess ? 'per process' : 'in cores'}</span>}
               <span className="sort" aria-hidden="true">{key === column.key ? (ascending ? '↑' : '↓') : ''}</span>
             </button>
           </div>
@@ -116,7 +120,7 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, search,
                   <Name of={row.label} file={place && fileLine(place)} />
                 </div>
                 {sides ? (
-                  <Compared row={row} wholes={[left, right]} format={sides.byShare ? null : format} />
+                  <Compared row={row} wholes={[left, right]} format={sides.byShare ? null : format} confirmed={confirmed && (confirmed.get(row.label) ?? 0)} />
                 ) : (
                   <>
                     <Value value={row.self} whole={whole} text={format(row.self)} />
@@ -143,10 +147,15 @@ function copyNames(event: React.ClipboardEvent): void {
 }
 
 function Value({ value, whole, text }: { value: number; whole: number; text: string }) {
+  // The head of the table says "in cores", which leaves more room for names.
+  const [shown, unit] = text.split(/(?= cores$)/);
   return (
     <div role="cell" className="cell number">
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, value / whole)})` }} aria-hidden="true" />
-      <span className="value">{text}</span>
+      <span className="value">
+        {shown}
+        {unit && <span className="said-above">{unit}</span>}
+      </span>
       <span className="share">{formatShare(value, whole)}</span>
     </div>
   );
@@ -157,9 +166,11 @@ interface ComparedProps {
   wholes: [number, number];
   /** Of costs; null for shares. */
   format: ((value: number) => string) | null;
+  /** The change that the server's test confirmed, or null without a test. A difference within the noise has no colour, as in the graph. */
+  confirmed: number | null;
 }
 
-function Compared({ row, wholes: [left, right], format }: ComparedProps) {
+function Compared({ row, wholes: [left, right], format, confirmed }: ComparedProps) {
   const points = change(row, left, right);
   const tone = Math.abs(points) < 0.005 ? '' : points > 0 ? 'more' : 'less';
   const by = row.rightTotal - row.leftTotal;
@@ -167,7 +178,7 @@ function Compared({ row, wholes: [left, right], format }: ComparedProps) {
     <>
       <div role="cell" className="cell number">{format ? format(row.leftTotal) : formatShare(row.leftTotal, left)}</div>
       <div role="cell" className="cell number">{format ? format(row.rightTotal) : formatShare(row.rightTotal, right)}</div>
-      <div role="cell" className={`cell number ${tone}`}>
+      <div role="cell" className={`cell number ${confirmed === null || confirmed * points > 0 ? tone : ''}`}>
         {format ? `${tone ? (by > 0 ? '+' : '−') : ''}${tone ? format(Math.abs(by)) : '0'}` : formatChange(points)}
         {format && <span className="relative">{tone && formatRelative(row.leftTotal > 0 ? by / row.leftTotal : null)}</span>}
       </div>

@@ -10,7 +10,7 @@ import { save } from '../data/share';
 import { sourceLink, sourceTemplate } from '../data/sources';
 import { usePage } from '../data/state';
 import type { Source } from '../data/tables';
-import { formatCount, formatShare, formatValue } from '../data/units';
+import { formatCount, formatShare, formatValue, isPerProcess } from '../data/units';
 import { NODES, type Pane, type State } from '../data/url';
 import { useRows } from '../data/use-rows';
 import { collapseRecursion, hasRecursion, leftHeavy } from '../flame/build';
@@ -154,6 +154,7 @@ export function Analysis(props: Props & Shown) {
       all={rows}
       stale={rowsStale}
       isReading={graph !== undefined}
+      isPerProcess={graph !== undefined && isPerProcess(graph.total)}
       places={places}
       unit={unit}
       search={query}
@@ -261,7 +262,7 @@ export function Analysis(props: Props & Shown) {
 }
 
 function sourceOfDiff(queries: Query[], { sides }: FlameTree): Source | null {
-  return sides && { queries, narrowed: {}, inSums: false, sides: { leftTicks: sides.leftTicks, rightTicks: sides.rightTicks, byShare: sides.byShare } };
+  return sides && { queries, narrowed: {}, sides: { leftTicks: sides.leftTicks, rightTicks: sides.rightTicks, byShare: sides.byShare } };
 }
 
 /** Tools that read folded stacks expect amounts, so a rate is exported as its sum. The average of a state stays as it is. */
@@ -490,7 +491,7 @@ function Crumbs({ tree, node, isPart, unit, graph, isWhole, setZoom }: CrumbsPro
       ))}
       <span className="crumb-value">
         {tree.sides
-          ? `${formatValue(tree.sides.leftTotal[node], unit)} → ${formatValue(tree.sides.rightTotal[node], unit)}`
+          ? `${formatValue(tree.sides.leftTotal[node], unit)} → ${formatValue(tree.sides.rightTotal[node], unit)}${tree.sides.confirmed ? ' for the same work' : ''}`
           : `${formatValue(tree.total[node], unit)}${beside && ` · ${beside}`}`}
       </span>
       {(node > 0 || isPart) && (

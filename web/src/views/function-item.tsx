@@ -3,7 +3,7 @@
 import { useEffect, useRef, useState } from 'react';
 import { functionShares, type FunctionPlace, type Query } from '../data/api';
 import type { Kind } from '../data/kinds';
-import { readings, type Amount, type FunctionAmounts } from '../data/readings';
+import { readings, type Amount, type FunctionAmounts, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
@@ -24,11 +24,13 @@ const SERVICES_READ = 25;
 const AT_ONCE = 4;
 
 /** `0.630 cores in 21 services`, with its share of all services. */
-export function Cost({ amount, unit, services = 0 }: { amount: Amount; unit: string; services?: number }) {
+export function Cost({ amount, total, services = 0 }: { amount: Amount; total: Reading; services?: number }) {
+  // An average over the processes of all services would include those that do not run the function.
+  const value = total.measure === 'average' ? amount.share * total.together : amount.value;
   return (
     <p className="ranked-cost">
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, amount.share)})` }} aria-hidden="true" />
-      <span className="value">{formatValue(amount.value, unit)}</span> <span className="muted in-services">in {services === 1 ? '1 service' : `${formatCount(services)} services`}</span>{' '}
+      <span className="value">{formatValue(value, total.value_unit)}</span> <span className="muted in-services">in {services === 1 ? '1 service' : `${formatCount(services)} services`}</span>{' '}
       <span className="muted share">{formatShare(amount.share, 1)}</span>
     </p>
   );
@@ -41,13 +43,14 @@ interface Props {
   /** The services that ran it, if it was searched for. */
   places?: FunctionPlace[];
   by: 'self' | 'total';
-  unit: string;
+  /** Of all services. */
+  total?: Reading;
   kind?: Kind;
   /** Selects the chosen kind in all services. */
   query: Query;
 }
 
-export function FunctionItem({ name, row, places, by, unit, kind, query }: Props) {
+export function FunctionItem({ name, row, places, by, total, kind, query }: Props) {
   const { state, update } = usePage();
   const expanded = state.func === name;
   const item = useRef<HTMLLIElement>(null);
@@ -72,7 +75,7 @@ export function FunctionItem({ name, row, places, by, unit, kind, query }: Props
             </span>
           )}
         </p>
-        {row && <Cost amount={row[by]} unit={unit} services={row.services} />}
+        {row && total && <Cost amount={row[by]} total={total} services={row.services} />}
         <button type="button" className="button quiet" aria-expanded={expanded} onClick={() => update({ func: expanded ? '' : name }, 'replace')}>
           <span>Shares</span> <Icon name="chevron" />
         </button>
@@ -110,11 +113,11 @@ function Shares({ name, query, types, label, open }: SharesProps) {
     const found = (await Promise.all(types.map((type) => functionShares(name, type, query, call)))).flat();
     const places = [...new Map(bySize(found.filter(({ total }) => total !== null)).map((place) => [place.service, place])).values()];
     const waiting = places.slice(0, count);
-    const rows: { place: FunctionPlace; amounts: FunctionAmounts; unit: string }[] = [];
+    const rows: { place: FunctionPlace; amounts: FunctionAmounts; whole: Reading }[] = [];
     const read = async () => {
       for (let place = waiting.shift(); place; place = waiting.shift()) {
         const { functions, total } = await readings({ ...query, selector: selector(place.service, '') }, { include: ['functions'], function: name }, call);
-        if (functions[0]) rows.push({ place, amounts: functions[0], unit: total.value_unit });
+        if (functions[0]) rows.push({ place, amounts: functions[0], whole: total });
       }
     };
     await Promise.all(Array.from({ length: AT_ONCE }, read));
@@ -122,6 +125,7 @@ function Shares({ name, query, types, label, open }: SharesProps) {
     return { rows, more: Math.max(0, places.length - count) };
   });
   const { rows = [], more = 0 } = answer.data ?? {};
+  const per = rows[0]?.whole.measure === 'average' ? ' per process' : '';
   return (
     <>
       {answer.error && (
@@ -134,14 +138,14 @@ function Shares({ name, query, types, label, open }: SharesProps) {
           <thead>
             <tr>
               <th scope="col">Service</th>
-              <th scope="col" className="number">Self</th>
-              <th scope="col" className="number">Total</th>
+              <th scope="col" className="number">Self{per}</th>
+              <th scope="col" className="number">Total{per}</th>
               <th scope="col" className="number">Share of its {label}</th>
               <th scope="col">Last seen</th>
             </tr>
           </thead>
           <tbody>
-            {rows.map(({ place, amounts: { self, total }, unit }) => (
+            {rows.map(({ place, amounts: { self, total }, whole: { value_unit: unit } }) => (
               <tr key={place.service} onClick={() => open(place)}>
                 <td>
                   <button type="button" className="link plain" onClick={(event) => { event.stopPropagation(); open(place); }}>

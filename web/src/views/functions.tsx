@@ -10,7 +10,7 @@ import { usePage } from '../data/state';
 import { describeRange, type Instants } from '../data/time';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
-import { formatCount, readingText } from '../data/units';
+import { formatCount, formatValue } from '../data/units';
 import { asRegex, quoteRegex } from '../flame/search';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
@@ -67,7 +67,8 @@ export function Functions({ range }: { range: Instants }) {
   const typed = useDeferredValue(state.find.trim());
   const wanted = typed.length >= LETTERS_MIN ? typed : '';
   const rank = wanted ? 'functions' : state.rank;
-  const { by } = state;
+  // Most functions that people search for do their work in callees, so their own cost would be 0.
+  const by = wanted ? 'total' : state.by;
   const costs = useQuery('the costs of functions', kind ? `ranking|${queryKey(state.tenant, query)}|${rank}|${by}|${wanted}` : null, async (signal, progress) => ({
     by,
     report: await readings(query, { include: [rank], limit: LIMIT, by, ...asRegex(wanted) }, { tenant: state.tenant, signal, progress }),
@@ -75,11 +76,12 @@ export function Functions({ range }: { range: Instants }) {
   // The index also finds functions that appear only in profiles of other kinds.
   const index = useQuery('functions', wanted ? `index|${state.tenant}|${range.start}|${range.end}|${wanted}` : null, (signal, progress) => functionIndex(pattern(wanted), range, LIMIT, { tenant: state.tenant, signal, progress }));
   const report = costs.data?.report;
+  const shownBy = costs.data?.by ?? by;
   const items = useMemo(() => {
-    const ranked = new Map(report?.functions.map((row) => [row.function, row]));
+    const ranked = new Map(report?.functions.filter((row) => row[shownBy].value > 0).map((row) => [row.function, row]));
     const indexed = new Map(index.data?.functions.map(({ name, services }) => [name, services]));
     return [...new Set([...ranked.keys(), ...indexed.keys()])].map((name) => ({ name, row: ranked.get(name), places: indexed.get(name) }));
-  }, [report, index.data]);
+  }, [report, shownBy, index.data]);
   if (['404', 'not_found', 'unimplemented'].includes(index.code)) return <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>;
   if (index.error)
     return (
@@ -91,11 +93,12 @@ export function Functions({ range }: { range: Instants }) {
   const shown = items.length + packages.length;
   const found = Math.max(report?.functions_found ?? 0, report?.packages_found ?? 0);
   const isDone = knownKinds !== null && !costs.stale && !index.stale;
-  const unit = report?.total.value_unit ?? '';
+  const total = report?.total;
   const summary = [
     shown > 0 && (found > shown ? `top ${formatCount(shown)} of ${formatCount(found)}` : `${formatCount(shown)}${index.data?.more ? ' and more' : ''}`),
     describeRange(state, now).toLowerCase(),
-    report && report.total.profiles > 0 && `all services: ${readingText(report.total)}`,
+    total && total.profiles > 0 && `all services have ${formatValue(total.together, total.value_unit)}`,
+    wanted && 'costs include callees',
   ];
   return (
     <section className={costs.stale || index.stale ? 'card functions stale' : 'card functions'} aria-label="Functions">
@@ -103,7 +106,7 @@ export function Functions({ range }: { range: Instants }) {
         <h1>{rank === 'packages' ? 'Packages' : 'Functions'}</h1>
         <span className="muted" role="status">{summary.filter(Boolean).join(' · ')}</span>
         <span className="spacer" />
-        {rank === 'functions' && (
+        {rank === 'functions' && !wanted && (
           <Segmented
             label="Value"
             value={by}
@@ -132,7 +135,7 @@ export function Functions({ range }: { range: Instants }) {
         {shown > 0 && (
           <ul className="function-list" aria-label={wanted ? 'Functions found' : `Costliest ${rank}`}>
             {items.map((item) => (
-              <FunctionItem key={item.name} {...item} by={costs.data?.by ?? by} unit={unit} kind={kind} query={query} />
+              <FunctionItem key={item.name} {...item} by={shownBy} total={total} kind={kind} query={query} />
             ))}
             {packages.map((row) => (
               <li key={row.package} className="ranked">
@@ -140,7 +143,7 @@ export function Functions({ range }: { range: Instants }) {
                   <p>
                     <b>{row.package}</b>
                   </p>
-                  <Cost amount={row.self} unit={unit} services={row.services} />
+                  {total && <Cost amount={row.self} total={total} services={row.services} />}
                   <button type="button" className="button quiet" aria-label={`Graph of ${row.package}`} title="Find its functions in the flame graph of all services" onClick={() => update({ ...OF_SERVICE, view: 'explore', service: ALL, type: query.type, pane: 'both', search: `package:${row.package}` })}>
                     <span>Graph</span>
                   </button>

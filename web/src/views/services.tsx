@@ -140,7 +140,7 @@ export function Services() {
         <h1>Services</h1>
         <span className="muted" role="status">
           {search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length)} · {describeRange(state, now).toLowerCase()}
-          {total && total.profiles > 0 && !current.stale && ` · ${formatValue(total.measure === 'average' ? total.together : total.value, total.value_unit)} together`}
+          {total && total.profiles > 0 && !current.stale && ` · ${formatValue(total.together, total.value_unit)} together`}
           {current.loading && ' · loading costs…'}
         </span>
         <span className="spacer" />

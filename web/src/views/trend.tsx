@@ -37,7 +37,8 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   const search = useDeferredValue(state.search.trim());
   const answer = useQuery('functions over time', key && `functions|${key}|${top}|${by}|${search}`, async (signal, progress) => {
     const report = await readings(query, { include: ['series', 'functions', 'function_series'], step: step(query, POINTS), limit: top, by, ...asRegex(search) }, { tenant: state.tenant, signal, progress });
-    return { report, steps: functionSteps(report, by), amounts: report.functions.map((row) => row[by]) };
+    const functions = report.functions.filter((row) => row[by].value > 0);
+    return { report, steps: functionSteps({ ...report, functions }, by), amounts: functions.map((row) => row[by]) };
   });
   const { report, steps, amounts = [] } = answer.data ?? {};
   const unit = report?.total.value_unit ?? '';
@@ -87,7 +88,7 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
           </select>
         </div>
         {answer.data && lines.length === 0 ? (
-          <Notice title="No functions here">{search ? 'No function name matches.' : 'There are no samples in this range.'}</Notice>
+          <Notice title="No functions here">{search ? `No function name matches${by === 'self' ? ', or those that do cost nothing by themselves' : ''}.` : 'There are no samples in this range.'}</Notice>
         ) : (
           <TimeChart lines={lines} unit={unit} type={query.type} range={query} step={report ? report.step_ms / 1000 : 60} unfinished={report && unfinished(report, now)} theme={theme} label="Top functions over time" height={300} lit={lit} stacked={stacked} backdrop={backdrop} brush={(range) => update(fixedRange(range))} />
         )}
@@ -119,11 +120,12 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   );
 }
 
-/** The steps that have profiles. In these, a function without a value costs nothing. */
+/** The steps in which a profile starts. In the others, the server does not know the shares of functions, which is not the same as zero. */
 export function functionSteps(report: Pick<Report, 'timestamps' | 'step_ms' | 'series' | 'functions'>, by: 'self' | 'total'): FunctionSteps {
-  const { times, values: totals } = stepsOf(report, report.series);
-  const functions = report.functions.map((row) => ({ name: row.function, values: report.series.flatMap((total, i) => (total === null ? [] : [row[`${by}_series`]?.[i] ?? 0])) }));
-  return { times, totals, functions };
+  const series = report.functions.map((row) => row[`${by}_series`] ?? []);
+  const known = report.series.map((total, i) => (series.some((values) => values[i] === null) ? null : total));
+  const { times, values: totals } = stepsOf(report, known);
+  return { times, totals, functions: report.functions.map((row, at) => ({ name: row.function, values: known.flatMap((total, i) => (total === null ? [] : [series[at][i] ?? 0])) })) };
 }
 
 /** A line for each function; in a stack, what is left of the whole lies on top. */
