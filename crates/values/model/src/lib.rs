@@ -27,6 +27,7 @@ pub mod query;
 mod answer;
 pub mod time_series;
 pub mod coverage;
+mod function_regex;
 pub mod function_series;
 pub mod function_index;
 pub mod heatmap;

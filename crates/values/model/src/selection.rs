@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::function_series::FunctionRegex;
+use crate::function_regex::FunctionRegex;
 use crate::process::ProcessFilter;
 use crate::selector::Selector;
 use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
