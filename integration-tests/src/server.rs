@@ -81,6 +81,8 @@ impl ServerOptions {
             "querier.max-query-lookback=0",
             "querier.max-query-length=0",
             "retention-period=0",
+            // The recorded server had this limit, and one push exceeds it.
+            "validation.max-profile-stacktrace-samples=16000",
         ])
     }
 }

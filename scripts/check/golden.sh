@@ -10,7 +10,7 @@ read -r port rpc_port < <(python3 -c 'import socket; free = [socket.create_serve
 "$bin" --target=all --server.http-listen-address=127.0.0.1 --server.http-listen-port="$port" \
   --server.grpc-listen-address=127.0.0.1 --server.grpc-listen-port="$rpc_port" --storage.filesystem.dir="$data/state" \
   --auth.multitenancy-enabled=true --validation.reject-older-than=0 --validation.reject-newer-than=0 \
-  --querier.max-query-lookback=0 --querier.max-query-length=0 --retention-period=0 \
+  --querier.max-query-lookback=0 --querier.max-query-length=0 --retention-period=0 --validation.max-profile-stacktrace-samples=16000 \
   --distributor.ingestion-rate-limit-mb=1000 --distributor.ingestion-burst-size-mb=2000 >"$data/server.log" 2>&1 &
 pid=$!
 trap 'kill $pid 2>/dev/null; wait $pid 2>/dev/null || true; rm -rf "$data"' EXIT

@@ -5,7 +5,6 @@ use flamelake_integration_tests::answers::{Range, flame, flame_sum, series_sum};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, push_request};
 use flamelake_testkit::ProfileBuilder;
-use flamelake_testkit::profile::gunzip;
 use serde_json::{Value, json};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -90,9 +89,14 @@ async fn only_the_compiler_sees_type_arguments() -> anyhow::Result<()> {
     for _ in ["head", "block"] {
         let tree = flame(&server.client(), "{}", Range::around_now()).await?;
         ensure!(tree.keys().eq(["main", "main;Mix"]), "{tree:?}");
-        let pgo = gunzip(&server.client().get_bytes("/api/v1/pgo/go?service=s").await?);
-        let texts = String::from_utf8_lossy(&pgo);
-        ensure!(texts.contains("Mix[go.shape.int]") && texts.contains("Mix[go.shape.string]"), "{texts:?}");
+        let Range { start_ms, end_ms } = Range::around_now();
+        for (selector, is_pgo) in [(json!({"goPgo": {"keepLocations": 5}}), true), (json!({}), false)] {
+            let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": start_ms, "end": end_ms, "stackTraceSelector": selector});
+            let (_, merged) = server.client().json("querier.v1.QuerierService/SelectMergeProfile", &request).await?;
+            let texts = merged["stringTable"].as_array().context("strings")?;
+            let has = ["Mix", "Mix[go.shape.int]", "Mix[go.shape.string]"].map(|name| texts.contains(&json!(name)));
+            ensure!(has == [!is_pgo, is_pgo, is_pgo], "{texts:?}");
+        }
         server.flush().await?;
     }
     Ok(())

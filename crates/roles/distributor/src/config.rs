@@ -15,7 +15,8 @@ flamelake_config::section! {
         "distributor.tenant-metrics-max" => pub tenant_metrics_max: usize = 1000,
         /// Number of profiles that are decoded at the same time, over all tenants. 0 = one per CPU.
         "distributor.decode-threads" => pub decode_threads: usize = 0,
-        /// How long to wait for the ingester to store a push. After that, the push fails with `deadline_exceeded`. 0 = no limit.
+        /// How long to wait for the ingester to store a push, for each 4 MiB of it. After that, the push fails with `deadline_exceeded`.
+        /// 0 = no limit.
         "distributor.push.timeout" => pub push_timeout: Duration = Duration::from_secs(5),
         /// Bytes per second of one service, over all distributors, that one ingester of a cluster accepts. The series of a busier service
         /// are spread over 2, 4, 8 or more ingesters. 0 = services are never spread.

@@ -151,7 +151,7 @@ impl Passage<'_> {
         let (rate, bytes) = (self.request.limits.rate, self.tally.bytes);
         let allow = |bytes| self.tools.limiter.allow(&self.request.tenant, rate, bytes);
         let (bytes, is_allowed) = match &self.request.recording {
-            Some(Recording { bytes, is_allowed }) => (*bytes, *is_allowed.get_or_init(|| allow(*bytes))),
+            Some(Recording { bytes, is_allowed, .. }) => (*bytes, *is_allowed.get_or_init(|| allow(*bytes))),
             None => (bytes, allow(bytes)),
         };
         if is_allowed {
@@ -178,7 +178,11 @@ impl Passage<'_> {
     /// Validates the profile and returns its language. The language is detected first, because validation truncates long strings.
     fn validate(&mut self) -> Result<Language, NotStored> {
         let language = self.decoder.language(&self.job.labels);
-        self.decoder.validate(&self.request.limits.at(self.tools.clock.unix_nanos()))?;
+        let mut limits = self.request.limits.at(self.tools.clock.unix_nanos());
+        if let Some(recording) = self.request.recording.as_ref().filter(|_| !limits.reject_older_than.is_zero()) {
+            limits.reject_older_than = limits.reject_older_than.saturating_add(recording.span);
+        }
+        self.decoder.validate(&limits)?;
         Ok(language)
     }
 

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_api::roles::AppendRequest;
 use flamelake_config::Limits;
@@ -26,6 +27,9 @@ use crate::{Distributor, PushBatch, RawProfile};
 
 /// Maximum length of the combined error message of a request. Further errors are only counted.
 const ERRORS_TEXT_BYTES_MAX: usize = 64 << 10;
+
+/// The size of the frames that `distributor.push.timeout` is meant for. A larger push waits a multiple of it.
+const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
 /// The service of the first profile, which represents the request in `/api/v1/discarded`.
 fn service_of(jobs: &[Job]) -> &str {
@@ -148,14 +152,18 @@ impl Distributor {
     /// Returns one outcome per frame. If the whole call fails, every frame gets its error.
     async fn append(&self, request: AppendRequest) -> Vec<Result<(), StatusError>> {
         let (tenant, count) = (request.tenant.clone(), request.frames.len());
+        // A push that times out may still be stored, so a large file must not time out merely for its size.
+        let bytes: usize = request.frames.iter().map(|frame| frame.encoded.len()).sum();
+        let periods = u32::try_from(bytes.div_ceil(BYTES_PER_TIMEOUT).max(1)).unwrap_or(u32::MAX);
+        let timeout = self.config.push_timeout.saturating_mul(periods);
         let append = self.ingester.append(request);
-        let answer = if self.config.push_timeout.is_zero() {
+        let answer = if timeout.is_zero() {
             append.await
         } else {
             tokio::select! {
                 biased;
                 answer = append => answer,
-                () = self.clock.sleep(self.config.push_timeout) => Err(self.timed_out()),
+                () = self.clock.sleep(timeout) => Err(timed_out(timeout)),
             }
         };
         match answer {
@@ -166,12 +174,11 @@ impl Distributor {
             }
         }
     }
+}
 
-    fn timed_out(&self) -> StatusError {
-        let waited = self.config.push_timeout;
-        let text = format!("the ingester did not answer in {waited:?} (distributor.push.timeout); try again");
-        StatusError::new(ErrorCode::DeadlineExceeded, text)
-    }
+fn timed_out(waited: Duration) -> StatusError {
+    let text = format!("the ingester did not answer in {waited:?} (distributor.push.timeout); try again");
+    StatusError::new(ErrorCode::DeadlineExceeded, text)
 }
 
 fn missing_outcome() -> StatusError {

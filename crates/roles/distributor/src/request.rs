@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use flamelake_config::Limits;
 use flamelake_formats::Content;
@@ -32,10 +33,13 @@ pub(crate) struct Job {
 }
 
 /// The profiles that were decoded from one recording. They pass the rate limit together. Otherwise, the first chunks of a long recording
-/// would use up the burst at each attempt, and the later ones would never be stored.
+/// would use up the burst at each attempt, and the later ones would never be stored. They also pass `reject_older_than` together, if the
+/// last one does.
 #[derive(Debug)]
 pub(crate) struct Recording {
     pub(crate) bytes: u64,
+    /// The time from the first profile to the last.
+    pub(crate) span: Duration,
     /// The decision of the rate limit, which the first profile makes for all.
     pub(crate) is_allowed: OnceLock<bool>,
 }
@@ -44,9 +48,14 @@ impl Recording {
     /// Recognises the profiles of a recording by the id that its decoder gives to all of them.
     pub(crate) fn of(jobs: &[Job]) -> Option<Self> {
         let [first, _, ..] = jobs else { return None };
-        let is_part = |job: &Job| job.id == first.id && !job.id.is_empty() && matches!(job.content, Content::Tables(_));
-        let bytes = || jobs.iter().map(|job| job.content.bytes() + labels::bytes(&job.labels) as u64).sum();
-        jobs.iter().all(is_part).then(|| Self { bytes: bytes(), is_allowed: OnceLock::new() })
+        let time = |job: &Job| match &job.content {
+            Content::Tables(tables) if job.id == first.id && !job.id.is_empty() => Some(tables.time_ns()),
+            _ => None,
+        };
+        let times: Vec<i64> = jobs.iter().map(time).collect::<Option<_>>()?;
+        let span = Duration::from_nanos(times.iter().max()?.abs_diff(*times.iter().min()?));
+        let bytes = jobs.iter().map(|job| job.content.bytes() + labels::bytes(&job.labels) as u64).sum();
+        Some(Self { bytes, span, is_allowed: OnceLock::new() })
     }
 }
 

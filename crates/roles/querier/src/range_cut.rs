@@ -50,7 +50,7 @@ impl RangeCut {
         }
         let is_retention = limit == limits.retention;
         let cut = Self { oldest: TimestampMs(oldest), is_whole: end < oldest, limit, is_retention };
-        // Of several ranges in one request, the first cut is reported. Work outside a request has no client to report to.
+        // A request with several ranges reports its first cut. Work outside a request has no client to report to.
         let _ = RECORDED.try_with(|recorded| recorded.set(recorded.get().or(Some(cut))));
         Some(cut)
     }

@@ -1,6 +1,7 @@
 //! Moves a recording that states its own time into the time window that the tenant accepts, and says so.
 //!
-//! People upload files long after they were recorded, and a refusal would lose them. Durations never change, so rates stay true.
+//! People upload files long after they were recorded, and a refusal would lose them. All parts of a recording move together, so rates stay
+//! true. Only its last part has to be within the window, because the push path judges a recording as a whole.
 
 use flamelake_pprof::Tables;
 
@@ -12,12 +13,12 @@ const MINUTE_NS: i64 = 60_000_000_000;
 /// refuses them.
 pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: DecodeLimits) {
     let profiles = decoded.series.iter_mut().chain(&mut decoded.idle).flat_map(|series| &mut series.profiles);
-    let mut all: Vec<&mut Tables> = profiles
+    let (mut all, ids): (Vec<&mut Tables>, Vec<&mut String>) = profiles
         .filter_map(|profile| match &mut profile.content {
-            Content::Tables(tables) => Some(&mut **tables),
+            Content::Tables(tables) => Some((&mut **tables, &mut profile.id)),
             Content::Pprof(_) => None,
         })
-        .collect();
+        .unzip();
     let starts = || all.iter().map(|tables| tables.time_ns());
     let Some((first, last)) = starts().min().zip(starts().max()) else { return };
     let end = all.iter().map(|tables| tables.time_ns().saturating_add(tables.duration_ns())).fold(last, i64::max);
@@ -25,40 +26,34 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let age_ns = limits.age_max_ns - limits.age_max_ns / 60;
     let oldest = if age_ns == 0 { i64::MIN } else { now_ns.saturating_sub(age_ns) };
     let newest = if limits.ahead_max_ns == 0 { i64::MAX } else { now_ns.saturating_add(limits.ahead_max_ns) };
-    if oldest <= first && last < newest {
+    if first < last {
+        // The push path recognises the parts of a recording by their common id.
+        ids.into_iter().filter(|id| id.is_empty()).for_each(|id| id.push_str("recording"));
+    }
+    if (oldest..newest).contains(&last) {
         return;
     }
-    let too_old = format!(
-        "the recording began {} ago, which is older than the server accepts ({}; reject_older_than, retention_period)",
-        length(now_ns.saturating_sub(first)),
-        length(limits.age_max_ns)
-    );
-    let warning = if first == last && first < oldest && (oldest..newest).contains(&end) {
-        all.iter_mut().for_each(|tables| tables.set_time_ns(end));
-        format!("{too_old}: it was stored with the time of its end")
-    } else if (oldest..newest).contains(&last) {
-        // Compress the older parts into a moment, but keep their order.
-        for tables in all.iter_mut().filter(|tables| tables.time_ns() < oldest) {
-            tables.set_time_ns(oldest - (oldest - tables.time_ns()) / 10_000);
-        }
-        format!("{too_old}: its older parts were stored with the time of {} ago", length(age_ns))
+    let why = if last < oldest {
+        format!(
+            "the recording began {} ago, which is older than the server accepts ({}; reject_older_than, retention_period)",
+            length(now_ns.saturating_sub(first)),
+            length(limits.age_max_ns)
+        )
     } else {
-        // Half of the window leaves the user time to find the whole recording in it.
-        let span = last.saturating_sub(first).max(1);
-        let room = if age_ns == 0 { span } else { span.min(age_ns / 2) };
-        for tables in &mut all {
-            let before = i128::from(last.saturating_sub(tables.time_ns())) * i128::from(room) / i128::from(span);
-            tables.set_time_ns(now_ns.saturating_sub(before as i64));
-        }
-        let ahead = length(last.saturating_sub(now_ns));
-        let too_new = format!("the time of the recording is {ahead} in the future (reject_newer_than)");
-        let why = if last >= newest { too_new } else { too_old };
-        match first == last {
-            true => format!("{why}: it was stored with the time of now"),
-            false => format!("{why}: its parts were spread over the {} before now", length(room)),
-        }
+        format!(
+            "the time of the recording is {} in the future (reject_newer_than)",
+            length(last.saturating_sub(now_ns))
+        )
     };
-    decoded.warnings.push(warning);
+    // If a long recording has just ended, its end may be recent enough although its start is not.
+    let is_end_taken = first == last && (oldest..newest).contains(&end);
+    let target = if is_end_taken { end } else { now_ns };
+    all.iter_mut().for_each(|tables| tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.time_ns()))));
+    decoded.warnings.push(match (is_end_taken, first == last) {
+        (true, _) => format!("{why}: it was stored with the time of its end"),
+        (false, true) => format!("{why}: it was stored with the time of now"),
+        (false, false) => format!("{why}: it was stored in the {} before now", length(last.saturating_sub(first))),
+    });
 }
 
 /// Formats a length of time in the largest unit of which it has at least two.
@@ -96,14 +91,13 @@ mod tests {
     #[test]
     fn a_recording_is_never_moved_without_a_word() {
         assert_eq!(placed(&[50, 20, -5]), (vec![50, 20, -5], String::new()));
+        assert_eq!(placed(&[120, 90, 10]), (vec![120, 90, 10], String::new()));
         for (ages, expected, words) in [
             (&[4320][..], &[0][..], "began 3 days ago, which is older than the server accepts (60 minutes;"),
             (&[4320], &[0], "it was stored with the time of now"),
             (&[62], &[57], "it was stored with the time of its end"),
             (&[-120], &[0], "is 2 hours in the future (reject_newer_than): it was stored with the time of now"),
-            (&[120, 90, 40, 10], &[59, 59, 40, 10], "its older parts were stored with the time of 59 minutes ago"),
-            (&[4330, 4325, 4320], &[10, 5, 0], "its parts were spread over the 10 minutes before now"),
-            (&[4800, 4560, 4320], &[29, 14, 0], "its parts were spread over the 30 minutes before now"),
+            (&[4800, 4560, 4320], &[480, 240, 0], "it was stored in the 8 hours before now"),
         ] {
             let (ages, warning) = placed(ages);
             assert_eq!(ages, expected);

@@ -328,8 +328,25 @@ async fn size_of_a_profile() {
 
 #[tokio::test]
 async fn a_gzip_bomb_is_cut_off() {
-    let (_, counted) = Harness::new().refused(gzip(&vec![0; 32 << 20], 9)).await;
+    let (_, counted) = Harness::new().refused(gzip(&vec![0; 64 << 20], 9)).await;
     assert_eq!(counted, "profile_size_limit=1");
+}
+
+#[tokio::test]
+async fn the_parts_of_a_recording_pass_the_rate_limit_and_the_window_together() {
+    let harness = Harness::limited(|limits| limits.ingestion_burst_size_mb = 0.0001);
+    let recording = |id: &str| {
+        let part = |hours: i64| {
+            let parts = crate::read_body("name=s", "", &"main 1".into(), &Limits::default(), NOW - hours * HOUR);
+            let mut part = parts.unwrap().remove(0);
+            part.profiles[0].id = id.to_owned();
+            part
+        };
+        (0..5).map(part).collect()
+    };
+    harness.push(recording("first")).await.unwrap();
+    assert_eq!(harness.push(recording("second")).await.unwrap_err().code, ErrorCode::ResourceExhausted);
+    assert_eq!((harness.frames().len(), harness.discarded().as_str()), (5, "rate_limited=5"));
 }
 
 #[tokio::test]
