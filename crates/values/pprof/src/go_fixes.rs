@@ -51,16 +51,6 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
 
 /// Sets the system names of functions to the `originals` of their names, which are listed by string index.
 fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, State>) {
-    let texts = Texts { message, rewritten };
-    let text = |at: i64| profile.strings.get(at as usize).map(|span| texts.get(*span));
-    if profile.sample_types.iter().any(|column| text(column.kind) == Some(b"cpu")) {
-        keep_full_names(profile, &originals);
-    }
-    merge_equal(profile, texts);
-}
-
-/// Sets the system names of functions to the `originals` of their names, which are listed by string index.
-fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, State>) {
     let mut kept: HashMap<i64, i64, State> = HashMap::default();
     for function in &mut profile.functions {
         let Some(original) = originals.get(&function.name) else { continue };
