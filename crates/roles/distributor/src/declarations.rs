@@ -4,11 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use flamelake_formats::PushSeries;
 use flamelake_model::{TenantId, is_state, label_name};
 
 use crate::error::Reason;
+use crate::metrics::Metrics;
 use crate::refusals::DiscardReport;
-use crate::{Distributor, PushSeries};
 
 /// The value of `__states__` that declares a whole profile to be a state.
 pub(crate) const ALL_TYPES: &str = "*";
@@ -28,18 +29,15 @@ pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> O
     Some(states.map(String::as_str).collect::<Vec<_>>().join(":")).filter(|states| !states.is_empty())
 }
 
-impl Distributor {
-    /// Lists the services that send cumulative values in `/api/v1/discarded`. Returns the warning for the client, if there are any.
-    pub(crate) fn report_cumulative(&self, tenant: &TenantId, series: &[PushSeries]) -> Option<&'static str> {
-        let cumulative = series.iter().filter(|series| is_cumulative(series));
-        let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
-        for service in &services {
-            let note =
-                DiscardReport { reason: Reason::Cumulative, profiles: 0, bytes: 0, service, message: CUMULATIVE };
-            self.metrics.record_discarded(tenant, note);
-        }
-        (!services.is_empty()).then_some(CUMULATIVE)
+/// Lists the services that send cumulative values in `/api/v1/discarded`. Returns the warning for the client, if there are any.
+pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[PushSeries]) -> Option<&'static str> {
+    let cumulative = series.iter().filter(|series| is_cumulative(series));
+    let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
+    for service in &services {
+        let note = DiscardReport { reason: Reason::Cumulative, profiles: 0, bytes: 0, service, message: CUMULATIVE };
+        metrics.record_discarded(tenant, note);
     }
+    (!services.is_empty()).then_some(CUMULATIVE)
 }
 
 /// Profiles of godeltaprof are always differences, whatever their label says.

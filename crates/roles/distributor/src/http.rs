@@ -22,7 +22,7 @@ use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 use serde::Serialize;
 
-use crate::declarations::ALL_TYPES;
+use crate::declarations::{ALL_TYPES, report_cumulative};
 use crate::error::Reason;
 use crate::file::read_file;
 use crate::limits::decode_limits;
@@ -110,7 +110,7 @@ impl Distributor {
         let (service, bytes) = (source.app.app.clone(), body.len() as u64);
         let DecodedBody { mut series, mut idle, skipped, mut warnings } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
-        warnings.extend(self.report_cumulative(tenant, &series).map(str::to_owned));
+        warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in series.iter_mut().chain(&mut idle) {
             // The label has done its work, and must not count against the limit of labels.

@@ -9,6 +9,7 @@ use flamelake_model::StatusError;
 use flamelake_rpc::{Idempotent, RequestContext, RequestMemory, RpcRouter};
 use prost::Message as _;
 
+use crate::declarations::report_cumulative;
 use crate::error::Reason;
 use crate::otlp;
 use crate::refusals::DiscardReport;
@@ -32,7 +33,7 @@ pub fn register(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max
                 let tenant = context.tenants.single()?;
                 let batch = PushBatch::from(request);
                 // The response has no field for a warning.
-                distributor.report_cumulative(tenant, &batch.series);
+                report_cumulative(&distributor.metrics, tenant, &batch.series);
                 distributor.push(tenant, batch).await?;
                 Ok(PushResponse {})
             }
@@ -71,7 +72,7 @@ async fn export(
             .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });
     })?;
     let DecodedBody { series, idle, .. } = batch;
-    let warning = distributor.report_cumulative(tenant, &series);
+    let warning = report_cumulative(&distributor.metrics, tenant, &series);
     let push = async {
         if series.is_empty() { Ok(None) } else { distributor.push_partially(tenant, PushBatch { series }).await }
     };
