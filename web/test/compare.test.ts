@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { scaleDiff, type Comparison, type FunctionChange } from '../src/data/comparison';
 import type { Reading } from '../src/data/readings';
 import { callers, leftHeavy, Builder } from '../src/flame/build';
-import { diffBuckets } from '../src/flame/color';
+import { confirmedChanges, diffBuckets } from '../src/flame/color';
 import { joinTrees } from '../src/flame/diff';
 import { allocate, callSite, type FlameTree } from '../src/flame/tree';
 
@@ -24,13 +24,13 @@ const change = (name: string, relative: number | null): FunctionChange => ({ nam
 
 function diffOf(left: Record<string, number>, right: Record<string, number>) {
   const [before, after] = [treeOf(left), treeOf(right)];
-  return { tree: joinTrees(before, after), totals: [reading(before.total[0]), reading(after.total[0])] as [Reading, Reading], unit: 'nanoseconds' };
+  return { tree: joinTrees(before, after), totals: [reading(before.total[0]), reading(after.total[0])] as [Reading, Reading] };
 }
 
 function resultOf(values: [number, number], rest: Partial<Comparison>): Comparison {
   const asked = { by: 'self' as const, confidence: 0.95, least: 0, limit: 9, sameLoad: false };
   const sides: Comparison['sides'] = [{ profiles: 9, value: values[0] }, { profiles: 9, value: values[1] }];
-  return { asked, summary: '', sides, unit: 'cores', perProcess: false, workChange: 0, totalChanged: false, notes: [], tested: 3, changed: [], changedCount: 0, uncertain: [], unjudged: [], unjudgedCount: 0, leftOut: 0, ...rest };
+  return { asked, summary: '', sides, unit: 'cores', perProcess: false, perProfile: false, workChange: 0, totalChanged: false, notes: [], tested: 3, changed: [], changedCount: 0, uncertain: [], unjudged: [], unjudgedCount: 0, leftOut: 0, ...rest };
 }
 
 describe('two graphs', () => {
@@ -51,6 +51,7 @@ describe('the colours of a diff', () => {
   it('show what costs more for the same work, although everything costs less', () => {
     const { tree } = scaleDiff(release, found, 'work');
     expect(coloursOf(tree)).toEqual({ '': 1, main: 1, 'main;price': 1, 'main;price;discount': 1, 'main;parse': 0, 'main;render': 0 });
+    expect([...confirmedChanges(tree)!.keys()]).toEqual(['total', 'main', 'price', 'discount']);
     expect(totalsOf(tree)).toMatchObject({ '': [10, 10.3], 'main;price;discount': [1, 1.3], 'main;parse': [5, 5] });
     expect(new Set(Object.values(coloursOf(scaleDiff(release, found, 'value').tree)))).toEqual(new Set([-1]));
   });
@@ -76,12 +77,14 @@ describe('the colours of a diff', () => {
     expect(coloursOf(scaleDiff(diffOf({ a: 1 }, { a: 2 }), resultOf([1, 2], { totalChanged: true }), 'work').tree).a).toBe(1);
   });
   it('wait for the result', () => expect(new Set(Object.values(coloursOf(scaleDiff(release, 'pending', 'work').tree)))).toEqual(new Set([0])));
-  it('do not claim the same work without a test', () => {
-    expect(scaleDiff(release, { ...found, tested: 0 }, 'work').scale).toBe('value');
+  it('show untested differences for the same work, as the summary does', () => {
+    expect(coloursOf(scaleDiff(release, { ...found, tested: 0, changed: [] }, 'work').tree)).toMatchObject({ 'main;price;discount': 1, 'main;parse': 0 });
+  });
+  it('do not claim the same work without a result', () => {
     expect(scaleDiff(release, null, 'work').scale).toBe('share');
   });
   it('compare shares where a rate meets a sum', () => {
     const totals: [Reading, Reading] = [reading(10), reading(5, { measure: 'sum', value_unit: 'nanoseconds' })];
-    expect(scaleDiff({ ...release, totals }, null, 'value')).toMatchObject({ scale: 'share', unit: 'nanoseconds' });
+    expect(scaleDiff({ ...release, totals }, null, 'value')).toMatchObject({ scale: 'share', unit: '%' });
   });
 });

@@ -156,12 +156,12 @@ describe('what changed', () => {
   const rows = [change('b', 0.1, 0.07), change('a', 0.2, 0.22, 0.04), change('new', 0, 0.01)];
   const asked = { by: 'self' as const, confidence: 0.95, least: 0, limit: 9, sameLoad: false };
   const sides: Comparison['sides'] = [{ profiles: 240, value: 2 }, { profiles: 1200, value: 3 }];
-  const found = { asked, summary: '', sides, unit: 'cores', perProcess: false, workChange: 0.5, totalChanged: false, notes: [], uncertain: [], tested: 40, changed: rows, changedCount: 3, unjudged: [], unjudgedCount: 0, leftOut: 0 };
+  const found = { asked, summary: '', sides, unit: 'cores', perProcess: false, perProfile: false, workChange: 0.5, totalChanged: false, notes: [], uncertain: [], tested: 40, changed: rows, changedCount: 3, unjudged: [], unjudgedCount: 0, leftOut: 0 };
   it('is said in plain words', () => {
     const { title, text } = verdict(found);
     expect(title).toBe('3 of 40 functions changed beyond the noise');
     expect(text).toBe('Most of all b, from 0.200 cores to 0.140 cores (−30 %) for the same work. Over 240 and 1\u202f200 profiles, the chance that any of them is a false alarm is at most 5 %.');
-    expect(verdict({ ...found, perProcess: true, asked: { ...asked, confidence: 0.999, sameLoad: true } }).text).toMatch(/per process for the same load\. .* at most 0.1 %\.$/);
+    expect(verdict({ ...found, perProcess: true, asked: { ...asked, confidence: 0.999, sameLoad: true } }).text).toMatch(/per pod for the same load\. .* at most 0.1 %\.$/);
     expect(verdict({ ...found, changed: [], changedCount: 0, asked: { ...asked, by: 'total', least: 0.005 } })).toEqual({
       title: 'No function changed by 0.5 percentage points or more beyond the noise',
       text: 'Over 240 and 1\u202f200 profiles, the costs of 40 functions for the same work differ by no more than chance explains, or by less. More processes and longer ranges show smaller changes.',

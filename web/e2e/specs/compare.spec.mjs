@@ -60,6 +60,9 @@ test('compares two services, and types of one unit', async ({ open, server }) =>
   await drawn(page);
   await expect(pricing).toHaveText(/\+\d/, RENDERED);
   await page.getByRole('radio', { name: 'Changes' }).click();
+  // Only half of the pods run the slower version, so it could be chance. The pods of that version differ for sure.
+  await expect(page.getByRole('list', { name: 'Differences that may be chance' })).toContainText('backtrack');
+  await page.goto(`${page.url()}&right.filter=version%3D2.4.0`);
   await page.locator('.verdict').getByText(/functions changed beyond the noise/).first().waitFor();
   await drawn(page);
   // Its file is called by both.

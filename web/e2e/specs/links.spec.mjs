@@ -1,7 +1,7 @@
 // A link means what it says, or the page says that it cannot read it.
 
 import { expect, test } from '../fixtures.mjs';
-import { drawn, expectAccessible, graph, SHOP, state } from '../page.mjs';
+import { drawn, expectAccessible, graph, MEMORY, SHOP, state } from '../page.mjs';
 
 /** The range of the first request for readings that a link causes. */
 async function requestedRange(page, query) {
@@ -33,6 +33,13 @@ test('a time that cannot be read shows no other profiles in its place', async ({
   await expect(page.getByRole('alert')).toContainText('“left.from=soon” is not a valid time');
   await page.getByRole('button', { name: 'Use the common range' }).click();
   await drawn(page);
+});
+
+test('the type of a side stays when the page finds the common type under another name', async ({ open }) => {
+  const page = await open(new URLSearchParams({ service: 'shop/checkout', type: MEMORY, view: 'compare', 'right.type': 'memory:inuse_space:bytes:space:bytes' }).toString());
+  await drawn(page);
+  expect(state(page).get('type')).not.toBe(MEMORY);
+  await expect(page.getByRole('region', { name: 'Comparison' }).getByRole('button', { name: /^Type/ })).toContainText('Memory in use');
 });
 
 test('ignored parameters are named, even after the page has rewritten its address', async ({ open }) => {

@@ -36,7 +36,7 @@ test('a release with less work and a slower function says both', async ({ open }
 test('a pod is compared with the average of its peers', async ({ open }) => {
   const page = await open(story('pods', { group: 'pod' }));
   await page.getByRole('button', { name: 'Compare api-3 with the others' }).click();
-  await expect(page.locator('.headline')).toHaveText(/^Total \+80 % per pod[\s\S]*(1\.00|0\.999) cores → 1\.80 cores per process$/, RENDERED);
+  await expect(page.locator('.headline')).toHaveText(/^Total \+80 % per pod[\s\S]*(1\.00|0\.999) cores → 1\.80 cores per pod$/, RENDERED);
   expect(await colours(page)).toEqual({ red: [], blue: [] });
   await page.getByRole('radio', { name: 'Cost', exact: true }).click();
   await expect(row(page, 'main.serve')).toHaveText(/\+80 %/, RENDERED);
@@ -56,7 +56,7 @@ test('under the same load, twice the cost is a regression', async ({ open }) => 
   await expect(page.locator('.headline')).toHaveText(/Work \+100 %\. For the same work, no function changed/);
   await page.getByRole('checkbox', { name: 'Same load' }).check();
   await page.waitForURL(/load=same/);
-  await expect(page.locator('.headline')).toHaveText(/For the same load, 2 costs 100 % more/);
+  await expect(page.locator('.headline')).toHaveText(/For the same load, version=2 costs 100 % more/);
   expect((await colours(page)).red).toHaveLength(8);
 });
 

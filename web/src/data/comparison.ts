@@ -42,6 +42,8 @@ export interface Comparison {
   unit: string;
   /** Whether these values are per process. */
   perProcess: boolean;
+  /** Whether they are sums per profile. */
+  perProfile: boolean;
   /** The relative change of the amount of work; null if a side has no cost. */
   workChange: number | null;
   /** For the same load: whether the total changed beyond the noise. */
@@ -82,6 +84,7 @@ interface WireComparison {
   candidate: ComparedSide;
   value_unit: string;
   per_process: boolean;
+  per_profile: boolean;
   work_change: number | null;
   total_changed: boolean;
   notes?: Note[];
@@ -117,6 +120,7 @@ export async function compareFunctions(left: Query, right: Query, asked: Compare
     sides: [answer.baseline, answer.candidate],
     unit: answer.value_unit,
     perProcess: answer.per_process,
+    perProfile: answer.per_profile,
     workChange: answer.work_change,
     totalChanged: answer.total_changed,
     notes: answer.notes ?? [],
@@ -130,19 +134,20 @@ export async function compareFunctions(left: Query, right: Query, asked: Compare
   };
 }
 
+/** What follows a value of a result, in the words of the server's summary. */
+export const perWhat = ({ perProcess, perProfile }: Comparison): string => (perProfile ? ' per profile' : perProcess ? ' per pod' : '');
+
 /** The flame graphs of both sides in one tree. */
 export interface Diff {
   tree: FlameTree;
   queries: [Query, Query];
   totals: [Reading, Reading];
-  /** The unit of sums. */
-  unit: string;
   notes: Note[];
 }
 
-export async function diffOf(left: Query, right: Query, unit: string, maxNodes: number, call: Call): Promise<Diff> {
+export async function diffOf(left: Query, right: Query, maxNodes: number, call: Call): Promise<Diff> {
   const [before, after] = await Promise.all([left, right].map((query) => graphOf(query, { maxNodes }, call)));
-  return { tree: joinTrees(before.tree, after.tree), queries: [left, right], totals: [before.total, after.total], unit, notes: [...before.notes, ...after.notes] };
+  return { tree: joinTrees(before.tree, after.tree), queries: [left, right], totals: [before.total, after.total], notes: [...before.notes, ...after.notes] };
 }
 
 /** A diff as it is shown. `scale` is the one that could be used. */
@@ -157,20 +162,21 @@ export interface ScaledDiff {
  *
  * `result` must test the own cost of functions. It is 'pending' until it arrives, and null if there is none.
  */
-export function scaleDiff({ tree, totals, unit: sumUnit }: Omit<Diff, 'queries' | 'notes'>, result: Comparison | 'pending' | null, wanted: State['scale']): ScaledDiff {
+export function scaleDiff({ tree, totals }: Omit<Diff, 'queries' | 'notes'>, result: Comparison | 'pending' | null, wanted: State['scale']): ScaledDiff {
   const scaleTo = (left: number, right: number, scale: State['scale']): FlameTree => scaledSides(tree, left / (tree.sides?.leftTicks || 1), right / (tree.sides?.rightTicks || 1), scale === 'share');
   if (result === null || result === 'pending') {
     // A rate cannot be compared with a sum or an average, but shares of them can.
     const isAlike = totals[0].value_unit === totals[1].value_unit && totals[0].measure === totals[1].measure;
-    const scale = isAlike && wanted === 'value' ? 'value' : 'share';
-    const scaled = isAlike ? scaleTo(totals[0].value, totals[1].value, scale) : scaleTo(totals[0].sum, totals[1].sum, scale);
+    const scale = isAlike && wanted === 'value' && result === null ? 'value' : 'share';
+    const scaled = isAlike ? scaleTo(totals[0].value, totals[1].value, scale) : scaleTo(100, 100, scale);
     // Colours that came before the result could contradict it.
-    return { tree: result === 'pending' && wanted !== 'share' ? confirmChanges(scaled, new Map()) : scaled, unit: isAlike ? totals[0].value_unit : sumUnit, scale };
+    return { tree: result === 'pending' && wanted !== 'share' ? confirmChanges(scaled, new Map()) : scaled, unit: isAlike ? totals[0].value_unit : '%', scale };
   }
   const { sides, unit, workChange, tested, changed, totalChanged } = result;
   if (wanted !== 'work') return { tree: scaleTo(sides[0].value, sides[1].value, wanted), unit, scale: wanted };
-  if (tested === 0 || workChange === null || workChange <= -1) return { tree: scaleTo(sides[0].value, sides[1].value, 'value'), unit, scale: 'value' };
+  if (workChange === null || workChange <= -1) return { tree: scaleTo(sides[0].value, sides[1].value, 'value'), unit, scale: 'value' };
   const scaled = scaleTo(sides[0].value, sides[1].value / (1 + workChange), 'work');
-  // A total can change although no single function does so clearly. A graph without colour would deny that.
-  return { tree: totalChanged && !changed.length ? scaled : confirmChanges(scaled, new Map(changed.map(({ name, relative }) => [name, relative]))), unit, scale: 'work' };
+  // Without a test, the summary names the differences as they are. And a total can change although no single function does so clearly.
+  const isUnconfirmed = tested === 0 || (totalChanged && !changed.length);
+  return { tree: isUnconfirmed ? scaled : confirmChanges(scaled, new Map(changed.map(({ name, relative }) => [name, relative]))), unit, scale: 'work' };
 }

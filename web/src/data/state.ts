@@ -3,6 +3,7 @@
 import { createContext, useCallback, useContext, useEffect, useState } from 'react';
 import type { Kind } from './kinds';
 import { fixedRange, rangeProblem, resolve, type Range } from './time';
+import { closestType } from './types';
 import { format, parse, sideRangeOf, type Side, type State } from './url';
 
 export type Update = (patch: Partial<State>, how?: 'push' | 'replace') => void;
@@ -23,7 +24,8 @@ export interface Page {
  * types of a comparison's sides have the unit of the main one.
  */
 export function impliedBy(patch: Partial<State>, before: State): Partial<State> {
-  const otherType = patch.type !== undefined && before.type !== '' && patch.type !== before.type;
+  // The page replaces the name of a kind, or another profiler's id, with the stored id. That is no change of type.
+  const otherType = patch.type !== undefined && before.type.includes(':') && !closestType([patch.type], before.type);
   return {
     ...('from' in patch || 'until' in patch ? { zoomed: '' } : {}),
     ...('focus' in patch ? { part: '' } : {}),

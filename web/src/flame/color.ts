@@ -171,6 +171,18 @@ export function diffBuckets(tree: FlameTree): Int8Array {
   return Int8Array.from(tree.x, (_, node) => changeBucket(sides.leftTotal[node], left, sides.rightTotal[node], right));
 }
 
+/** The confirmed change of each function that has a colour in a diff; null if the diff was not tested. */
+export function confirmedChanges(tree: FlameTree): Map<string, number> | null {
+  const confirmed = tree.sides?.confirmed;
+  if (!confirmed) return null;
+  const changes = new Map<string, number>();
+  diffBuckets(tree).forEach((bucket, node) => {
+    const name = tree.names[tree.name[node]];
+    if (bucket !== 6) changes.set(name, (changes.get(name) ?? 0) + confirmed.total[node]);
+  });
+  return changes;
+}
+
 /** OKLCH as `#rrggbb`, cut to what sRGB has. */
 export function oklch(lightness: number, chroma: number, hue: number): string {
   const angle = (hue * Math.PI) / 180;

@@ -491,7 +491,7 @@ function Crumbs({ tree, node, isPart, unit, graph, isWhole, setZoom }: CrumbsPro
       ))}
       <span className="crumb-value">
         {tree.sides
-          ? `${formatValue(tree.sides.leftTotal[node], unit)} → ${formatValue(tree.sides.rightTotal[node], unit)}${tree.sides.confirmed ? ' for the same work' : ''}`
+          ? `${formatValue(tree.sides.leftTotal[node], unit)} → ${formatValue(tree.sides.rightTotal[node], unit)}${tree.sides.confirmed && !tree.sides.byShare ? ' for the same work' : ''}`
           : `${formatValue(tree.total[node], unit)}${beside && ` · ${beside}`}`}
       </span>
       {(node > 0 || isPart) && (

@@ -2,7 +2,7 @@
 
 import { useDeferredValue, useMemo } from 'react';
 import type { Query } from '../data/api';
-import { compareFunctions, compareMarkdown, type CompareOptions, type Comparison, type FunctionChange } from '../data/comparison';
+import { compareFunctions, compareMarkdown, perWhat, type CompareOptions, type Comparison, type FunctionChange } from '../data/comparison';
 import { copy } from '../data/share';
 import { usePage } from '../data/state';
 import { messageOf, useQuery, type QueryState } from '../data/use-query';
@@ -128,13 +128,14 @@ export function verdict(found: Comparison): Words {
   const { asked, sides, tested, changed, changedCount } = found;
   const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
   if (tested === 0 && found.unjudgedCount === 0) return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
-  if (tested === 0) return { title: 'Too few profiles for a result', text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the other panes compare the costs as they were measured.` };
+  if (tested === 0) return { title: 'Too few profiles for a result', text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the differences below may be chance.` };
   const size = asked.least ? ` by ${percent(asked.least)} percentage ${asked.least === 0.01 ? 'point' : 'points'} or more` : '';
+  const functions = tested === 1 ? '1 function' : `${formatCount(tested)} functions`;
   const basis = `for the same ${asked.sameLoad ? 'load' : 'work'}`;
-  if (changedCount === 0) return { title: `No function changed${size} beyond the noise`, text: `Over ${counts}, the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${formatCount(tested)} functions ${basis} differ by no more than chance explains${asked.least ? ', or by less' : ''}. More processes and longer ranges show smaller changes.` };
+  if (changedCount === 0) return { title: `No function changed${size} beyond the noise`, text: `Over ${counts}, the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${functions} ${basis} differ by no more than chance explains${asked.least ? ', or by less' : ''}. More processes and longer ranges show smaller changes.` };
   return {
-    title: `${formatCount(changedCount)} of ${formatCount(tested)} functions changed${size} beyond the noise`,
-    text: `Most of all ${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${found.perProcess ? ' per process' : ''} ${basis}. Over ${counts}, the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %.`,
+    title: `${formatCount(changedCount)} of ${functions} changed${size} beyond the noise`,
+    text: `Most of all ${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${perWhat(found)} ${basis}. Over ${counts}, the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %.`,
   };
 }
 
@@ -163,12 +164,12 @@ function Rest({ of }: { of: Comparison }) {
       )}
       {of.leftOut > 0 && <p className="hint">{formatCount(of.leftOut)} functions are too small to be tested.</p>}
       {of.unjudgedCount > 0 && (
-        <details>
+        <details open={of.tested === 0}>
           <summary>{of.unjudgedCount === 1 ? 'One function' : `${formatCount(of.unjudgedCount)} functions`} could not be tested</summary>
           <ul aria-label="Functions that could not be tested">
             {of.unjudged.map((each) => (
               <li key={each.name}>
-                <b title={each.name}>{shortName(each.name)}</b> {costs(each, of)} <span className="muted">{each.reason}</span>
+                <b title={each.name}>{shortName(each.name)}</b> {costs(each, of)} {(of.tested > 0 || each.reason !== of.unjudged[0].reason) && <span className="muted">{each.reason}</span>}
               </li>
             ))}
           </ul>

@@ -87,13 +87,13 @@ export function SidePanel({ which, title, side: { query, key, kinds }, other, wh
   const value = sideRangeOf(side, state) ?? (isWhole ? { from: state.from, until: state.until } : fixedRange(query));
   const span = charted.end - charted.start || 1;
   const known = kinds ?? NO_KINDS;
-  // What the common type is called in a service of another profiler.
-  const closest = side.type ? '' : closestType(known.flatMap(({ types }) => types), state.type);
+  // What the type is called in a service of another profiler. The page does this for the common type of its own service.
+  const closest = side.type || side.service ? (known.find(({ name }) => name === query.type)?.id ?? closestType(known.flatMap(({ types }) => types), query.type)) : '';
   useEffect(() => {
-    if (closest && closest !== state.type && !kindOf(known, state.type)) set({ type: closest }, 'replace');
+    if (closest && closest !== query.type) set({ type: closest }, 'replace');
   // eslint-disable-next-line react-hooks/exhaustive-deps -- it is new at each render
-  }, [closest, state.type]);
-  const choices = known.map(({ id }) => id).filter((id) => parseType(id).unit === parseType(other.type).unit);
+  }, [closest, query.type]);
+  const choices = known.map(({ id }) => id).filter((id) => parseType(id).unit === parseType(other.type).unit).sort();
   const reading = total && !report.stale && total.profiles > 0 ? [readingText(total), processesText(total)].filter(Boolean).join(' · ') : '';
   return (
     <section className={`card side ${which}`} aria-label={title}>

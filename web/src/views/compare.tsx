@@ -2,7 +2,7 @@
 
 import { useCallback, useMemo, useState } from 'react';
 import { useVersions } from '../data/backdrop';
-import { diffOf, scaleDiff, type Comparison, type Diff, type ScaledDiff } from '../data/comparison';
+import { diffOf, perWhat, scaleDiff, type Comparison, type Diff, type ScaledDiff } from '../data/comparison';
 import { graphOf } from '../data/graph';
 import { lastReleases } from '../data/releases';
 import { queryKey } from '../data/selection';
@@ -26,6 +26,7 @@ import { Segmented } from '../ui/segmented';
 import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
 import { SidePanel, useSide } from './compare-side';
+import { savePprof } from './explore';
 
 interface Props {
   theme: Theme;
@@ -45,7 +46,7 @@ export function Compare({ theme, services }: Props) {
   // The colours of the diff follow from the own cost of functions.
   const second = useComparison(left, right, state.by === 'total' && state.side === 'diff' ? key : null, 'self');
   const ofSelf = state.by === 'total' ? second : result;
-  const both = useQuery('the comparison', key && state.side === 'diff' ? `diff|${key}|${state.nodes}` : null, (signal, progress) => diffOf(left, right, units[0], state.nodes, { tenant: state.tenant, signal, progress }));
+  const both = useQuery('the comparison', key && state.side === 'diff' ? `diff|${key}|${state.nodes}` : null, (signal, progress) => diffOf(left, right, state.nodes, { tenant: state.tenant, signal, progress }));
   const scaled = useScaledDiff(both, ofSelf);
   // Both charts have one scale, so that what is twice as high costs twice as much.
   const [tops, setTops] = useState<Record<Which, number>>({ left: 0, right: 0 });
@@ -86,7 +87,7 @@ export function Compare({ theme, services }: Props) {
         {state.side === 'diff' && (
           <Segmented
             label="Compare by"
-            value={state.scale}
+            value={scaled && !isPending(ofSelf) ? scaled.scale : state.scale}
             options={[
               { value: 'work', text: 'Same work', title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour' },
               { value: 'value', text: 'Cost', title: 'Costs as they were measured, including more or less work' },
@@ -167,7 +168,7 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
       <b>{data.summary}</b>
       <span>
         {data.sides.map(({ value }) => formatValue(value, data.unit)).join(' → ')}
-        {data.perProcess && ' per process'}
+        {perWhat(data)}
       </span>
     </p>
   );
@@ -176,10 +177,11 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
 /** What the values and colours of the diff mean. */
 function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; result: QueryState<Comparison> }) {
   const found = result.stale ? undefined : result.data;
-  const each = found?.perProcess ? ' per process' : '';
+  const each = found ? perWhat(found) : '';
   const factor = 1 / (1 + (found?.workChange ?? 0)) - 1;
   const adjusted = Math.abs(factor) < 0.005 ? '' : `: the comparison is scaled by ${formatRelative(factor)}`;
-  const meaning = { work: `Cost${each} for the same work${adjusted}`, value: `Cost${each} as measured, including more or less work`, share: 'Share of each side’s total' }[scale];
+  const mix = found?.notes.some(({ kind }) => kind === 'mix_changed') ? '. Only the colours and Changes allow for the different mix of work' : '';
+  const meaning = { work: `Cost${each} for the same work${adjusted}${mix}`, value: `Cost${each} as measured, including more or less work`, share: 'Share of each side’s total' }[scale];
   return (
     <p className="legend-diff scale-legend">
       <span>{isPending(result) ? 'Testing for changes…' : meaning}</span>
@@ -233,6 +235,7 @@ function Twin({ query, isReady, title, theme }: { query: SideQuery; isReady: boo
     graphOf(query, { maxNodes: state.nodes }, { tenant: state.tenant, signal, progress }),
   );
   const service = serviceLabel(query.service);
+  const file = fileName(service, typeLabel(query.type), title);
   return (
     <div className="twin">
       <h2>{title}</h2>
@@ -241,7 +244,7 @@ function Twin({ query, isReady, title, theme }: { query: SideQuery; isReady: boo
           (isEmpty(graph.data.tree) ? (
             <Notice title="No profiles">This side has no profiles in its range.</Notice>
           ) : (
-            <Analysis graph={graph.data} theme={theme} title={`${service} · ${title}`} name={fileName(service, typeLabel(query.type), title)} stale={graph.stale} second={title === 'Comparison'} />
+            <Analysis graph={graph.data} theme={theme} title={`${service} · ${title}`} name={file} stale={graph.stale} second={title === 'Comparison'} pprof={(type) => savePprof(file, { ...query, type }, {}, state.tenant)} />
           ))}
       </GraphState>
     </div>
