@@ -107,7 +107,7 @@ impl<'a> ProfileSource<'a> {
         load: &LoadRequest,
     ) -> Result<Answer<Vec<RangeSeries>>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
-        let names = self.group_by(selected.metric, load, &selection).await?;
+        let names = self.group_by(selected.metric, load, &selection, BTreeSet::new()).await?;
         let mut answer = self.read(selected, load, selection, &names.value).await?;
         answer.set_aside.extend(names.set_aside);
         Ok(answer)
@@ -164,12 +164,14 @@ impl<'a> ProfileSource<'a> {
         Some(selection_of(selected, range))
     }
 
-    /// Returns the stored and the exposed name of each label that distinguishes the series.
+    /// Returns the stored and the exposed name of each label that distinguishes the series. `known` has stored names that a label query
+    /// may miss, because it does not see empty profiles.
     async fn group_by(
         &self,
         metric: Metric,
         load: &LoadRequest,
         selection: &Selection,
+        known: BTreeSet<String>,
     ) -> Result<Answer<Vec<(String, String)>>, StatusError> {
         let mut names = Answer::<Vec<(String, String)>>::default();
         match &load.labels {
@@ -185,7 +187,8 @@ impl<'a> ProfileSource<'a> {
                     LabelProjection::AllBut(names) => names.as_slice(),
                     _ => &[],
                 };
-                let shown = found.value.into_iter().filter_map(|stored| Some((metric.shown(&stored)?, stored)));
+                let shown =
+                    found.value.into_iter().chain(known).filter_map(|stored| Some((metric.shown(&stored)?, stored)));
                 let wanted = shown.filter(|(shown, _)| !unwanted.contains(shown));
                 names.value = wanted.map(|(shown, stored)| (stored, shown)).collect();
             }

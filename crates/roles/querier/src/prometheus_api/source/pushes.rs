@@ -1,5 +1,7 @@
 //! The processes behind the series of one metric and profile type, and when they pushed.
 
+use std::collections::BTreeSet;
+
 use flamelake_analysis::reading::Process;
 use flamelake_model::process::SampleLabels;
 use flamelake_model::query::Selection;
@@ -56,6 +58,11 @@ impl ProfileSource<'_> {
 }
 
 impl Pushes {
+    /// Returns the stored names of the labels of all processes.
+    pub(super) fn label_names(&self) -> BTreeSet<&str> {
+        self.processes.iter().flat_map(|process| &process.labels).map(|label| &*label.name).collect()
+    }
+
     /// Returns the stored labels of the process that sent a series with these exposed labels.
     pub(super) fn process_of(&self, exposed: &Labels) -> Labels {
         let metric = self.selected.metric;

@@ -148,7 +148,8 @@ impl ProfileSource<'_> {
         let (after, until) = (cell_end(first_ms, cell_ms) - cell_ms, cell_end(last_ms, cell_ms));
         let Ok(range) = TimeRange::new(TimestampMs(after), TimestampMs(until)) else { return Ok(None) };
         let (metric, selection) = (selected.metric, selection_of(selected, range));
-        let mut names = self.group_by(metric, load, &selection).await?;
+        let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
+        let mut names = self.group_by(metric, load, &selection, known).await?;
         let mut set_aside = merge_set_aside(set_aside, std::mem::take(&mut names.set_aside));
         let sample_labels = pushes.sample_labels.names();
         // The survey has the total of each process, which spares a second pass over the profiles.
@@ -184,8 +185,6 @@ fn cell_end(time_ms: i64, cell_ms: i64) -> i64 {
 
 /// Returns the stored and the exposed name of each label that tells cohorts apart. A cohort is the processes that are weighed together.
 fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) -> Vec<(String, String)> {
-    let all: BTreeSet<&str> =
-        pushes.processes.iter().flat_map(|process| &process.labels).map(|label| &*label.name).collect();
     // The name of the service is always needed, because each service has its own sample labels.
     let is_key = |name: &&str| {
         by_process || *name == label_name::SERVICE_NAME || wanted.iter().any(|(stored, _)| stored == name)
@@ -194,7 +193,7 @@ fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) 
         let shown = if stored.starts_with("__") { stored.to_owned() } else { pushes.selected.metric.shown(stored)? };
         Some((stored.to_owned(), shown))
     };
-    all.into_iter().filter(is_key).filter_map(named).collect()
+    pushes.label_names().into_iter().filter(is_key).filter_map(named).collect()
 }
 
 /// Turns the values of cells into the amounts of windows.
