@@ -1,7 +1,9 @@
 // What the UI shows when a query is slow, fails or finds nothing.
 
-import { expect, test } from '../fixtures.mjs';
+import { expect, test, uiOf } from '../fixtures.mjs';
 import { drawn, graph, RENDERED, SHOP } from '../page.mjs';
+import { seed } from '../seed.mjs';
+import { startServer } from '../server.mjs';
 
 /** The request for a flame graph. */
 const GRAPH = /\/api\/v1\/readings\?.*include=tree/;
@@ -72,16 +74,21 @@ test('a service without profiles says so, in every view', async ({ open }) => {
   await drawn(page);
 });
 
-test('an error of the server is shown with its words', async ({ open }) => {
+test('an error of the server is shown with its words', async ({ open, server }) => {
   const page = await open(`${SHOP}&from=now-30d&until=now-20d`);
   await page.getByText('No profiles').first().waitFor();
   // A range that the server refuses: its words, and a way out.
-  await page.route('**/LabelValues', (route) => route.fulfill({ status: 400, json: { code: 'invalid_argument', message: 'the query time range exceeds the limit' } }), { times: 1 });
-  await page.goto(`/?${SHOP}&from=now-3d`);
-  await page.getByText('the query time range exceeds the limit').first().waitFor();
-  await page.getByText('The server refused the request').first().waitFor();
-  await page.getByRole('button', { name: 'Last hour' }).click();
-  await drawn(page);
+  const limited = await startServer({ flags: ['--querier.max-query-length=1d'] });
+  try {
+    await seed(limited.url, { now: server.seededAt, minutes: 1 });
+    const refused = await open(`${SHOP}&from=now-3d`, { at: await uiOf(limited.url) });
+    await refused.getByText('The server refused the request').first().waitFor();
+    await refused.getByRole('button', { name: 'Last hour' }).click();
+    await drawn(refused);
+    await refused.context().close();
+  } finally {
+    await limited.stop();
+  }
   await page.goto(`/?${SHOP}&filter=${encodeURIComponent('version=~"("')}`);
   await page.getByRole('alert').first().waitFor();
 });
