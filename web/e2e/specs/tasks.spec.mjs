@@ -45,7 +45,11 @@ task('what the last release changed', { clicks: 2 }, async ({ page, click }) => 
   await drawn(page);
   // 0.35 cores a pod and 0.6 after it, with the spike in the time before.
   await expect(page.locator('.headline')).toHaveText(/^Total \+(4|5)\d %/, RENDERED);
-  await expect(page.locator('.table-row').filter({ hasText: 'price.Run' })).toHaveText(/\+1\.50\s+new/, RENDERED);
+  // The new function costs 1.50 cores. With the spike the baseline did a fifth more work, and for that work it would cost 1.80.
+  const price = page.locator('.table-row').filter({ hasText: 'price.Run' });
+  await expect(price).toHaveText(/\+1\.80\s+new/, RENDERED);
+  await page.goto(`${page.url()}&scale=value`);
+  await expect(price).toHaveText(/\+1\.50\s+new/, RENDERED);
 });
 
 task('the pod that stands out', { clicks: 2 }, async ({ page, click }) => {

@@ -91,13 +91,14 @@ export function Functions({ range }: { range: Instants }) {
     );
   const packages = report?.packages ?? [];
   const shown = items.length + packages.length;
-  const found = Math.max(report?.functions_found ?? 0, report?.packages_found ?? 0);
+  // If the list ends before the limit, the functions that it leaves out cost nothing.
+  const found = shown < LIMIT ? shown : Math.max(report?.functions_found ?? 0, report?.packages_found ?? 0);
   const isDone = knownKinds !== null && !costs.stale && !index.stale;
   const total = report?.total;
   const summary = [
     shown > 0 && (found > shown ? `top ${formatCount(shown)} of ${formatCount(found)}` : `${formatCount(shown)}${index.data?.more ? ' and more' : ''}`),
     describeRange(state, now).toLowerCase(),
-    total && total.profiles > 0 && `all services have ${formatValue(total.together, total.value_unit)}`,
+    total && total.profiles > 0 && `${formatValue(total.together, total.value_unit)} in all services`,
     wanted && 'costs include callees',
   ];
   return (
