@@ -115,6 +115,14 @@ test('the table, the search and the callers are exact in a graph that is cut', a
   expect(await functionNames(page)).not.toContain('other');
 });
 
+test('the table and the callers of a diff are exact in a graph that is cut', async ({ open }) => {
+  const page = await open(toQuery({ view: 'compare', service: 'wide', type: CPU, 'right.service': 'released', scale: 'value', nodes: 2048, search: 'malloc' }));
+  await expect(row(page, 'malloc')).toHaveText(/^malloc\s+1\.00\s+0\s+−1\.00/, RENDERED);
+  await row(page, 'malloc').dblclick();
+  await drawn(page);
+  await expect(await describeBlock(page.locator('.half').first(), [])).toHaveText(/^malloc: baseline 1\.00 cores, comparison 0 cores/);
+});
+
 test('the table of an uploaded file does not depend on the number of nodes', async ({ open, server }) => {
   const profile = Buffer.from(WIDE.map(([path, value]) => `${path} ${Math.round(value)}`).join('\n')).toString('base64');
   const uploaded = await fetch(`${server.url}/adhocprofiles.v1.AdHocProfileService/Upload`, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ name: 'wide.folded', profile }) });
