@@ -27,7 +27,7 @@ flamelake_config::section! {
         /// How long after its end a window counts as complete. Profiles that arrive later are merged separately.
         "compactor.window-grace" => pub window_grace: Duration = Duration::from_secs(30 * 60),
         /// Memory budget of one merge. One eighth buffers rows; the rest holds the profile index and the symbols of a service. Blocks whose
-        /// combined size exceeds a quarter of this budget are not merged.
+        /// combined size exceeds a quarter of this budget are not merged, nor are those with more than one partition per 4 KiB of it.
         "compactor.memory-bytes-max" => pub memory_bytes_max: ByteSize = ByteSize(1 << 30),
         /// Maximum number of unfinished deletes per tenant. Above it, new deletes are refused.
         "compactor.deletes-pending-max" => pub deletes_pending_max: usize = 100,

@@ -12,6 +12,12 @@ use flamelake_block::writer::PARTITIONS_MAX;
 
 use crate::CompactorConfig;
 
+/// A job may have one partition for this many of its allowed bytes. The files of a small partition are tiny, but its metadata stays in
+/// memory during the whole merge.
+const PARTITION_BYTES: u64 = 1024;
+/// The number of partitions that a job may have with any budget.
+const PARTITIONS_MIN: u64 = 1024;
+
 /// A set of blocks to merge into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
@@ -82,8 +88,8 @@ pub fn plan<'a>(
 
 /// Groups blocks that are adjacent in time, within the limits on blocks, bytes and partitions.
 fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
-    // Allow only half, because a partition that does not fit into memory is written as several.
-    let partitions_max = PARTITIONS_MAX / 2;
+    // Allow at most half of what a block can have, because a partition that does not fit into memory is written as several.
+    let partitions_max = (limits.bytes_max / PARTITION_BYTES).clamp(PARTITIONS_MIN, PARTITIONS_MAX as u64 / 2) as usize;
     let mut out: Vec<Vec<Ulid>> = Vec::new();
     let (mut bytes, mut partitions) = (u64::MAX, 0);
     // Skip blocks that are too large to merge with any other. They would only separate their neighbours.

@@ -4,6 +4,7 @@ mod column;
 mod exact;
 mod numbers;
 mod pages;
+mod pending;
 mod run_pages;
 mod spool;
 mod preorder;
@@ -171,7 +172,7 @@ impl BlockWriter {
         let used = UsedSymbols::new(&*symbols, used_stacks);
         self.write_symbols(part, &used)?;
         self.on_table(Table::Samples, |table| table.start_partition(samples))?;
-        let meta = self.write_rows(part, service_name, series, &used)?;
+        let meta = self.write_rows(part, service_name, series, samples, &used)?;
         for table in self.tables.iter().map(TableWriter::table).collect::<Vec<_>>() {
             self.on_table(table, TableWriter::end_partition)?;
         }
@@ -204,11 +205,12 @@ impl BlockWriter {
         part: u16,
         service_name: String,
         all_series: impl Iterator<Item = SeriesRows>,
+        samples: u64,
         used: &UsedSymbols<'_>,
     ) -> Result<PartitionMeta, WriteError> {
         let first_sample = self.table(Table::Samples).rows();
         let rollups = self.with_rollups.then(|| RollupWriter::new(self.table(Table::RollupSamples).rows()));
-        let mut rows = SeriesWriter::new(part, service_name, first_sample, rollups);
+        let mut rows = SeriesWriter::new(part, service_name, first_sample, samples, rollups);
         let mut types = BTreeSet::new();
         for series in all_series {
             types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());

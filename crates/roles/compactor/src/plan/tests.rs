@@ -62,6 +62,20 @@ fn large_blocks_stay_alone() {
 }
 
 #[test]
+fn the_budget_limits_the_partitions_of_a_job() {
+    let partition = r#"{"part": 0, "service_name": "s", "profile_types": [], "min_time_ns": 0, "max_time_ns": 1,
+        "series": 1, "profiles": 1, "samples": 1}"#;
+    let partitions = vec![serde_json::from_str(partition).unwrap(); 1000];
+    let blocks = [1, 2, 3, 4].map(|id| BlockMeta { partitions: partitions.clone(), ..block(id, 0, 0, 1, 1) });
+    let sizes = |bytes_max| {
+        let jobs = plan(&blocks, &BTreeSet::new(), &PlanLimits { bytes_max, ..LIMITS }, 9 * HOUR);
+        jobs.iter().map(|job| job.blocks.len()).collect::<Vec<_>>()
+    };
+    assert_eq!(sizes(4 << 20), [4]);
+    assert_eq!(sizes(2 << 20), [2, 2]);
+}
+
+#[test]
 fn what_is_set_aside_is_left_alone() {
     let blocks = [block(1, 0, 0, 1, 1), block(2, 0, 0, 1, 1)];
     assert_eq!(plan(&blocks, &BTreeSet::from([Ulid(2)]), &LIMITS, 9 * HOUR), []);

@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
+use arrow_array::builder::{MapBuilder, MapFieldNames, StringBuilder};
 use arrow_array::{Array, ArrayRef, UInt16Array, UInt32Array, new_null_array};
 use arrow_schema::{DataType, Field};
+
+use crate::table::MAP_NAMES;
 
 /// Some rows of one column.
 #[derive(Debug)]
@@ -38,7 +41,22 @@ pub(super) fn part_column(part: u16, rows: usize) -> Column {
     repeated(u32::from(part), rows)
 }
 
+/// Starts the column `labels`.
+pub(super) fn labels_builder() -> MapBuilder<StringBuilder, StringBuilder> {
+    let [entry, key, value] = MAP_NAMES.map(str::to_owned);
+    MapBuilder::new(Some(MapFieldNames { entry, key, value }), StringBuilder::new(), StringBuilder::new())
+}
+
 impl Column {
+    /// The allocated memory, including unused capacity.
+    pub(super) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Values(array) => array.get_array_memory_size(),
+            Self::Runs(runs) => runs.capacity() * size_of::<Run>(),
+            Self::Nulls(_) => 0,
+        }
+    }
+
     pub(super) fn rows(&self) -> usize {
         match self {
             Self::Values(array) => array.len(),

@@ -1,15 +1,14 @@
 //! Converts a partition's series, profiles and samples to columns.
 
-use arrow_array::builder::{FixedSizeBinaryBuilder, MapBuilder, MapFieldNames, StringBuilder};
+use arrow_array::builder::FixedSizeBinaryBuilder;
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::{Labels, label_name};
 
-use super::column::{Column, Run, part_column, push_run, values};
+use super::column::{Column, Run, labels_builder, part_column, push_run, values};
 use super::exact::ExactDivisor;
 use super::rollups::RollupWriter;
 use super::symbols::UsedSymbols;
-use crate::table::MAP_NAMES;
 
 /// Number of samples that are buffered before they are passed on.
 const BATCH_ROWS: usize = 64 * 1024;
@@ -19,6 +18,8 @@ pub(super) struct SeriesWriter {
     part: u16,
     /// Row number in the file of the partition's first sample.
     first_sample: u64,
+    /// Number of samples in the partition.
+    samples_total: u64,
     samples_done: u64,
     samples: Samples,
     profiles: Profiles,
@@ -78,12 +79,19 @@ pub(super) struct FinishedSeries {
 }
 
 impl SeriesWriter {
-    pub(super) fn new(part: u16, service_name: String, first_sample: u64, rollups: Option<RollupWriter>) -> Self {
+    pub(super) fn new(
+        part: u16,
+        service_name: String,
+        first_sample: u64,
+        samples_total: u64,
+        rollups: Option<RollupWriter>,
+    ) -> Self {
         Self {
             part,
             first_sample,
+            samples_total,
             samples_done: 0,
-            samples: Samples::new(),
+            samples: Samples::new(samples_total),
             profiles: Profiles::default(),
             series: Series::default(),
             service_name,
@@ -100,7 +108,8 @@ impl SeriesWriter {
         for row in &rows.profiles {
             self.write_profile(row, &rows, scale, used);
             if self.samples.stack.len() >= BATCH_ROWS {
-                sink(self.samples.take_columns(self.part));
+                let next = Samples::new(self.samples_total.saturating_sub(self.samples_done));
+                sink(std::mem::replace(&mut self.samples, next).into_columns(self.part));
             }
         }
         if let Some(rollups) = &mut self.rollups {
@@ -152,16 +161,17 @@ impl SeriesWriter {
     }
 
     /// Returns the remaining samples, the profiles and the series.
-    pub(super) fn finish(mut self) -> (Vec<Column>, FinishedProfiles, FinishedSeries) {
-        let samples = self.samples.take_columns(self.part);
+    pub(super) fn finish(self) -> (Vec<Column>, FinishedProfiles, FinishedSeries) {
+        let samples = self.samples.into_columns(self.part);
         let profiles = self.profiles.finish(self.part, self.samples_done);
         (samples, profiles, self.series.finish(self.part, self.service_name))
     }
 }
 
 impl Samples {
-    fn new() -> Self {
-        let rows = BATCH_ROWS + BATCH_ROWS / 8;
+    /// Reserves room for one batch, but not for more than the `remaining` samples, because the columns keep their capacity.
+    fn new(remaining: u64) -> Self {
+        let rows = remaining.min((BATCH_ROWS + BATCH_ROWS / 8) as u64) as usize;
         Self { stack: Vec::with_capacity(rows), value: Vec::with_capacity(rows), ..Self::default() }
     }
 
@@ -179,22 +189,21 @@ impl Samples {
         }
     }
 
-    fn take_columns(&mut self, part: u16) -> Vec<Column> {
-        let taken = std::mem::replace(self, Self::new());
-        let rows = taken.stack.len();
-        let spans = if taken.span.is_empty() {
+    fn into_columns(self, part: u16) -> Vec<Column> {
+        let rows = self.stack.len();
+        let spans = if self.span.is_empty() {
             Column::Nulls(rows)
         } else {
-            values(UInt64Array::from_iter(taken.span.iter().map(|span| (*span != 0).then_some(*span))))
+            values(UInt64Array::from_iter(self.span.iter().map(|span| (*span != 0).then_some(*span))))
         };
         vec![
             part_column(part, rows),
-            Column::Runs(taken.series),
-            Column::Runs(taken.profile),
-            values(UInt32Array::from(taken.stack)),
-            values(Int64Array::from(taken.value)),
+            Column::Runs(self.series),
+            Column::Runs(self.profile),
+            values(UInt32Array::from(self.stack)),
+            values(Int64Array::from(self.value)),
             spans,
-            trace_column(&taken.trace, rows),
+            trace_column(&self.trace, rows),
         ]
     }
 }
@@ -268,9 +277,7 @@ impl Series {
 }
 
 fn labels_column(series: &[Labels]) -> Column {
-    let [entry, key, value] = MAP_NAMES.map(str::to_owned);
-    let mut builder =
-        MapBuilder::new(Some(MapFieldNames { entry, key, value }), StringBuilder::new(), StringBuilder::new());
+    let mut builder = labels_builder();
     for labels in series {
         for label in labels {
             builder.keys().append_value(&label.name);

@@ -17,6 +17,7 @@ use parquet::schema::types::{ColumnPath, TypePtr};
 use super::column::{Column, Run};
 use super::numbers::{encode_numbers, is_plain_number};
 use super::pages::PageChunk;
+use super::pending::PendingRows;
 use super::run_pages::{encode_nulls, encode_runs};
 use super::spool::Spool;
 use crate::checksum::CHUNK_BYTES;
@@ -27,6 +28,8 @@ use crate::table::{Coding, Table};
 const GROUP_ROWS_MIN: u64 = 64 * 1024;
 /// Number of rows at which a row group is written. It also limits how much uncompressed data the writer holds.
 const GROUP_ROWS_MAX: u64 = 1024 * 1024;
+/// Small partitions stop sharing a row group when it holds this much memory, because names and labels can be long.
+const GROUP_BYTES_MAX: usize = 16 << 20;
 /// Small enough to read a series without its neighbours, and large enough to compress well.
 const PAGE_ROWS_MAX: usize = 8192;
 /// A column whose runs are shorter than this on average is encoded like any other integer column.
@@ -43,9 +46,8 @@ pub(super) struct TableWriter {
     columns: Vec<(String, Coding)>,
     parquet_schema: TypePtr,
     file: SerializedFileWriter<Spool>,
-    /// The batches of the current row group. Each batch has all columns.
-    pending: Vec<Vec<Column>>,
-    pending_rows: u64,
+    /// The rows of the current row group.
+    pending: PendingRows,
     rows: u64,
 }
 
@@ -56,7 +58,7 @@ impl TableWriter {
         let properties = Arc::new(base_properties().build());
         let file = SerializedFileWriter::new(Spool::default(), Arc::clone(&parquet_schema), properties)?;
         let columns = table.columns().into_iter().map(|(field, coding)| (field.name().clone(), coding)).collect();
-        Ok(Self { table, schema, columns, parquet_schema, file, pending: Vec::new(), pending_rows: 0, rows: 0 })
+        Ok(Self { table, schema, columns, parquet_schema, file, pending: PendingRows::default(), rows: 0 })
     }
 
     pub(super) fn table(&self) -> Table {
@@ -85,13 +87,13 @@ impl TableWriter {
             return Ok(());
         }
         self.rows += rows as u64;
-        self.pending_rows += rows as u64;
-        self.pending.push(columns);
-        if self.pending_rows >= GROUP_ROWS_MAX { self.flush() } else { Ok(()) }
+        self.pending.push(columns, fields)?;
+        if self.pending.rows() >= GROUP_ROWS_MAX { self.flush() } else { Ok(()) }
     }
 
     pub(super) fn end_partition(&mut self) -> Result<()> {
-        if self.pending_rows >= GROUP_ROWS_MIN { self.flush() } else { Ok(()) }
+        let is_full = self.pending.rows() >= GROUP_ROWS_MIN || self.pending.bytes() >= GROUP_BYTES_MAX;
+        if is_full { self.flush() } else { Ok(()) }
     }
 
     pub(super) fn finish(mut self) -> Result<(FileMeta, Bytes)> {
@@ -110,16 +112,12 @@ impl TableWriter {
     }
 
     fn flush(&mut self) -> Result<()> {
-        let batches = std::mem::take(&mut self.pending);
-        let rows = std::mem::take(&mut self.pending_rows);
-        if batches.is_empty() {
+        let pending = std::mem::take(&mut self.pending);
+        let rows = pending.rows();
+        if rows == 0 {
             return Ok(());
         }
-        let mut columns: Vec<Vec<Column>> = self.columns.iter().map(|_| Vec::with_capacity(batches.len())).collect();
-        for batch in batches {
-            columns.iter_mut().zip(batch).for_each(|(column, piece)| column.push(piece));
-        }
-        let chunks = self.encode(columns, rows)?;
+        let chunks = self.encode(pending.into_columns(self.schema.fields()), rows)?;
         let mut group = self.file.next_row_group()?;
         for chunk in chunks {
             match chunk {

@@ -91,3 +91,16 @@ fn footers_tell_the_range_and_that_nothing_is_there() {
     let batch = rows(samples);
     assert_eq!(batch.column_by_name("trace_id").unwrap().null_count(), batch.num_rows());
 }
+
+#[test]
+fn small_partitions_with_long_labels_do_not_share_one_row_group() {
+    let long = "x".repeat(1 << 20);
+    let make = |at: u64| {
+        let mut rows = partition(&format!("s{at}"), at, Shape { series: 1, profiles: 1, samples: 1, spans: false });
+        rows.series[0].labels = flamelake_model::Labels::from_pairs([("note", long.as_str())]);
+        rows
+    };
+    let block = write((0..20).map(make).collect());
+    assert!(file(&block, "series.parquet").metadata().num_row_groups() > 1);
+    assert_eq!(file(&block, "stacks.parquet").metadata().num_row_groups(), 1);
+}

@@ -44,6 +44,23 @@ fn large_partitions_span_pages_and_row_groups() {
     check(5, Shape { series: 9, profiles: 60, samples: 800, spans: true }, 2, (400_000, 500_000));
 }
 
+/// The writer joins the batches of small partitions. Some have span ids and some do not, so that nulls are joined with values.
+#[test]
+fn many_small_partitions_come_back() {
+    let make = |at: u16| {
+        let shape = Shape { series: 2, profiles: 3, samples: 4, spans: at > 100 && at.is_multiple_of(3) };
+        partition(&format!("service-{at}"), u64::from(at), shape)
+    };
+    let block = write((0..200).map(make).collect());
+    runtime().block_on(async {
+        let reader = open(&store(&block.files).await).await.unwrap();
+        for part in 0..200 {
+            let read = rows_read(&reader, part, i64::MIN, i64::MAX).await.unwrap();
+            assert_eq!(read, rows_written(&make(part), i64::MIN, i64::MAX), "partition {part}");
+        }
+    });
+}
+
 #[test]
 fn one_series_is_read_without_the_others() {
     let shape = Shape { series: 8, profiles: 20, samples: 700, spans: true };
