@@ -26,8 +26,8 @@ use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
 use tracing::Span;
 
-use self::generation::{Generation, PartitionHead, PartitionSymbols, Scratch};
-use self::memory::MemoryAccount;
+use self::generation::{Generation, PARTITION_BYTES, PartitionHead, PartitionSymbols, Scratch};
+use self::memory::{MemoryAccount, SymbolAccount};
 use crate::error::IngesterError;
 
 /// Delay after a failed flush. It doubles with each further failure.
@@ -82,6 +82,7 @@ impl Head {
             flush: tokio::sync::Mutex::new(()),
             retry: Mutex::default(),
             traces: HeadTraces::default(),
+            symbol_account: SymbolAccount::new(&self.memory),
             state: Mutex::new(TenantState {
                 cut: covered.clone(),
                 first_version: catalog_version,
@@ -103,6 +104,7 @@ pub(crate) struct TenantHead {
     pub(crate) retry: Mutex<FlushRetry>,
     /// The spans of traced pushes whose rows are not yet in a block.
     pub(crate) traces: HeadTraces,
+    pub(crate) symbol_account: Arc<SymbolAccount>,
     pub(crate) state: Mutex<TenantState>,
 }
 
@@ -197,14 +199,15 @@ impl TenantHead {
         let bytes_before = generation.bytes;
         for frame in frames.iter().map(Borrow::borrow) {
             let service: Arc<str> = Arc::from(frame.strings.get(frame.service_name));
-            let (symbols, rollovers) = symbols_of(live, &service, now, head.partition_stacks_max);
-            let partition = generation
-                .partitions
-                .entry((Arc::clone(&service), rollovers))
-                .or_insert_with(|| PartitionHead::new(service, symbols));
-            let growth = partition.append(seq, frame, scratch);
-            generation.bytes += growth.rows;
-            head.memory.grow(growth.rows + growth.symbols);
+            let (symbols, rollovers) = symbols_of(live, &self.symbol_account, &service, now, head.partition_stacks_max);
+            let mut growth = 0;
+            let partition = generation.partitions.entry((Arc::clone(&service), rollovers)).or_insert_with(|| {
+                growth = PARTITION_BYTES;
+                PartitionHead::new(service, symbols)
+            });
+            growth += partition.append(seq, frame, scratch);
+            generation.bytes += growth;
+            head.memory.grow(growth);
         }
         bytes_before..generation.bytes
     }
@@ -267,13 +270,10 @@ impl TenantHead {
             *dropped = generation.to.max(*dropped);
             memory.shrink(generation.bytes);
         }
-        state.symbols.retain(|_, live| {
-            let in_use = Arc::strong_count(&live.symbols) > 1 || live.used_at > idle_cutoff;
-            if !in_use {
-                memory.shrink(live.symbols.memory_bytes());
-            }
-            in_use
-        });
+        state.symbols.retain(|_, live| Arc::strong_count(&live.symbols) > 1 || live.used_at > idle_cutoff);
+        // The map is not counted without its entries, so it must not keep the size of a burst of services.
+        let room = 4 * state.symbols.len();
+        state.symbols.shrink_to(room);
     }
 
     /// The first segment of `log` with rows that are not in a committed block, or `None` if all are covered.
@@ -301,17 +301,18 @@ impl TenantHead {
 /// an empty one.
 fn symbols_of(
     live: &mut HashMap<Arc<str>, LiveSymbols>,
+    account: &Arc<SymbolAccount>,
     service: &Arc<str>,
     now: Duration,
     stacks_max: u64,
 ) -> (Arc<PartitionSymbols>, u32) {
     let live = live.entry(Arc::clone(service)).or_insert_with(|| LiveSymbols {
-        symbols: Arc::default(),
+        symbols: PartitionSymbols::new(account),
         rollovers: 0,
         used_at: now,
     });
     if live.symbols.stack_count() >= stacks_max {
-        live.symbols = Arc::default();
+        live.symbols = PartitionSymbols::new(account);
         live.rollovers += 1;
     }
     live.used_at = now;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
@@ -12,45 +13,54 @@ use flamelake_symbols::{SymbolSnapshot, SymbolTable};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 
+use super::memory::SymbolAccount;
 use super::rows::{Chunk, NewProfile, SeriesHead};
 
-/// The symbol table of one service. It outlives generations, so that a recurring stack is interned only once.
-#[derive(Debug, Default)]
-pub(crate) struct PartitionSymbols(Mutex<SymbolTable>);
+/// Memory of a partition without its series and symbols. Half of it is the first allocation of each collection, and half is the
+/// metadata that a flush writes for the partition.
+pub(crate) const PARTITION_BYTES: u64 = 2048;
+/// Memory of a symbol table that the table does not report: the headers of its shared chunks, and its entry in the tenant's map.
+const TABLE_BYTES: u64 = 512;
 
-impl PartitionSymbols {
-    pub(crate) fn snapshot(&self) -> SymbolSnapshot {
-        self.0.lock().snapshot()
-    }
+/// The symbol table of one service. It outlives generations, so that a recurring stack is interned only once. Its memory is counted until
+/// the last generation or query releases it.
+#[derive(Debug)]
+pub(crate) struct PartitionSymbols {
+    table: Mutex<SymbolTable>,
+    counted_bytes: AtomicU64,
+    account: Arc<SymbolAccount>,
+}
 
-    pub(crate) fn stack_count(&self) -> u64 {
-        u64::from(self.0.lock().stack_count())
-    }
-
-    pub(crate) fn native_build_ids(&self) -> Vec<Arc<str>> {
-        self.0.lock().native_build_ids().map(Arc::from).collect()
-    }
-
-    pub(crate) fn memory_bytes(&self) -> u64 {
-        self.0.lock().memory_bytes() as u64
-    }
-
-    /// Interns the stacks of a frame. Returns the number of bytes by which the table grew.
-    fn intern(&self, frame: &Frame, stacks: &mut Vec<u32>) -> u64 {
-        let mut table = self.0.lock();
-        let before = table.memory_bytes();
-        table.intern(frame, stacks);
-        table.memory_bytes().saturating_sub(before) as u64
+impl Drop for PartitionSymbols {
+    fn drop(&mut self) {
+        self.account.resize(*self.counted_bytes.get_mut(), 0);
     }
 }
 
-/// The bytes that an append added to the head.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Growth {
-    /// Bytes of rows and series, which are released when the generation is dropped.
-    pub(crate) rows: u64,
-    /// Bytes of symbols, which are released when the symbol table is dropped.
-    pub(crate) symbols: u64,
+impl PartitionSymbols {
+    pub(crate) fn new(account: &Arc<SymbolAccount>) -> Arc<Self> {
+        Arc::new(Self { table: Mutex::default(), counted_bytes: AtomicU64::new(0), account: Arc::clone(account) })
+    }
+
+    pub(crate) fn snapshot(&self) -> SymbolSnapshot {
+        self.table.lock().snapshot()
+    }
+
+    pub(crate) fn stack_count(&self) -> u64 {
+        u64::from(self.table.lock().stack_count())
+    }
+
+    pub(crate) fn native_build_ids(&self) -> Vec<Arc<str>> {
+        self.table.lock().native_build_ids().map(Arc::from).collect()
+    }
+
+    /// Interns the stacks of a frame, and counts the table's new size.
+    fn intern(&self, frame: &Frame, stacks: &mut Vec<u32>) {
+        let mut table = self.table.lock();
+        table.intern(frame, stacks);
+        let bytes = TABLE_BYTES + table.memory_bytes() as u64;
+        self.account.resize(self.counted_bytes.swap(bytes, Ordering::Relaxed), bytes);
+    }
 }
 
 /// Rows of one service in a generation.
@@ -101,10 +111,11 @@ impl PartitionHead {
         above == 0 || self.series.iter().any(|series| series.chunks.iter().any(|chunk| newest(chunk) > above))
     }
 
-    /// Appends all series of a frame.
-    pub(crate) fn append(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch) -> Growth {
+    /// Appends all series of a frame. Returns the number of bytes by which rows and series grew.
+    pub(crate) fn append(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch) -> u64 {
         scratch.stacks.clear();
-        let mut growth = Growth { rows: 0, symbols: self.symbols.intern(frame, &mut scratch.stacks) };
+        self.symbols.intern(frame, &mut scratch.stacks);
+        let mut growth = 0;
         self.min_time_ns = self.min_time_ns.min(frame.time_ns);
         self.max_time_ns = self.max_time_ns.max(frame.time_ns);
         scratch.is_empty.clear();
@@ -116,7 +127,7 @@ impl PartitionHead {
                     scratch.is_empty[column] = false;
                     let fingerprint = series_fingerprint(frame, group, column);
                     let at = self.series_of(fingerprint, || series_labels(frame, group, column), &mut growth);
-                    growth.rows += self.series[at as usize].append(seq, &scratch.new) as u64;
+                    growth += self.series[at as usize].append(seq, &scratch.new) as u64;
                 }
             }
         }
@@ -129,7 +140,7 @@ impl PartitionHead {
     /// Appends a profile without samples for each sample type that has no value in any group (see [`empty_profile`]). It belongs to the
     /// process, so it gets the labels that all groups share.
     #[cold]
-    fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch, growth: &mut Growth) {
+    fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch, growth: &mut u64) {
         let Some((first, others)) = frame.groups.split_first() else { return };
         let mut shared = first.clone();
         shared.labels.retain(|label| others.iter().all(|group| group.labels.contains(label)));
@@ -140,12 +151,12 @@ impl PartitionHead {
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at =
                 self.series_of(fingerprint, || empty_profile::mark(&series_labels(frame, &shared, column)), growth);
-            growth.rows += self.series[at as usize].append(seq, &scratch.new) as u64;
+            *growth += self.series[at as usize].append(seq, &scratch.new) as u64;
         }
     }
 
     /// Finds or adds a series. Its labels are built only if the fingerprint is new.
-    fn series_of(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut Growth) -> u32 {
+    fn series_of(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut u64) -> u32 {
         if let Some(at) = self.by_fingerprint.get(&fingerprint) {
             return *at;
         }
@@ -154,12 +165,12 @@ impl PartitionHead {
                 self.profile_types.insert(Arc::clone(&label.value));
             }
             let series = SeriesHead::new(labels.clone());
-            growth.rows += series.base_bytes() as u64;
+            *growth += series.base_bytes() as u64;
             self.series.push(series);
             self.series.len() as u32 - 1
         });
         self.by_fingerprint.insert(fingerprint, at);
-        growth.rows += size_of::<(u128, u32)>() as u64;
+        *growth += size_of::<(u128, u32)>() as u64;
         at
     }
 }

@@ -53,6 +53,30 @@ impl MemoryAccount {
     }
 }
 
+/// The memory of one tenant's symbol tables. It also counts as held by the whole head.
+#[derive(Debug)]
+pub(crate) struct SymbolAccount {
+    bytes: AtomicU64,
+    memory: Arc<MemoryAccount>,
+}
+
+impl SymbolAccount {
+    pub(crate) fn new(memory: &Arc<MemoryAccount>) -> Arc<Self> {
+        Arc::new(Self { bytes: AtomicU64::new(0), memory: Arc::clone(memory) })
+    }
+
+    /// Records that the size of a table has changed.
+    pub(crate) fn resize(&self, before: u64, after: u64) {
+        if after > before {
+            self.bytes.fetch_add(after - before, Ordering::Relaxed);
+            self.memory.grow(after - before);
+        } else if after < before {
+            self.bytes.fetch_sub(before - after, Ordering::Relaxed);
+            self.memory.shrink(before - after);
+        }
+    }
+}
+
 /// Reserved memory, which is released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {

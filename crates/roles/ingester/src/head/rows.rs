@@ -10,6 +10,8 @@ use flamelake_model::rows::ProfileRow;
 /// A full chunk is never modified, so the first write after a snapshot copies at most this many samples.
 const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
+/// Memory of an empty chunk, with its reference counts and its place in the list of its series.
+const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
 
 /// Consecutive profiles of a series, in order of arrival.
 #[derive(Clone, Debug, Default)]
@@ -111,13 +113,14 @@ impl SeriesHead {
         let Some(row) = new.row else { return 0 };
         self.min_time_ns = self.min_time_ns.min(row.time_ns);
         self.max_time_ns = self.max_time_ns.max(row.time_ns);
-        if !self.chunks.last().is_some_and(|chunk| chunk.has_room(new.stacks.len())) {
+        let is_full = !self.chunks.last().is_some_and(|chunk| chunk.has_room(new.stacks.len()));
+        if is_full {
             self.chunks.push(Arc::default());
         }
         let chunk = Arc::make_mut(self.chunks.last_mut().expect("pushed above if there was none"));
         let before = chunk.bytes();
         chunk.append(seq, row, new);
-        chunk.bytes() - before
+        chunk.bytes() - before + if is_full { CHUNK_BYTES } else { 0 }
     }
 
     /// Estimated memory of the series itself, excluding its rows.

@@ -69,3 +69,32 @@ async fn more_partitions_than_a_block_can_number() {
         assert_eq!(series[0].labels.get("service_name"), Some(&*partition.service_name));
     }
 }
+
+/// Commits all rows, and drops them and their symbols.
+fn flush_and_drop(head: &Head, tenant: &TenantHead) {
+    tenant.mark_committed(&tenant.cut(), 1, Duration::ZERO);
+    tenant.drop_retained(&head.memory, Duration::ZERO, 0, Duration::ZERO);
+}
+
+#[test]
+fn a_service_counts_with_its_fixed_costs_and_gives_back_the_same() {
+    let (head, tenant) = head();
+    // Without other memory, releasing too much would go unnoticed.
+    head.memory.grow(1 << 20);
+    let frames: Vec<Frame> = (1..=100).map(|number| frame(&format!("s{number}"), number)).collect();
+    apply(&head, &tenant, 2, &frames);
+    let per_service = (head.memory.held() - (1 << 20)) / 100;
+    assert!((4_000..10_000).contains(&per_service), "{per_service} bytes");
+    flush_and_drop(&head, &tenant);
+    assert_eq!(head.memory.held(), 1 << 20);
+}
+
+#[test]
+fn a_replaced_symbol_table_is_released_with_its_rows() {
+    let head = Head::new(MemoryAccount::new(1 << 30), 10, 2);
+    let tenant = head.open_tenant(&TenantId::anonymous(), 0, &BTreeMap::new()).unwrap();
+    apply(&head, &tenant, 2, &[frame("api", 1), frame("api", 2), frame("api", 3)]);
+    assert_eq!(tenant.cut()[0].partitions.len(), 3);
+    flush_and_drop(&head, &tenant);
+    assert_eq!(head.memory.held(), 0);
+}
