@@ -97,9 +97,11 @@ impl HeadApplier {
             return;
         };
         if !frames.is_empty() {
+            let (memory, held_before) = (&self.head.memory, self.head.memory.held());
             let size = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
-            // Notify only when the threshold is crossed, because a failed flush is retried with its own backoff.
-            if size.start < self.flush_bytes && size.end >= self.flush_bytes {
+            // Notify only when a threshold is crossed, because a failed flush is retried with its own backoff.
+            let became_large = size.start < self.flush_bytes && size.end >= self.flush_bytes;
+            if became_large || (held_before..memory.held()).contains(&memory.near_full_bytes()) {
                 self.flush_wanted.notify_one();
             }
             self.metrics.profiles_total.inc_by(frames.len() as u64);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt;
+use futures::stream::{BoxStream, StreamExt};
 use tokio::sync::Semaphore;
 
 use crate::error::IngesterError;
@@ -23,9 +23,18 @@ pub(crate) async fn flush_many(
     shared: &Arc<Shared>,
     tenants: Vec<Arc<TenantHead>>,
 ) -> Vec<(Arc<TenantHead>, Result<(), IngesterError>)> {
+    flush_each(shared, tenants).collect().await
+}
+
+/// Like [`flush_many`], but yields each outcome as soon as it is known. Flushes start in the order of `tenants`.
+pub(crate) fn flush_each(
+    shared: &Arc<Shared>,
+    tenants: Vec<Arc<TenantHead>>,
+) -> BoxStream<'static, (Arc<TenantHead>, Result<(), IngesterError>)> {
+    let shared = Arc::clone(shared);
     let budget = Arc::new(Semaphore::new(PERMITS as usize));
-    let flushes = tenants.into_iter().map(|tenant| {
-        let (shared, budget) = (Arc::clone(shared), Arc::clone(&budget));
+    let flushes = tenants.into_iter().map(move |tenant| {
+        let (shared, budget) = (Arc::clone(&shared), Arc::clone(&budget));
         async move {
             let units = tenant.uncommitted().0 / BYTES_PER_PERMIT;
             // The semaphore is never closed.
@@ -34,7 +43,7 @@ pub(crate) async fn flush_many(
             (tenant, outcome)
         }
     });
-    futures::stream::iter(flushes).buffer_unordered(CONCURRENT_TENANTS).collect().await
+    futures::stream::iter(flushes).buffer_unordered(CONCURRENT_TENANTS).boxed()
 }
 
 /// Flushes every tenant and returns the first error.

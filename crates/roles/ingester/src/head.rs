@@ -166,6 +166,8 @@ struct LiveSymbols {
     symbols: Arc<PartitionSymbols>,
     rollovers: u32,
     used_at: Duration,
+    /// The next row of the service starts a new table, so that this one is released with its rows.
+    is_retired: bool,
 }
 
 /// A committed generation, kept for queries planned before the commit.
@@ -276,6 +278,18 @@ impl TenantHead {
         state.symbols.shrink_to(room);
     }
 
+    /// Drops all committed rows and unused symbol tables. Tables that newer rows use are retired, because a service that pushes all the
+    /// time would otherwise never release its symbols.
+    pub(crate) fn release_memory(&self, memory: &MemoryAccount) {
+        self.drop_retained(memory, Duration::MAX, 0, Duration::MAX);
+        self.state.lock().symbols.values_mut().for_each(|live| live.is_retired = true);
+    }
+
+    /// Whether any uncommitted row is in these segments. The map has the last of them for each log.
+    pub(crate) fn has_rows_in(&self, segments: &BTreeMap<String, u64>) -> bool {
+        segments.iter().any(|(log, last)| self.first_uncovered(log).is_some_and(|first| first <= *last))
+    }
+
     /// The first segment of `log` with rows that are not in a committed block, or `None` if all are covered.
     pub(crate) fn first_uncovered(&self, log: &str) -> Option<u64> {
         let state = self.state.lock();
@@ -297,8 +311,8 @@ impl TenantHead {
     }
 }
 
-/// Returns the symbol table for new rows of a service, and how often it has been replaced. A table with `stacks_max` stacks is replaced by
-/// an empty one.
+/// Returns the symbol table for new rows of a service, and how often it has been replaced. A table that is retired or has `stacks_max`
+/// stacks is replaced by an empty one.
 fn symbols_of(
     live: &mut HashMap<Arc<str>, LiveSymbols>,
     account: &Arc<SymbolAccount>,
@@ -310,8 +324,9 @@ fn symbols_of(
         symbols: PartitionSymbols::new(account),
         rollovers: 0,
         used_at: now,
+        is_retired: false,
     });
-    if live.symbols.stack_count() >= stacks_max {
+    if std::mem::take(&mut live.is_retired) || live.symbols.stack_count() >= stacks_max {
         live.symbols = PartitionSymbols::new(account);
         live.rollovers += 1;
     }

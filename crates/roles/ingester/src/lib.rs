@@ -22,6 +22,7 @@ mod dedup;
 mod head;
 mod flush;
 mod flush_all;
+mod flush_due;
 mod recovery;
 mod query;
 mod side_heads;

@@ -17,6 +17,7 @@ use crate::config::IngesterConfig;
 use crate::deps::IngesterDeps;
 use crate::error::IngesterError;
 use crate::flush_all::{flush_all, flush_many};
+use crate::flush_due::flush_due;
 use crate::head::TenantHead;
 use crate::head::memory::default_max;
 use crate::keep_log::keep_open;
@@ -226,43 +227,6 @@ async fn clean(shared: Arc<Shared>) {
             return;
         }
     }
-}
-
-/// Flushes the tenants whose rows are old or large enough, and the largest tenant if memory or log space is low. Returns whether any flush
-/// succeeded.
-async fn flush_due(shared: &Arc<Shared>) -> bool {
-    let now = shared.clock.monotonic();
-    let mut heads: Vec<(u64, Duration, Arc<TenantHead>)> = Vec::new();
-    for tenant in shared.head.tenants() {
-        if let (bytes, Some(opened_at)) = tenant.uncommitted() {
-            heads.push((bytes, now.saturating_sub(opened_at), tenant));
-        }
-    }
-    shared
-        .metrics
-        .oldest_unflushed_seconds
-        .set(heads.iter().map(|(_, age, _)| age.as_secs()).max().unwrap_or(0) as i64);
-    heads.sort_by_key(|(bytes, _, _)| std::cmp::Reverse(*bytes));
-    // Flush well before the log is full, because pushes are refused at `log.bytes-max`.
-    let log_full = shared.journal().is_ok_and(|journal| journal.uncovered_bytes() > shared.log_bytes_max / 2);
-    let mut due = Vec::new();
-    for (position, (bytes, age, tenant)) in heads.into_iter().enumerate() {
-        let needs_space = position == 0 && (shared.head.memory.is_near_full() || log_full);
-        let is_due = age >= shared.config.flush_interval || bytes >= shared.config.flush_bytes.0 || needs_space;
-        if is_due && now >= tenant.retry.lock().not_before {
-            due.push(tenant);
-        }
-    }
-    let mut flushed = false;
-    for (tenant, outcome) in flush_many(shared, due).await {
-        match outcome {
-            Ok(()) => flushed = true,
-            Err(error) => {
-                warn!(tenant = %tenant.tenant, error = &error as &dyn std::error::Error, "flush failed; it will be tried again");
-            }
-        }
-    }
-    flushed
 }
 
 /// Writes all rows that were logged before the call into blocks, and deletes their log segments.

@@ -12,6 +12,7 @@ mod write;
 mod apply;
 mod uncovered;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -125,7 +126,7 @@ impl Journal {
             open: Mutex::new(open),
             ended: Mutex::default(),
             durable: AtomicU64::new(1),
-            uncovered: Mutex::default(),
+            uncovered: Mutex::new(UncoveredBytes::new(config.bytes_max.0)),
             late: Mutex::default(),
             failed: watch::Sender::new(None),
             config,
@@ -221,6 +222,12 @@ impl Journal {
     /// it reaches `log.bytes-max`, at which pushes are refused.
     pub fn uncovered_bytes(&self) -> u64 {
         self.shared.uncovered.lock().bytes()
+    }
+
+    /// Returns, per log, the last segment that blocks must cover so that at most `keep_bytes` stay uncovered. The map is empty if the log is
+    /// that short already.
+    pub fn oldest_segments(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
+        self.shared.uncovered.lock().oldest(keep_bytes)
     }
 
     /// Deletes segments of the open epoch up to and including `through`, but never the newest. Blocks must cover them for every tenant.

@@ -49,7 +49,18 @@ impl MemoryAccount {
 
     /// Whether more than three quarters of the limit are in use. The ingester then drops retained rows and flushes early.
     pub(crate) fn is_near_full(&self) -> bool {
-        self.held() + self.reserved.load(Ordering::Relaxed) > self.max / 4 * 3
+        self.held() + self.reserved.load(Ordering::Relaxed) > self.near_full_bytes()
+    }
+
+    /// The use above which the head is [nearly full](Self::is_near_full).
+    pub(crate) fn near_full_bytes(&self) -> u64 {
+        self.max / 4 * 3
+    }
+
+    /// The bytes that flushes should release when memory is short. They aim at five eighths of the limit, so that the next push does not
+    /// cause another shortage. If reservations cause the shortage, the result is at least 1.
+    pub(crate) fn excess(&self) -> u64 {
+        self.held().saturating_sub(self.max / 8 * 5).max(u64::from(self.is_near_full()))
     }
 }
 
@@ -63,6 +74,10 @@ pub(crate) struct SymbolAccount {
 impl SymbolAccount {
     pub(crate) fn new(memory: &Arc<MemoryAccount>) -> Arc<Self> {
         Arc::new(Self { bytes: AtomicU64::new(0), memory: Arc::clone(memory) })
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// Records that the size of a table has changed.

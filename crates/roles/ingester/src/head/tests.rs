@@ -98,3 +98,20 @@ fn a_replaced_symbol_table_is_released_with_its_rows() {
     flush_and_drop(&head, &tenant);
     assert_eq!(head.memory.held(), 0);
 }
+
+#[test]
+fn a_service_that_never_pauses_releases_its_old_symbols_when_memory_is_short() {
+    let (head, tenant) = head();
+    let stacks: Vec<String> = (0..1000).map(|number| format!("main;f{number} 1")).collect();
+    apply(&head, &tenant, 2, &[FrameBuilder::cpu("api").folded(&stacks.join("\n")).id_from(1).time_ns(1).build()]);
+    let before = tenant.symbol_account.bytes();
+    for seq in [3, 4] {
+        let flushed = tenant.cut();
+        apply(&head, &tenant, seq, &[frame("api", u128::from(seq))]);
+        tenant.mark_committed(&flushed, seq, Duration::ZERO);
+        drop(flushed);
+        tenant.release_memory(&head.memory);
+    }
+    assert!((1..before / 10).contains(&tenant.symbol_account.bytes()));
+    assert_eq!(tenant.first_uncovered(LOG), Some(4));
+}

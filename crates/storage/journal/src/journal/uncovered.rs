@@ -1,13 +1,16 @@
 //! Tracks how many bytes of the log are not yet covered by blocks.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Consecutive segments are counted together up to this size, so that the list stays short.
-const STEP_BYTES: u64 = 1 << 20;
+const STEP_BYTES_MAX: u64 = 1 << 20;
+/// A full log has at least this many steps, so that its oldest part can be told from the rest.
+const STEPS_MIN: u64 = 64;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct UncoveredBytes {
     steps: VecDeque<Step>,
+    step_bytes: u64,
     bytes: u64,
 }
 
@@ -19,6 +22,10 @@ struct Step {
 }
 
 impl UncoveredBytes {
+    pub(super) fn new(bytes_max: u64) -> Self {
+        Self { steps: VecDeque::new(), step_bytes: (bytes_max / STEPS_MIN).min(STEP_BYTES_MAX), bytes: 0 }
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -26,7 +33,7 @@ impl UncoveredBytes {
     pub(super) fn add(&mut self, log: &str, seq: u64, bytes: u64) {
         self.bytes += bytes;
         match self.steps.back_mut() {
-            Some(step) if step.log == log && step.bytes < STEP_BYTES => {
+            Some(step) if step.log == log && step.bytes < self.step_bytes => {
                 step.last = seq;
                 step.bytes += bytes;
             }
@@ -34,8 +41,39 @@ impl UncoveredBytes {
         }
     }
 
+    /// Returns, per log, the last segment that must be covered so that at most `keep_bytes` remain.
+    pub(super) fn oldest(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
+        let (mut oldest, mut bytes) = (BTreeMap::new(), self.bytes);
+        for step in &self.steps {
+            if bytes <= keep_bytes {
+                break;
+            }
+            bytes -= step.bytes;
+            oldest.insert(step.log.clone(), step.last);
+        }
+        oldest
+    }
+
     pub(super) fn cover(&mut self, log: &str, through: u64) {
         self.steps.retain(|step| step.log != log || step.last > through);
         self.bytes = self.steps.iter().map(|step| step.bytes).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn covering_the_oldest_segments_leaves_what_may_be_kept() {
+        let mut uncovered = UncoveredBytes::new(640);
+        for (log, seq) in [("a", 2), ("a", 3), ("b", 2), ("b", 3), ("b", 4)] {
+            uncovered.add(log, seq, 100);
+        }
+        assert!(uncovered.oldest(500).is_empty());
+        let oldest = uncovered.oldest(250);
+        assert_eq!(oldest, BTreeMap::from([("a".to_owned(), 3), ("b".to_owned(), 2)]));
+        oldest.iter().for_each(|(log, last)| uncovered.cover(log, *last));
+        assert_eq!(uncovered.bytes(), 200);
     }
 }

@@ -1,0 +1,109 @@
+//! Decides which tenants are flushed now, and flushes them (docs/design/log.md#when-rows-are-flushed).
+//!
+//! This decides only when rows move into blocks. Until then they are in the log and in the head, so no promise depends on the choice.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_model::TenantId;
+use futures::StreamExt;
+use tracing::warn;
+
+use crate::flush_all::flush_each;
+use crate::head::TenantHead;
+use crate::shared::Shared;
+
+/// Maximum number of tenants that one round flushes for memory, and also for all other reasons together. Rounds stay short, so that
+/// thousands of tenants that are due at once do not delay the answer to a shortage.
+const ROUND_TENANTS_MAX: usize = 256;
+
+/// A tenant with rows that are not in a committed block.
+struct Backlog {
+    head: Arc<TenantHead>,
+    rows_bytes: u64,
+    /// The memory that a flush can release: rows and symbols.
+    memory_bytes: u64,
+    age: Duration,
+}
+
+/// Runs one round of flushes, and requests the next one at once if more are needed. Returns whether any flush succeeded.
+pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
+    let (now, memory) = (shared.clock.monotonic(), &shared.head.memory);
+    let mut excess = 0;
+    if memory.is_near_full() {
+        // Dropping committed rows costs no requests, so it comes first.
+        shared.drop_retained();
+        excess = memory.excess();
+    }
+    let mut backlogs = backlogs(shared, now);
+    let oldest = backlogs.iter().map(|backlog| backlog.age).max().unwrap_or_default();
+    shared.metrics.oldest_unflushed_seconds.set(oldest.as_secs() as i64);
+    backlogs.retain(|backlog| now >= backlog.head.retry.lock().not_before);
+    let mut due = take_largest(&mut backlogs, excess);
+    let for_memory: BTreeSet<TenantId> = due.iter().map(|head| head.tenant.clone()).collect();
+    keep_due(shared, &mut backlogs);
+    let has_more = backlogs.len() > ROUND_TENANTS_MAX;
+    due.extend(backlogs.into_iter().take(ROUND_TENANTS_MAX).map(|backlog| backlog.head));
+
+    let mut flushed = false;
+    let mut outcomes = flush_each(shared, due);
+    while let Some((head, outcome)) = outcomes.next().await {
+        match outcome {
+            Ok(()) => {
+                flushed = true;
+                if for_memory.contains(&head.tenant) {
+                    head.release_memory(memory);
+                }
+            }
+            Err(error) => {
+                warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "flush failed; it will be tried again");
+            }
+        }
+    }
+    if flushed && (has_more || memory.held() > memory.near_full_bytes()) {
+        shared.flush_wanted.notify_one();
+    }
+    flushed
+}
+
+/// The tenants with uncommitted rows, sorted by id. All later sorts are stable, so every choice is deterministic.
+fn backlogs(shared: &Shared, now: Duration) -> Vec<Backlog> {
+    let backlog = |head: Arc<TenantHead>| {
+        let (rows_bytes, opened_at) = head.uncommitted();
+        let age = now.saturating_sub(opened_at?);
+        Some(Backlog { rows_bytes, memory_bytes: rows_bytes + head.symbol_account.bytes(), age, head })
+    };
+    shared.head.tenants().into_iter().filter_map(backlog).collect()
+}
+
+/// Removes the fewest tenants that together hold `excess` bytes of memory.
+fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantHead>> {
+    if excess == 0 {
+        return Vec::new();
+    }
+    backlogs.sort_by_key(|backlog| Reverse(backlog.memory_bytes));
+    let mut count = 0;
+    while excess > 0 && count < backlogs.len().min(ROUND_TENANTS_MAX) {
+        excess = excess.saturating_sub(backlogs[count].memory_bytes);
+        count += 1;
+    }
+    backlogs.drain(..count).map(|backlog| backlog.head).collect()
+}
+
+/// Keeps the tenants whose rows are large enough, are old enough, or are in the oldest segments of a long log. Large ones come first, and
+/// then the oldest.
+fn keep_due(shared: &Shared, backlogs: &mut Vec<Backlog>) {
+    // Pushes are refused at `log.bytes-max`, so start at half of it. Going down to a quarter lets more rows share each block.
+    let journal = shared.journal().ok().filter(|journal| journal.uncovered_bytes() > shared.log_bytes_max / 2);
+    let oldest_segments = journal.map(|journal| journal.oldest_segments(shared.log_bytes_max / 4)).unwrap_or_default();
+    let is_large = |backlog: &Backlog| backlog.rows_bytes >= shared.config.flush_bytes.0;
+    backlogs.retain(|backlog| {
+        is_large(backlog) || backlog.age >= shared.config.flush_interval || backlog.head.has_rows_in(&oldest_segments)
+    });
+    backlogs.sort_by_key(|backlog| Reverse((is_large(backlog), backlog.age)));
+}
+
+#[cfg(test)]
+mod tests;

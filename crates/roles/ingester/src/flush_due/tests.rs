@@ -1,0 +1,128 @@
+//! Tests which tenants a round flushes. No background task runs, so each test starts the rounds itself.
+
+use flamelake_api::roles::AppendRequest;
+use flamelake_catalog::{CatalogConfig, CatalogStore};
+use flamelake_config::ByteSize;
+use flamelake_journal::{JournalConfig, open_log_store};
+use flamelake_object_storage::Bucket;
+use flamelake_runtime::clock::SystemClock;
+use flamelake_testkit::{FakeClock, FrameBuilder};
+use futures::FutureExt as _;
+use prometheus::Registry;
+
+use super::*;
+use crate::append::append;
+use crate::keep_log::keep_open;
+use crate::metrics::Metrics;
+use crate::{IngesterConfig, IngesterDeps, NoRing};
+
+const GIB: u64 = 1 << 30;
+
+struct World {
+    shared: Arc<Shared>,
+    clock: FakeClock,
+    pushes: u128,
+}
+
+impl World {
+    async fn new(head_bytes_max: u64, log_bytes_max: u64) -> Self {
+        let (bucket, registry) = (Bucket::in_memory(), Registry::new());
+        let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
+        let journal = JournalConfig {
+            url: "bucket".to_owned(),
+            flush_interval: Duration::from_nanos(1),
+            bytes_max: ByteSize(log_bytes_max),
+            ..JournalConfig::default()
+        };
+        let catalog = CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &registry);
+        let metrics = Arc::new(Metrics::new(&registry).unwrap());
+        let deps = IngesterDeps {
+            logs: open_log_store(&journal, &bucket, SystemClock::shared(), &registry).unwrap(),
+            bucket,
+            catalog: Arc::new(catalog),
+            registrar: Arc::new(NoRing),
+            symboliser: None,
+            clock: clock.shared(),
+            registry,
+        };
+        let shared = Arc::new(Shared::new(IngesterConfig::default(), head_bytes_max, log_bytes_max, &deps, metrics));
+        drop(keep_open(&shared, deps.logs, "one", journal, deps.registrar).await.unwrap());
+        Self { shared, clock, pushes: 0 }
+    }
+
+    /// Pushes one profile for each of a tenant's services.
+    async fn push(&mut self, tenant: &str, services: usize) {
+        let mut frames = Vec::new();
+        for service in 0..services {
+            self.pushes += 1;
+            let frame = FrameBuilder::cpu(&format!("s{service}")).folded("main;work 1").id_from(self.pushes);
+            let mut bytes = Vec::new();
+            frame.time_ns(1).build().encode(&mut bytes);
+            frames.push(bytes.into());
+        }
+        let request = AppendRequest::new(TenantId::parse(tenant).unwrap(), frames);
+        assert!(append(&self.shared, request).await.unwrap().iter().all(Result::is_ok));
+    }
+
+    /// Runs a round, and returns the tenants that still have uncommitted rows.
+    async fn round(&self) -> Vec<String> {
+        flush_due(&self.shared).await;
+        backlogs(&self.shared, Duration::ZERO).iter().map(|backlog| backlog.head.tenant.to_string()).collect()
+    }
+
+    fn is_round_wanted(&self) -> bool {
+        self.shared.flush_wanted.notified().now_or_never().is_some()
+    }
+}
+
+#[tokio::test]
+async fn one_round_flushes_as_many_tenants_as_memory_requires() {
+    let mut world = World::new(1 << 20, GIB).await;
+    let memory = Arc::clone(&world.shared.head.memory);
+    world.push("wide", 3).await;
+    let mut tenants = 1;
+    while !memory.is_near_full() {
+        assert!(!world.is_round_wanted());
+        world.push(&format!("t{tenants}"), 1).await;
+        tenants += 1;
+    }
+    assert!(world.is_round_wanted(), "a shortage does not wait for the next tick");
+    let left = world.round().await;
+    assert!(memory.held() <= memory.max() / 8 * 5, "{} bytes are held", memory.held());
+    assert!(!left.contains(&"wide".to_owned()), "the largest tenant goes first");
+    assert!((tenants * 3 / 4..tenants - 5).contains(&left.len()), "{} of {tenants} are left", left.len());
+    assert_eq!(world.round().await, left);
+}
+
+#[tokio::test]
+async fn a_full_log_flushes_the_tenants_in_its_oldest_segments() {
+    const LOG_BYTES_MAX: u64 = 32 << 10;
+    let mut world = World::new(GIB, LOG_BYTES_MAX).await;
+    let journal = world.shared.journal().unwrap();
+    world.push("quiet-1", 1).await;
+    world.push("quiet-2", 1).await;
+    while journal.uncovered_bytes() < LOG_BYTES_MAX / 8 * 3 {
+        world.push("busy", 1).await;
+    }
+    assert_eq!(world.round().await, ["busy", "quiet-1", "quiet-2"]);
+    while journal.uncovered_bytes() <= LOG_BYTES_MAX / 2 {
+        world.push("busy", 1).await;
+    }
+    world.push("recent", 20).await;
+    assert_eq!(world.round().await, ["recent"]);
+}
+
+#[tokio::test]
+async fn many_due_tenants_take_several_rounds_without_a_pause() {
+    let mut world = World::new(GIB, GIB).await;
+    for number in 0..ROUND_TENANTS_MAX {
+        world.push(&format!("t{number}"), 1).await;
+    }
+    world.clock.advance(Duration::from_secs(1));
+    world.push("newest", 1).await;
+    world.clock.advance(world.shared.config.flush_interval);
+    assert_eq!(world.round().await, ["newest"]);
+    assert!(world.is_round_wanted());
+    assert!(world.round().await.is_empty());
+    assert!(!world.is_round_wanted());
+}
