@@ -10,8 +10,13 @@ flamelake_config::section! {
         /// Maximum memory for recent rows and their symbols. Close to it, rows are written into blocks early. At the limit, pushes fail
         /// with `resource_exhausted`. 0 = a quarter of `memory.limit`.
         "ingester.head-bytes-max" => pub head_bytes_max: ByteSize = ByteSize(0),
-        /// Maximum age of a tenant's rows in memory before they are written into a block. Shorter intervals give more and smaller blocks.
+        /// Age at which a tenant's rows in memory are written into a block. Shorter intervals give more and smaller blocks. Tenants with few
+        /// rows can wait for `ingester.small-flush-interval`.
         "ingester.flush-interval" => pub flush_interval: Duration = Duration::from_secs(15 * 60),
+        /// Age at which a tenant's rows are written into a block if they are smaller than 4 MiB. This saves requests. They are written earlier
+        /// if the log is long or memory is low, but not before `ingester.flush-interval`. 0 = 4h if the log is in the bucket and
+        /// `ingester.flush-interval` is at least 15m, and otherwise `ingester.flush-interval`.
+        "ingester.small-flush-interval" => pub small_flush_interval: Duration = Duration::ZERO,
         /// Maximum size of a tenant's rows in memory before they are written into a block.
         "ingester.flush-bytes" => pub flush_bytes: ByteSize = ByteSize(48 << 20),
         /// How long rows stay in memory after they have been written into a block, for queries that were planned just before. The time is

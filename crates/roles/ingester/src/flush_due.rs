@@ -14,6 +14,7 @@ use tracing::warn;
 use crate::flush_all::flush_each;
 use crate::head::TenantHead;
 use crate::shared::Shared;
+use crate::small_heads::WaitingRoom;
 
 /// Maximum number of tenants that one round flushes for memory, and also for all other reasons together. Rounds stay short, so that
 /// thousands of tenants that are due at once do not delay the answer to a shortage.
@@ -26,6 +27,8 @@ struct Backlog {
     /// The memory that a flush can release: rows and symbols.
     memory_bytes: u64,
     age: Duration,
+    /// The rows are older than `ingester.flush-interval`, but few enough to wait.
+    is_waiting: bool,
 }
 
 /// Runs one round of flushes, and requests the next one at once if more are needed. Returns whether any flush succeeded.
@@ -38,7 +41,10 @@ pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
         excess = memory.excess();
     }
     let mut backlogs = backlogs(shared, now);
-    let oldest = backlogs.iter().map(|backlog| backlog.age).max().unwrap_or_default();
+    mark_waiting(shared, &mut backlogs);
+    // Alerts read this gauge as a sign of failing flushes, so it leaves out rows that wait on purpose.
+    let oldest =
+        backlogs.iter().filter(|backlog| !backlog.is_waiting).map(|backlog| backlog.age).max().unwrap_or_default();
     shared.metrics.oldest_unflushed_seconds.set(oldest.as_secs() as i64);
     backlogs.retain(|backlog| now >= backlog.head.retry.lock().not_before);
     let mut due = take_largest(&mut backlogs, excess);
@@ -73,9 +79,24 @@ fn backlogs(shared: &Shared, now: Duration) -> Vec<Backlog> {
     let backlog = |head: Arc<TenantHead>| {
         let (rows_bytes, opened_at) = head.uncommitted();
         let age = now.saturating_sub(opened_at?);
-        Some(Backlog { rows_bytes, memory_bytes: rows_bytes + head.symbol_account.bytes(), age, head })
+        Some(Backlog {
+            rows_bytes,
+            memory_bytes: rows_bytes + head.symbol_account.bytes(),
+            age,
+            is_waiting: false,
+            head,
+        })
     };
     shared.head.tenants().into_iter().filter_map(backlog).collect()
+}
+
+/// Marks the small heads that may wait. If there is no room for all, the smallest wait, because they save the most requests per byte.
+fn mark_waiting(shared: &Shared, backlogs: &mut [Backlog]) {
+    let Some(mut room) = WaitingRoom::measure(shared) else { return };
+    backlogs.sort_by_key(|backlog| backlog.rows_bytes);
+    for backlog in backlogs.iter_mut().filter(|backlog| backlog.age >= shared.config.flush_interval) {
+        backlog.is_waiting = room.admit(&backlog.head, backlog.rows_bytes, backlog.age);
+    }
 }
 
 /// Removes the fewest tenants that together hold `excess` bytes of memory.
@@ -100,7 +121,8 @@ fn keep_due(shared: &Shared, backlogs: &mut Vec<Backlog>) {
     let oldest_segments = journal.map(|journal| journal.oldest_segments(shared.log_bytes_max / 4)).unwrap_or_default();
     let is_large = |backlog: &Backlog| backlog.rows_bytes >= shared.config.flush_bytes.0;
     backlogs.retain(|backlog| {
-        is_large(backlog) || backlog.age >= shared.config.flush_interval || backlog.head.has_rows_in(&oldest_segments)
+        let is_old = backlog.age >= shared.config.flush_interval && !backlog.is_waiting;
+        is_large(backlog) || is_old || backlog.head.has_rows_in(&oldest_segments)
     });
     backlogs.sort_by_key(|backlog| Reverse((is_large(backlog), backlog.age)));
 }

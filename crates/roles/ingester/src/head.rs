@@ -298,6 +298,18 @@ impl TenantHead {
         open.chain(flushing).filter_map(|generation| generation.first_seq).min()
     }
 
+    /// Like [`first_uncovered`](Self::first_uncovered), but `None` if the flush must not be put off:
+    ///
+    /// - The tenant has no catalog yet. Other roles discover a tenant by its first block.
+    /// - A flush has begun or failed.
+    /// - Some rows are in another log. Their age is unknown after a replay, and the length of that log is not tracked.
+    pub(crate) fn first_deferrable(&self, log: &str) -> Option<u64> {
+        let state = self.state.lock();
+        let has_catalog = state.first_version.max(state.flushed_version) > 0;
+        let is_deferrable = has_catalog && state.flushing.is_empty() && state.open.len() == 1;
+        state.open.get(log).filter(|_| is_deferrable)?.first_seq
+    }
+
     /// The last segment of `log` that is committed or handed to a flush. A replay skips everything up to it.
     pub(crate) fn covered(&self, log: &str) -> u64 {
         self.state.lock().cut.get(log).copied().unwrap_or_default()

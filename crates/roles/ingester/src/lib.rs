@@ -23,6 +23,7 @@ mod head;
 mod flush;
 mod flush_all;
 mod flush_due;
+mod small_heads;
 mod recovery;
 mod query;
 mod side_heads;

@@ -88,7 +88,7 @@ impl Metrics {
             flush_seconds,
             oldest_unflushed_seconds: gauge(
                 "flamelake_ingester_oldest_unflushed_seconds",
-                "Age of the oldest row that is not yet in a block.",
+                "Age of the oldest row that is not yet in a block, without the rows that wait for ingester.small-flush-interval.",
             )?,
         })
     }

@@ -26,6 +26,7 @@ use crate::head::memory::MemoryAccount;
 use crate::head::{Head, TenantHead};
 use crate::metrics::Metrics;
 use crate::open_log::OpenLog;
+use crate::small_heads::small_flush_interval;
 
 /// Maximum number of damaged logs that are named in query results. Further ones are only counted.
 const DAMAGED_LOGS_MAX: usize = 100;
@@ -63,6 +64,8 @@ pub(crate) struct Shared {
     pub(crate) apply: Arc<HeadApplier>,
     pub(crate) decoded_budget: DecodedBudget,
     pub(crate) log_bytes_max: u64,
+    /// `ingester.small-flush-interval`, with its default resolved.
+    pub(crate) small_flush_interval: Duration,
 }
 
 impl Shared {
@@ -85,6 +88,7 @@ impl Shared {
         ));
         Self {
             dedup: DedupWindow::new(config.dedup_window, config.dedup_ids_max),
+            small_flush_interval: small_flush_interval(&config, deps.logs.can_restart_epoch()),
             config,
             head,
             bucket: deps.bucket.clone(),

@@ -126,3 +126,55 @@ async fn many_due_tenants_take_several_rounds_without_a_pause() {
     assert!(world.round().await.is_empty());
     assert!(!world.is_round_wanted());
 }
+
+/// Gives the tenants their first block, which never waits.
+async fn flush_first_blocks(world: &mut World, tenants: &[&str]) {
+    for tenant in tenants {
+        world.push(tenant, 1).await;
+    }
+    world.clock.advance(world.shared.config.flush_interval);
+    assert!(world.round().await.is_empty());
+}
+
+#[tokio::test]
+async fn a_small_tenant_gets_six_blocks_a_day_and_raises_no_alert() {
+    let mut world = World::new(GIB, GIB).await;
+    flush_first_blocks(&mut world, &["small"]).await;
+    for _ in 0..24 * 12 {
+        world.push("small", 3).await;
+        world.clock.advance(Duration::from_secs(300));
+        let is_waiting = !world.round().await.is_empty();
+        assert!(!is_waiting || world.shared.metrics.oldest_unflushed_seconds.get() < 900);
+    }
+    assert_eq!(world.shared.metrics.flushes_total.get(), 1 + 6);
+}
+
+#[tokio::test]
+async fn only_small_heads_wait_and_only_within_their_share_of_memory() {
+    for (head_bytes_max, services) in [(GIB, 1500), (1 << 20, 40)] {
+        let mut world = World::new(head_bytes_max, GIB).await;
+        flush_first_blocks(&mut world, &["large", "small"]).await;
+        world.push("large", services).await;
+        world.push("small", 10).await;
+        assert_eq!(world.round().await, ["large", "small"]);
+        world.clock.advance(world.shared.config.flush_interval);
+        assert_eq!(world.round().await, ["small"]);
+    }
+}
+
+#[tokio::test]
+async fn a_small_head_stops_waiting_when_it_keeps_too_much_of_the_log() {
+    const LOG_BYTES_MAX: u64 = 64 << 10;
+    let mut world = World::new(GIB, LOG_BYTES_MAX).await;
+    let journal = world.shared.journal().unwrap();
+    flush_first_blocks(&mut world, &["early", "late"]).await;
+    world.push("early", 1).await;
+    world.clock.advance(world.shared.config.flush_interval);
+    assert_eq!(world.round().await, ["early"]);
+    while journal.uncovered_bytes() < LOG_BYTES_MAX / 4 {
+        world.push("busy", 1).await;
+    }
+    world.push("late", 1).await;
+    world.clock.advance(world.shared.config.flush_interval);
+    assert_eq!(world.round().await, ["late"]);
+}

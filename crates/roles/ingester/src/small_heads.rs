@@ -1,0 +1,103 @@
+//! Lets small heads wait beyond `ingester.flush-interval`, because a block costs nine requests however few rows it has.
+//!
+//! A waiting head keeps every later segment of the log from being deleted. A restart replays these segments, and so does an ingester that
+//! answers for this one. The wait therefore ends when the log is too long, in bytes or in segments.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::config::IngesterConfig;
+use crate::head::TenantHead;
+use crate::shared::Shared;
+
+/// A head with fewer bytes of rows is small.
+const SMALL_BYTES: u64 = 4 << 20;
+/// The wait if `ingester.small-flush-interval` is 0.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
+/// Maximum number of segments that a waiting head may keep. With four segments a second, they take about two hours.
+const SEGMENTS_MAX: u64 = 30_000;
+/// A waiting head may keep `1 / LOG_SHARE` of `log.bytes-max`.
+const LOG_SHARE: u64 = 8;
+/// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head. This is half of what a stand-in has for all rows of an ingester.
+const MEMORY_SHARE: u64 = 8;
+
+/// Returns the age at which a small head is flushed. By default it does not wait in two cases. A disk can be lost with the rows in its log,
+/// and an operator who has shortened `ingester.flush-interval` wants blocks early.
+pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool) -> Duration {
+    let is_urgent = has_local_log || config.flush_interval < IngesterConfig::default().flush_interval;
+    match config.small_flush_interval {
+        Duration::ZERO if is_urgent => config.flush_interval,
+        Duration::ZERO => DEFAULT_INTERVAL.max(config.flush_interval),
+        interval => interval.max(config.flush_interval),
+    }
+}
+
+/// The room that small heads have for waiting, during one round of flushes.
+#[derive(Debug)]
+pub(crate) struct WaitingRoom {
+    interval: Duration,
+    /// The name of the open log.
+    log: String,
+    /// Rows in earlier segments of the open log may not wait.
+    first_seq: u64,
+    free_bytes: u64,
+}
+
+impl WaitingRoom {
+    /// Returns `None` if no log is open.
+    pub(crate) fn measure(shared: &Shared) -> Option<Self> {
+        let journal = shared.journal().ok()?;
+        let log = journal.log_name();
+        let too_old = journal.oldest_segments(shared.log_bytes_max / LOG_SHARE);
+        let first_seq = first_waiting_segment(&log, journal.durable_seq(), &too_old);
+        let free_bytes = shared.head.memory.max() / MEMORY_SHARE;
+        Some(Self { interval: shared.small_flush_interval, log, first_seq, free_bytes })
+    }
+
+    /// Returns whether a head may wait, and if so, takes room for it.
+    pub(crate) fn admit(&mut self, head: &TenantHead, rows_bytes: u64, age: Duration) -> bool {
+        let may_wait = age < self.interval
+            && rows_bytes < SMALL_BYTES.min(self.free_bytes)
+            && head.first_deferrable(&self.log).is_some_and(|first| first >= self.first_seq);
+        if may_wait {
+            self.free_bytes -= rows_bytes;
+        }
+        may_wait
+    }
+}
+
+fn first_waiting_segment(log: &str, newest: u64, too_old: &BTreeMap<String, u64>) -> u64 {
+    let by_bytes = too_old.get(log).map_or(0, |last| last + 1);
+    by_bytes.max(newest.saturating_sub(SEGMENTS_MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_heads_wait_by_default_only_if_that_is_safe_and_expected() {
+        let minutes = |flush: u64, small: u64, has_local_log| {
+            let config = IngesterConfig {
+                flush_interval: Duration::from_secs(flush * 60),
+                small_flush_interval: Duration::from_secs(small * 60),
+                ..IngesterConfig::default()
+            };
+            small_flush_interval(&config, has_local_log).as_secs() / 60
+        };
+        assert_eq!(minutes(15, 0, false), 240);
+        assert_eq!(minutes(15, 0, true), 15);
+        assert_eq!(minutes(1, 0, false), 1);
+        assert_eq!(minutes(600, 0, false), 600);
+        assert_eq!(minutes(1, 60, true), 60);
+        assert_eq!(minutes(15, 1, false), 15);
+    }
+
+    #[test]
+    fn the_stricter_of_bytes_and_segments_ends_the_wait() {
+        let too_old = BTreeMap::from([("a".to_owned(), 70)]);
+        assert_eq!(first_waiting_segment("b", 100, &too_old), 0);
+        assert_eq!(first_waiting_segment("a", 100, &too_old), 71);
+        assert_eq!(first_waiting_segment("a", SEGMENTS_MAX + 100, &too_old), 100);
+    }
+}
