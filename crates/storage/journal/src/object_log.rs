@@ -1,6 +1,8 @@
 //! The log in a bucket: one object per segment, created with put-if-absent, numbered without gaps, and sealed by a tombstone
 //! (docs/design/log.md).
 
+mod window;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +18,13 @@ use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use ulid::Ulid;
 
+use self::window::FetchWindow;
 use crate::log::{Log, LogId, LogStore, OldLog, PutError, SegmentStream};
 use crate::{JournalError, JournalMetrics, Segment};
 
 /// Maximum pause between attempts of a put whose outcome is unknown.
 const PUT_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Maximum number and stored size of the segments that are prefetched during a replay. Each is decompressed only when it is read.
-const FETCH_AHEAD: usize = 128;
+/// Maximum stored size of the segments that are prefetched during a replay. Each is decompressed only when it is read.
 const FETCH_AHEAD_BYTES: u64 = 32 << 20;
 /// Maximum number of segments that one request deletes.
 const DELETE_AT_ONCE: usize = 1000;
@@ -343,11 +345,14 @@ impl OldObjectLog {
         {
             missing = Some(JournalError::Missing { log: self.id.name(), from: previous + 1, to: seq - 1 });
         }
-        FetchedSegment { seq, missing, stored: self.shared.read(&self.id, seq).await }
+        let started = self.shared.clock.monotonic();
+        let stored = self.shared.read(&self.id, seq).await;
+        FetchedSegment { seq, missing, stored, took: self.shared.clock.monotonic().saturating_sub(started) }
     }
 
     /// Decodes a fetched segment into stream items: an error for a gap before it, then the segment unless it is a tombstone.
-    fn unpack(&self, FetchedSegment { seq, missing, stored }: FetchedSegment) -> Vec<Result<Segment, JournalError>> {
+    fn unpack(&self, fetched: FetchedSegment) -> Vec<Result<Segment, JournalError>> {
+        let FetchedSegment { seq, missing, stored, .. } = fetched;
         let mut found: Vec<_> = missing.map(Err).into_iter().collect();
         let segment = match stored {
             Ok(Some(bytes)) => match Segment::decode(&bytes) {
@@ -371,6 +376,7 @@ struct FetchedSegment {
     seq: u64,
     missing: Option<JournalError>,
     stored: Result<Option<Bytes>, JournalError>,
+    took: Duration,
 }
 
 /// Prefetches segments in order, up to the limits on their number and size, but always at least one.
@@ -380,12 +386,13 @@ struct Prefetcher {
     wanted: VecDeque<(u64, Option<u64>, u64)>,
     in_flight: FuturesOrdered<BoxFuture<'static, (FetchedSegment, u64)>>,
     bytes: u64,
+    window: FetchWindow,
 }
 
 impl Prefetcher {
     fn fill(&mut self) {
         while let Some((seq, previous, bytes)) = self.wanted.front().copied() {
-            let is_full = self.in_flight.len() >= FETCH_AHEAD || self.bytes + bytes > FETCH_AHEAD_BYTES;
+            let is_full = self.in_flight.len() >= self.window.size() || self.bytes + bytes > FETCH_AHEAD_BYTES;
             if is_full && !self.in_flight.is_empty() {
                 return;
             }
@@ -398,7 +405,10 @@ impl Prefetcher {
 
     async fn next(mut self) -> Option<(Vec<Result<Segment, JournalError>>, Self)> {
         self.fill();
+        let started = self.log.shared.clock.monotonic();
         let (fetched, bytes) = self.in_flight.next().await?;
+        let now = self.log.shared.clock.monotonic();
+        self.window.record(fetched.took, now.saturating_sub(started), now);
         self.bytes -= bytes;
         Some((self.log.unpack(fetched), self))
     }
@@ -426,7 +436,9 @@ impl OldLog for OldObjectLog {
         let wanted =
             listed.map(|(seq, entry)| (seq, previous.replace(seq), entry.bytes)).filter(|(seq, ..)| *seq > after);
         let log = Arc::new(Self { shared: Arc::clone(&self.shared), id: self.id.clone() });
-        let ahead = Prefetcher { log, wanted: wanted.collect(), in_flight: FuturesOrdered::new(), bytes: 0 };
+        let wanted: VecDeque<_> = wanted.collect();
+        let window = FetchWindow::new(wanted.len());
+        let ahead = Prefetcher { log, wanted, in_flight: FuturesOrdered::new(), bytes: 0, window };
         Ok(stream::unfold(ahead, Prefetcher::next).flat_map(stream::iter).boxed())
     }
 

@@ -11,7 +11,7 @@ use flamelake_journal::{
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use flamelake_testkit::FakeClock;
+use flamelake_testkit::{FakeClock, TokioClock};
 use object_store::memory::InMemory;
 use prometheus::Registry;
 
@@ -148,6 +148,30 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     let found = replay(&epoch, 0).await;
     assert_eq!(found.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true]);
     assert!(matches!(&found[1], Err(JournalError::Missing { from: 6, to: 6, .. })));
+}
+
+/// Every read takes one round trip, so the number of round trips shows how many segments are fetched at once.
+#[tokio::test(start_paused = true)]
+async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many() {
+    const ROUND_TRIP: Duration = Duration::from_millis(30);
+    let round_trips = async |segments: u64, stalls: usize| {
+        let (bucket, faults) = faulty_bucket();
+        let id = LogId { ingester: "one".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
+        for seq in 1..=segments {
+            let key = format!("log/{}/{seq:020}", id.name());
+            bucket.put(&key, Segment::tombstone("one", id.epoch, seq)).await.unwrap();
+        }
+        faults.plan(Operation::Get, &format!("{:020}", 500), 0, stalls, Fault::Delay(500 * ROUND_TRIP));
+        faults.plan(Operation::Get, "", 0, 10_000, Fault::Delay(ROUND_TRIP));
+        let clock = TokioClock::shared();
+        let epoch = OldEpoch::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
+        assert_eq!(futures::StreamExt::count(epoch.segments(0).await.unwrap()).await, 0, "tombstones hold no rows");
+        clock.monotonic().as_millis() / ROUND_TRIP.as_millis()
+    };
+    assert_eq!(round_trips(200, 0).await, 10, "4, 8, 16, and then 25 at once");
+    assert_eq!(round_trips(3_600, 0).await, 33, "five to reach 128 at once");
+    let after_stall = round_trips(3_600, 1).await - 500;
+    assert!((50..60).contains(&after_stall), "{after_stall}: 64 at once after the stall");
 }
 
 #[tokio::test]

@@ -1,0 +1,91 @@
+//! Decides how many segments of a log are fetched at the same time (docs/design/log.md#fetching-segments).
+//!
+//! Each concurrent request needs its own connection, and some object stores stop answering when many are opened at once.
+
+use std::time::Duration;
+
+/// The number of concurrent requests at the start, and their lower and upper limits.
+const REQUESTS_FIRST: usize = 4;
+const REQUESTS_MIN: usize = 2;
+const REQUESTS_MAX: usize = 128;
+/// A connection is worth opening only if it fetches about this many segments.
+const SEGMENTS_PER_CONNECTION: usize = 8;
+/// A wait of this length is a stall. The bucket retries requests itself, so a timeout is visible here only as a long wait.
+const STALL: Duration = Duration::from_secs(1);
+/// A stall also lasts this many times as long as the fastest request. A store that is always slow needs more requests, not fewer.
+const STALL_FACTOR: u32 = 4;
+
+/// The number of segments that may be fetched ahead. It doubles with each round trip, and is halved at each stall.
+#[derive(Debug)]
+pub(super) struct FetchWindow {
+    size: usize,
+    size_max: usize,
+    fastest: Duration,
+    /// The time on the monotonic clock before which the window does not grow.
+    held_until: Duration,
+}
+
+impl FetchWindow {
+    /// Creates the window for reading `segments` segments.
+    pub(super) fn new(segments: usize) -> Self {
+        let size_max = (segments / SEGMENTS_PER_CONNECTION).clamp(REQUESTS_FIRST, REQUESTS_MAX);
+        Self { size: REQUESTS_FIRST, size_max, fastest: Duration::MAX, held_until: Duration::ZERO }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Records a segment whose request lasted `took`, and for which the reader `waited` until `now`. Only the wait shows a stall, because
+    /// requests also last long while the reader is busy.
+    pub(super) fn record(&mut self, took: Duration, waited: Duration, now: Duration) {
+        self.fastest = self.fastest.min(took);
+        if waited >= STALL.max(self.fastest.saturating_mul(STALL_FACTOR)) {
+            self.size = (self.size / 2).max(REQUESTS_MIN);
+            // Holding for as long as the stall lasted keeps the cost of a needless back-off below that of the stall itself.
+            self.held_until = now + waited;
+        } else if now >= self.held_until {
+            self.size = (self.size + 1).min(self.size_max);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUICK: Duration = Duration::from_millis(30);
+
+    fn size_after(window: &mut FetchWindow, segments: usize, each: Duration, now_seconds: u64) -> usize {
+        (0..segments).for_each(|_| window.record(each, each, Duration::from_secs(now_seconds)));
+        window.size()
+    }
+
+    #[test]
+    fn the_window_begins_small_and_grows_with_the_length_of_the_log() {
+        for (segments, size_max) in [(10, 4), (200, 25), (100_000, 128)] {
+            let mut window = FetchWindow::new(segments);
+            assert_eq!(window.size(), 4);
+            assert_eq!(size_after(&mut window, segments, QUICK, 0), size_max);
+        }
+    }
+
+    #[test]
+    fn each_stall_halves_the_window_for_as_long_as_it_lasted() {
+        let (mut window, timeout) = (FetchWindow::new(100_000), Duration::from_secs(30));
+        assert_eq!(size_after(&mut window, 200, QUICK, 0), 128);
+        assert_eq!(size_after(&mut window, 1, timeout, 30), 64);
+        assert_eq!(size_after(&mut window, 200, QUICK, 59), 64);
+        assert_eq!(size_after(&mut window, 20, timeout, 90), 2);
+        assert_eq!(size_after(&mut window, 200, QUICK, 120), 128);
+    }
+
+    #[test]
+    fn a_slow_store_and_a_busy_reader_are_not_stalls() {
+        assert_eq!(size_after(&mut FetchWindow::new(100_000), 200, Duration::from_secs(2), 0), 128);
+        let mut window = FetchWindow::new(100_000);
+        window.record(QUICK, QUICK, QUICK);
+        window.record(Duration::from_secs(10), Duration::ZERO, Duration::from_secs(10));
+        assert_eq!(window.size(), 6);
+    }
+}
