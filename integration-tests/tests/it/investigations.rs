@@ -56,7 +56,9 @@ async fn fill(client: &Client) -> anyhow::Result<()> {
                 let stacks = stacks(service, &mut random, is_worse);
                 let of = |builder: ProfileBuilder| builder.file("shop/server.go").time_ns(time);
                 let profile =
-                    stacks.iter().fold(of(ProfileBuilder::cpu()), |all, (stack, cost)| all.stack(stack, &[*cost]));
+                    stacks.iter().fold(of(ProfileBuilder::cpu().duration_ns(10 * SECOND)), |all, (stack, cost)| {
+                        all.stack(stack, &[*cost])
+                    });
                 cpu.push((profile.gzip(), ""));
                 // Everything allocated is still in use, with one byte per nanosecond of CPU time.
                 let values = |cost: i64| [cost / 1_000, cost, cost / 1_000, cost];
@@ -147,7 +149,8 @@ async fn investigate(complaint: Complaint, assistant: &mut Assistant) -> anyhow:
     Ok(match complaint {
         TheBillGrew => {
             let services = assistant.call("list_services", json!({ "from": recent })).await?;
-            let grown = max_by_score(&services["services"], |one| number(&one["cost"]) / number(&one["before"]))?;
+            let grown =
+                max_by_score(&services["services"], |one| number(&one["reading"]) / number(&one["reading_before"]))?;
             let found = assistant.call("find_hotspots", json!({ "service": grown["service"], "from": recent })).await?;
             text(&found["functions"][0]["function"])?
         }
@@ -177,7 +180,8 @@ async fn investigate(complaint: Complaint, assistant: &mut Assistant) -> anyhow:
                 .call("cost_over_time", json!({ "service": "checkout", "from": "now-50m", "points": 10 }))
                 .await?;
             let points = list(&series["points"])?;
-            let jump = |pair: &[Value]| number(&pair[1][1][0]) - number(&pair[0][1][0]);
+            let points: Vec<Value> = points.into_iter().filter(|point| point[2][0].is_number()).collect();
+            let jump = |pair: &[Value]| number(&pair[1][2][0]) - number(&pair[0][2][0]);
             let at = points.windows(2).max_by(|one, other| jump(one).total_cmp(&jump(other))).context("points")?;
             let changes = assistant.call("compare", json!({ "service": "checkout", "from": at[1][0] })).await?;
             text(&changes["changed"][0]["function"])?
@@ -267,5 +271,50 @@ async fn ten_investigations_end_at_the_planted_function() -> anyhow::Result<()> 
         ensure!(found == PLANTED, "{complaint:?} ended at {found}:\n{answers}");
         ensure!(assistant.bytes <= BYTES_MAX, "{complaint:?} took {} bytes:\n{answers}", assistant.bytes);
     }
+    Ok(())
+}
+
+/// One busy core is profiled for 10 s of each minute: for five minutes today, and for as long six and twenty-nine days ago.
+#[tokio::test]
+async fn every_tool_reads_one_core_in_a_week_and_in_a_month() -> anyhow::Result<()> {
+    const DAY: i64 = 24 * 60 * MINUTE;
+    let server = Server::start(ServerOptions::new().fast_pushes().flag("validation.reject-older-than=0")).await?;
+    let now = now_ns();
+    let profile =
+        |time| ProfileBuilder::cpu().duration_ns(10 * SECOND).time_ns(time).stack("main;work", &[10 * SECOND]);
+    for days in [29, 6, 0] {
+        let profiles = (1..=5).map(|minutes| (profile(now - days * DAY - minutes * MINUTE).gzip(), ""));
+        let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", "a")];
+        push(&server.client(), &push_request(&labels, profiles.collect::<Vec<_>>())).await??;
+    }
+    let mut assistant = Assistant { client: server.client(), bytes: 0, answers: Vec::new() };
+    for (from, profiles) in [("now-7d", 10), ("now-30d", 15), ("now-45d", 15)] {
+        for (tool, mut arguments, pointer) in [
+            ("list_services", json!({}), "/services/0/reading"),
+            ("find_hotspots", json!({}), "/functions/0/own_reading"),
+            ("explore_flame_graph", json!({}), "/frames/1/reading"),
+            ("callers_and_callees", json!({ "function": "work" }), "/callers/0/reading"),
+            ("find_function", json!({ "name": "wor" }), "/functions/0/total_reading"),
+            ("label_values", json!({ "label": "pod" }), "/values/0/reading"),
+            ("cost_over_time", json!({ "function": "work", "group_by": "pod" }), "/selection/reading"),
+        ] {
+            arguments["from"] = json!(from);
+            let found = assistant.call(tool, arguments).await?;
+            ensure!(found.pointer(pointer) == Some(&json!(1.0)) && found["reading_unit"] == "cores", "{tool}: {found}");
+            ensure!(found["selection"]["profiles"] == profiles, "{tool} {from}: {found}");
+            let points = list(&found["points"]).unwrap_or_default();
+            ensure!(points.iter().all(|point| point[2][0].is_null() || point[2][0] == 1.0), "{found}");
+            let has_note =
+                |kind: &str| found["notes"].as_array().is_some_and(|all| all.iter().any(|note| note["kind"] == kind));
+            ensure!(
+                has_note("partial_coverage") && has_note("range_cut") == (from == "now-45d"),
+                "{tool} {from}: {found}"
+            );
+        }
+    }
+    let month = assistant.call("list_services", json!({ "from": "now-30d" })).await?;
+    ensure!(month["notes"].to_string().contains("Changes are unknown"), "the month before has expired: {month}");
+    let labels = assistant.call("label_values", json!({ "from": "now-45d" })).await?;
+    ensure!(labels["notes"][0]["kind"] == "range_cut", "{labels}");
     Ok(())
 }

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use flamelake_analysis::call_tree::CallTree;
 use flamelake_analysis::joined_report::join_reports;
 use flamelake_analysis::kind::{list_kinds, resolve_kind};
 use flamelake_analysis::report::Report;
@@ -29,7 +28,7 @@ use prost::Message as _;
 pub use self::limits::Limits;
 use self::merge::merge_profiles;
 use crate::functions::{FunctionIndex, FunctionSearch};
-use crate::readings::{Part, ROWS_MAX, ReadingsRequest};
+use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
@@ -196,9 +195,8 @@ impl QueryClient {
         if self.wanted_type.is_none() {
             return Ok(Some(vec![self.selector.clone()]));
         }
-        let matchers: Vec<String> =
-            self.stored_types().await?.iter().map(|id| with_type(&self.selector, Some(id))).collect();
-        Ok(Some(matchers).filter(|matchers| !matchers.is_empty()))
+        let types = self.stored_types().await?;
+        Ok((!types.is_empty()).then(|| vec![with_types(&self.selector, &types)]))
     }
 
     /// Lists the label names of the selected series.
@@ -266,19 +264,6 @@ impl QueryClient {
             }
         }
         Ok(found)
-    }
-
-    /// Adds up all profiles of a type, even if it is a state.
-    pub async fn sums(&self, profile_type: &str) -> anyhow::Result<CallTree> {
-        let mut all = CallTree::default();
-        for range in self.pieces()? {
-            let graph = self.stacktraces(profile_type, range, ProfileFormat::Unspecified).await?.flamegraph;
-            let graph = graph.unwrap_or_default();
-            let levels = graph.levels.iter().map(|level| level.values.as_slice());
-            let tree = CallTree::from_levels(&graph.names, levels).context("cannot read the server's flame graph")?;
-            all.merge(&tree);
-        }
-        Ok(all)
     }
 
     async fn stacktraces(
@@ -358,14 +343,18 @@ fn merge_pieces(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
     Ok(merge_profiles(profiles.context("cannot read the server's profile")?).encode_to_vec().into())
 }
 
-/// Narrows a selector to one profile type, if a type is given.
-fn with_type(selector: &str, profile_type: Option<&str>) -> String {
-    let Some(profile_type) = profile_type else { return selector.to_owned() };
+/// Narrows a selector to some profile types, if any are given.
+fn with_types(selector: &str, types: &[String]) -> String {
+    let (operator, value) = match types {
+        [] => return selector.to_owned(),
+        [one] => ("=", one.clone()),
+        several => ("=~", several.iter().map(|id| escape_regex(id)).collect::<Vec<_>>().join("|")),
+    };
     let selector = selector.trim();
     let inner = selector.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(selector).trim();
     let inner = inner.trim_end_matches(',');
     let comma = if inner.is_empty() { "" } else { "," };
-    format!("{{{inner}{comma}{}={profile_type:?}}}", label_name::PROFILE_TYPE)
+    format!("{{{inner}{comma}{}{operator}{value:?}}}", label_name::PROFILE_TYPE)
 }
 
 #[cfg(test)]
@@ -377,8 +366,9 @@ mod tests {
         for (selector, expected) in
             [("{}", "{__profile_type__=\"a:b\"}"), (" {x=\"}\", } ", "{x=\"}\",__profile_type__=\"a:b\"}")]
         {
-            assert_eq!(with_type(selector, Some("a:b")), expected);
-            assert_eq!(with_type(selector, None), selector);
+            assert_eq!(with_types(selector, &["a:b".to_owned()]), expected);
+            assert_eq!(with_types(selector, &[]), selector);
         }
+        assert_eq!(with_types("{}", &["a.b".to_owned(), "c".to_owned()]), r#"{__profile_type__=~"a\\.b|c"}"#);
     }
 }

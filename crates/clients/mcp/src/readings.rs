@@ -1,7 +1,7 @@
 //! Writes the server's readings into an answer, so that the text and the structured content say the same.
 
 use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::reading_text::{explain_value, in_stored_unit};
+use flamelake_analysis::reading_text::{explain_value, in_stored_unit, is_average_of_several};
 use flamelake_analysis::report::{Amount, Report};
 use serde_json::{Value, json};
 
@@ -36,17 +36,31 @@ pub(crate) fn reading(value: f64) -> Value {
     json!(if short.abs() >= 1e3 { value.round() } else { short })
 }
 
+/// Adds to the structured row of a group what its text says and the answer's facts do not: a measure or unit that differs from that of
+/// `whole`, and the state of several processes together. Rows stay short, so that more of them fit.
+pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
+    if (group.measure, &group.value_unit) != (whole.measure, &whole.value_unit) {
+        row["measure"] = json!(group.measure);
+        row["reading_unit"] = json!(escape(&group.value_unit));
+    }
+    if is_average_of_several(group) {
+        row["processes"] = reading(group.processes);
+        row["together"] = reading(group.together);
+    }
+}
+
 /// Adds what every answer about a report contains: its units, its measure, the data that it is based on, and the server's notes.
 pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &Site) {
     let whole = &report.total;
     page.fact("unit", json!(escape(&report.unit)));
     page.fact("measure", json!(whole.measure));
     page.fact("reading_unit", json!(escape(&whole.value_unit)));
-    let selection = json!({
+    let mut selection = json!({
         "types": report.profile_types.iter().map(|id| escape(id)).collect::<Vec<_>>(),
         "from": show(report.from_ms), "until": show(report.until_ms), "reading": reading(whole.value),
         "profiles": whole.profiles, "seconds": reading(whole.seconds), "processes": reading(whole.processes),
     });
+    qualify_row(&mut selection, whole, whole);
     page.fact("selection", selection);
     write_notes(page, report, site);
 }

@@ -14,12 +14,17 @@ pub fn explain_value(reading: &Reading, unit: &str) -> String {
             let plural = if reading.profiles == 1 { "" } else { "s" };
             format!(" ({} in {} profile{plural})", format_value(reading.sum as f64, unit), reading.profiles)
         }
-        Measure::Average if reading.processes > ONE_PROCESS_MAX => {
+        Measure::Average if is_average_of_several(reading) => {
             let together = format_reading(reading.together, &reading.value_unit);
             format!(" per process ({together} in {} processes together)", (reading.processes * 10.0).round() / 10.0)
         }
         Measure::Average | Measure::Sum => String::new(),
     }
+}
+
+/// Whether a value is the average of several processes, which a person may take for their sum.
+pub fn is_average_of_several(reading: &Reading) -> bool {
+    reading.measure == Measure::Average && reading.processes > ONE_PROCESS_MAX
 }
 
 /// Returns a cost as a whole number in the unit of the profile type: the average of a state, and the sum of anything else.

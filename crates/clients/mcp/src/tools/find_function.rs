@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::report::{FunctionRow, Report};
 use flamelake_client::functions::FunctionIndex;
 use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
@@ -18,7 +19,7 @@ use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::quote::{candidate_names, escape, quote, substring_pattern};
-use crate::readings::{cost, explain_part, reading, write_facts};
+use crate::readings::{cost, explain_part, qualify_row, reading, write_facts};
 use crate::selection::SelectionArgs;
 
 const FUNCTIONS: usize = 20;
@@ -79,10 +80,15 @@ impl ToolCall for FindFunction {
             costs.extend(report.functions.iter().map(|row| (*service, report, row)));
         }
         costs.sort_by(|(.., one), (.., other)| other.total.value.total_cmp(&one.total.value));
+        // A sum cannot be ranked among rates.
+        costs.sort_by_key(|(_, report, _)| report.total.measure == Measure::Sum);
         let mut rows: Vec<Row> = Vec::new();
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
-            rows.push(cost_row(rows.len(), service, report, row, file));
+            let mut row = cost_row(rows.len(), service, report, row, file);
+            // The processes are those of the service, so only a different unit belongs into the row of a function.
+            qualify_row(&mut row.json, &Reading { processes: 1.0, ..report.total.clone() }, &all.total);
+            rows.push(row);
         }
         let mut found: usize = reports.iter().map(|report| report.functions_found).sum();
         for (function, service) in files.keys() {
@@ -138,7 +144,7 @@ fn cost_row(place: usize, service: &str, report: &Report, row: &FunctionRow, fil
     let json = json!({
         "service": escape(service), "function": escape(function), "own": cost(measure, own.sum, own.value),
         "total": cost(measure, total.sum, total.value), "own_reading": reading(own.value),
-        "total_reading": reading(total.value), "reading_unit": escape(&report.total.value_unit), "file": file.map(escape),
+        "total_reading": reading(total.value), "file": file.map(escape),
     });
     Row { weight: -(place as f64), text, json }
 }

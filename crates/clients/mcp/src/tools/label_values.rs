@@ -15,7 +15,7 @@ use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::quote::{escape, quote};
-use crate::readings::{cost, explain, reading, write_facts};
+use crate::readings::{cost, explain, qualify_row, reading, write_facts};
 use crate::selection::{SelectionArgs, explain_empty};
 use crate::times::show_range;
 
@@ -102,10 +102,10 @@ impl LabelValues {
             // The averages of different processes do not add up to the total, so they get no share.
             let share =
                 if of.measure == Measure::Average { String::new() } else { format!(", {}", percent(group.share, 1.0)) };
-            let json = json!({
+            let mut json = json!({
                 "value": escape(value), "cost": cost(of.measure, of.sum, of.value), "reading": reading(of.value),
-                "reading_unit": escape(&of.value_unit), "processes": reading(of.processes),
             });
+            qualify_row(&mut json, of, &report.total);
             Row { weight: of.value, text: format!("{name}: {}{share}", explain(of, &report.unit)), json }
         });
         let shown = report.groups.len() - page.rows("values", rows.collect(), 1.0);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::kind::list_kinds;
-use flamelake_analysis::reading::Reading;
+use flamelake_analysis::reading::{Note, Reading};
 use flamelake_analysis::report::Report;
 use flamelake_analysis::type_name::short_name;
 use flamelake_client::readings::{ROWS_MAX, ReadingsRequest};
@@ -20,7 +20,7 @@ use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
-use crate::readings::{cost, explain, reading, write_facts, write_notes};
+use crate::readings::{cost, explain, qualify_row, reading, write_facts, write_notes};
 use crate::selection::{SelectionArgs, explain_empty, with_types};
 use crate::times::show_range;
 
@@ -75,7 +75,18 @@ impl ToolCall for ListServices {
             show_range([first.from_ms, first.until_ms])
         ));
         write_facts(&mut page, first, &context.site);
-        costs.iter().for_each(|costs| write_cost_notes(&mut page, costs, context));
+        for (ranking, costs) in rankings.iter().zip(&costs).skip(1) {
+            let name = quote(&short_name(&ranking.profiles.type_id));
+            let about = |note: &Note| Note::new(&note.kind, format!("About {name}: {}", note.text));
+            let notes = costs.now.notes.iter().filter(|note| note.kind != "range_cut").map(about).collect();
+            write_notes(&mut page, &Report { notes, ..costs.now.clone() }, &context.site);
+        }
+        if let Some(problem) = costs.iter().find_map(|costs| costs.before.as_ref().err()) {
+            page.notes(&[Note::new(
+                "data_left_out",
+                format!("Changes are unknown. About the time before: {}", problem.0),
+            )]);
+        }
         let advice = "services are left out because they do not have this profile type: leave out profile_type.";
         page.left_out("services_without_type", types.len() - listed.len(), advice);
         page.line(&format!("Profile types, unless a line names others: {}", short_names(common)));
@@ -87,7 +98,14 @@ impl ToolCall for ListServices {
                 let name = group.labels.get(SERVICE_NAME).map_or("", String::as_str);
                 if ranking.services.contains(&name) {
                     let own_types = Some(&types[name][..]).filter(|own| *own != common);
-                    rows.push(row(rows.len(), name, &group.reading, costs, own_types));
+                    let mut row = row(rows.len(), name, &group.reading, costs, own_types);
+                    if ranking.profiles != rankings[0].profiles {
+                        let kind = short_name(&ranking.profiles.type_id);
+                        row.text += &format!("; the cost is that of {}", quote(&kind));
+                        row.json["profile_type"] = json!(escape(&kind));
+                    }
+                    qualify_row(&mut row.json, &group.reading, &first.total);
+                    rows.push(row);
                 }
             }
         }
@@ -141,19 +159,12 @@ async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, Ap
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.queries.report(&now), context.queries.report(&before));
+    // A service that is missing from a cut range may well have existed then.
+    let before = before.and_then(|report| match report.notes.iter().find(|note| note.kind == "range_cut") {
+        Some(cut) => Err(ApiError(cut.text.clone())),
+        None => Ok(report),
+    });
     Ok(Costs { now: now?, before })
-}
-
-fn write_cost_notes(page: &mut Page, costs: &Costs, context: &Context) {
-    write_notes(page, &costs.now, &context.site);
-    match &costs.before {
-        Ok(before) => {
-            for cut in before.notes.iter().filter(|note| note.kind == "range_cut") {
-                page.note(&format!("About the time before: {}", escape(&cut.text)));
-            }
-        }
-        Err(error) => page.note(&format!("The time before could not be read: {}", escape(&error.0))),
-    }
 }
 
 /// The most common set of profile types among the services.
@@ -186,7 +197,6 @@ fn row(place: usize, name: &str, now: &Reading, costs: &Costs, own_types: Option
         "service": escape(name), "cost": cost(now.measure, now.sum, now.value), "unit": escape(unit),
         "before": before.map_or(json!(0.0), |before| cost(before.measure, before.sum, before.value)),
         "reading": reading(now.value), "reading_before": comparable.map(|before| reading(before.value)),
-        "reading_unit": escape(&now.value_unit), "measure": now.measure,
     });
     if let Some(types) = own_types {
         text += &format!("; types: {}", short_names(types));

@@ -3,6 +3,7 @@
 mod tasks;
 mod output;
 mod snapshots;
+mod readings;
 mod person;
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -175,7 +176,8 @@ fn the_file_decides_what_is_stored() {
     };
     push("page", SPEEDSCOPE.replace("\"none\"", "\"milliseconds\"").as_bytes());
     assert_eq!(server.run(&["query", "types", "page"]), "wall:wall:nanoseconds:cpu:nanoseconds\n");
-    assert!(server.run(&["query", "top", "page"]).starts_with("total 3.00ms\n"));
+    // The file has 3 ms of samples, and lasts as long.
+    assert!(server.run(&["query", "top", "page"]).starts_with("total 1.00 s/s (3.00ms in 1 profile)\n"));
     push("shop", &gzip(&gzip(&profile(), 1), 1));
     assert!(server.run(&["query", "top", "shop"]).contains("300.0ms  75.0%"));
     server.stop();
@@ -228,7 +230,11 @@ fn programs_read_too(server: &Server) {
     let top = server.run(&["query", "top", "--output", "json"]);
     assert!(top.starts_with("[\n") && top.contains("\"function\": \"work\"") && top.contains("900000000"), "{top}");
     let top = server.run(&["query", "top", "--output=csv", "-n", "1"]);
-    assert_eq!(top, "function,self,total\r\nwork,900000000,900000000\r\n");
+    let columns = "function,self,total,self_reading,total_reading,reading_unit,measure,self_share,total_share";
+    assert_eq!(
+        top,
+        format!("{columns}\r\nwork,900000000,900000000,900000000.0,900000000.0,nanoseconds,sum,0.75,0.75\r\n")
+    );
     assert!(server.run(&["watch", "--window", "1h", "--times", "1"]).contains("900.0ms  75.0%"));
     let code = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flamelake"));
@@ -270,8 +276,10 @@ fn answers_are_about_what_was_asked() {
             &["query", "diff", "-q", &selector(query), "--base-query", &selector(base), "--fail-over", most],
         )
     };
-    assert_eq!(diff("shop", "till", "26").0, Some(0));
-    assert_eq!(diff("shop", "till", "24").0, Some(4));
+    // `work` grew from 1 to 3 samples, which is as much as the baseline's total.
+    assert_eq!(diff("shop", "till", "101").0, Some(0));
+    assert_eq!(diff("shop", "till", "99").0, Some(4));
+    assert_eq!(diff("till", "shop", "0").0, Some(0), "the share of `main` grew only because `work` became faster");
     for (query, base, empty) in [("shop", "nobody", "baseline"), ("nobody", "shop", "candidate")] {
         let (code, said) = diff(query, base, "100");
         assert!(code == Some(1) && said.contains(&format!("the {empty} has no profiles")), "{code:?} {said}");

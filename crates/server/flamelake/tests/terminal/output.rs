@@ -15,13 +15,14 @@ fn readers_and_scripts_get_what_they_expect() {
     push(&server, "shop", "cpu", &stacks);
     for typed in ["flamelake top shop -n 5000 | head -n 1", "flamelake query top --output csv | head -n 1"] {
         let (code, text, said) = person.pipes(&format!("set -o pipefail; {typed}"), &[]);
-        assert!(code == Some(0) && text.lines().count() == 1 && said.is_empty(), "{typed}: {code:?} {text} {said}");
+        let note = "note: 1 profile has no duration, so sums are shown instead of rates.\n";
+        assert!(code == Some(0) && text.lines().count() == 1 && said == note, "{typed}: {code:?} {text} {said}");
     }
     for (typed, code, parts) in [
         (
             "flamelake top shpo",
             3,
-            &["nothing found", "{service_name=\"shpo\"} from", "did you mean shop?", "at most 7d"][..],
+            &["nothing found", "{service_name=\"shpo\"} from", "did you mean shop?", "at most 30d"][..],
         ),
         ("flamelake flamegraph shop -t goroutines", 2, &["goroutines", "process_cpu:cpu:"]),
         ("flamelake query top shpo --fail-if-empty", 3, &["nothing found", "did you mean shop?"]),

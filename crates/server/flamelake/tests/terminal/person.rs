@@ -86,7 +86,7 @@ impl Person {
 
 /// Writes a folder of profiles whose paths give their labels:
 ///
-/// - `shop` in two versions, during the last minutes before `now_ns`.
+/// - `shop` in two versions, profiled for 10 s of each of the last minutes before `now_ns`. They use 0.0556 and 0.0756 cores.
 /// - The same a day earlier, when `json.Marshal` cost less.
 /// - Two services with memory profiles, of which the smaller one is profiled more often.
 pub(crate) fn profiles(folder: &Path, now_ns: i64) {
@@ -103,7 +103,11 @@ pub(crate) fn profiles(folder: &Path, now_ns: i64) {
                 marshal + number
             );
             let name = format!("shop/pod=shop-{version},version={version}/{day}/cpu-{number}.pb.gz");
-            write(name, ProfileBuilder::cpu().folded(&stacks), now_ns - day * DAY_NS - number * MINUTE_NS);
+            write(
+                name,
+                ProfileBuilder::cpu().duration_ns(MINUTE_NS / 6).folded(&stacks),
+                now_ns - day * DAY_NS - number * MINUTE_NS,
+            );
         }
     }
     let heap = |mebibytes: i64| {

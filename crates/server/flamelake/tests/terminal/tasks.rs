@@ -28,14 +28,14 @@ const TASKS: [Task; 10] = [
         keys_max: 20,
         answers: "",
         code: 0,
-        seen: &["process_cpu:cpu of {service_name=\"shop\"}", "cores", "json.Marshal\n"],
+        seen: &["process_cpu:cpu of {service_name=\"shop\"}", "total 0.131 cores", "json.Marshal\n"],
     },
     Task {
         typed: "flamelake diff shop -a yesterday",
         keys_max: 35,
         answers: "",
         code: 0,
-        seen: &["functions changed their own share", "json.Marshal\n"],
+        seen: &["Total +", "functions changed their own cost", "json.Marshal\n"],
     },
     Task {
         typed: "go tool pprof <(flamelake query pprof shop -o -)",
@@ -63,7 +63,7 @@ const TASKS: [Task; 10] = [
         keys_max: 100,
         answers: "",
         code: 4,
-        seen: &["the share of json.Marshal grew by"],
+        seen: &["the cost of json.Marshal grew by"],
     },
     Task {
         typed: "flamelake query series shop --from 7d --output csv > week.csv",
@@ -141,6 +141,13 @@ fn long_ranges_are_merged_and_states_averaged() {
     let top = server.run(&["query", "top", "shop", "--from", "2d", "--output", "csv"]);
     let sum: i64 = top.lines().skip(1).map(|line| line.split(',').nth(1).unwrap().parse::<i64>().unwrap()).sum();
     assert_eq!(sum, expected, "{top}");
+    // Two pods used 0.131 cores today and 0.0912 yesterday, for equally long.
+    for command in
+        [&["top"][..], &["flamegraph"], &["series"], &["series", "--step", "1d"], &["top", "--by", "service"]]
+    {
+        let text = server.run(&[&["query"], command, &["shop", "--from", "2d"]].concat());
+        assert!(text.contains("0.111 cores"), "{command:?}: {text}");
+    }
     let file = folder.path().join("merged.pb");
     server.run(&["query", "pprof", "shop", "--from", "2d", "-o", file.to_str().unwrap()]);
     let merged = Profile::decode(std::fs::read(file).unwrap().as_slice()).unwrap();

@@ -101,6 +101,9 @@ fn choose_one(mut types: Vec<String>) -> Option<String> {
 
 /// Returns the average that `top` shows for a state, or `None` if the type is not a state.
 async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Result<Option<f64>> {
+    if is_cpu(profile_type) {
+        return Ok(None);
+    }
     let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.request() };
     let lacks_route = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(CallError::Refused { code, .. }) if code == "unimplemented");
     match queries.report(&request).await {
