@@ -1,6 +1,7 @@
 //! Arguments that several commands share: which series, the baseline of a comparison, numbers of rows and percentages.
 
 pub(crate) mod against;
+pub(crate) mod gate;
 pub(crate) mod selector;
 
 use clap::Args;

@@ -109,16 +109,6 @@ impl View {
         if self.has_heading { self.report_head(queries, report) + "\n" + table } else { table.to_owned() }
     }
 
-    /// Formats the heading: `process_cpu:cpu of {service_name="shop"}, 2026-11-22 14:00:00 to 15:00:00 UTC`.
-    pub(crate) fn head(&self, queries: &QueryClient, profile_type: &str) -> String {
-        let text = format!("{} of {}, {}", short_name(profile_type), queries.selector, show_range(queries.range));
-        self.screen.fit_name(&text, 0).into_owned()
-    }
-
-    pub(crate) fn with_heading(&self, queries: &QueryClient, profile_type: &str, table: &str) -> String {
-        if self.has_heading { self.head(queries, profile_type) + "\n" + table } else { table.to_owned() }
-    }
-
     /// Returns the requested number of rows, or else the number that fits on the screen.
     pub(crate) fn rows(&self, given: Option<usize>, other_lines: usize) -> usize {
         given.or_else(|| self.screen.rows(other_lines)).unwrap_or(ROWS)

@@ -10,6 +10,7 @@ pub mod push;
 pub mod query;
 pub mod functions;
 pub mod readings;
+pub mod compare;
 
 pub use error::{CallError, ServerError, UsageError};
 pub use http::{Client, PARTIAL_HEADER, RANGE_CUT_HEADER};

@@ -153,10 +153,12 @@ impl Queries {
         [before, after]: [&Profiles; 2],
         by: FunctionValue,
         limit: usize,
+        same_load: bool,
     ) -> Result<Comparison, ApiError> {
         let side = |of: &Profiles| json!({ "query": of.selector, "from": of.range[0].to_string(), "until": of.range[1].to_string() });
         let body = json!({
             "profile_type": after.type_id, "baseline": side(before), "candidate": side(after), "by": by, "limit": limit,
+            "same_load": same_load,
         });
         self.json("the comparison", Call::Post("/api/v1/compare", body.to_string())).await
     }

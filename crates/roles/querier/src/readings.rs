@@ -30,7 +30,7 @@ use crate::service::{Answer, Caller, merge_set_aside};
 use crate::survey::{Survey, SurveyInput};
 
 /// A valid type ID that replaces the real ones while the rest of a request is validated.
-const ANY_TYPE: &str = "::::";
+pub(crate) const ANY_TYPE: &str = "::::";
 /// The cost of one row of a report and of one value in its series, each with its JSON.
 const ROW_BYTES: usize = 1024;
 const VALUE_BYTES: usize = 40;
@@ -119,7 +119,7 @@ impl Querier {
     }
 
     /// Returns the notes about the part of a range that a limit has cut, and about data that could not be read.
-    fn missing_data(&self, caller: &Caller, (start, end): (i64, i64), set_aside: &[String]) -> Vec<Note> {
+    pub(crate) fn missing_data(&self, caller: &Caller, (start, end): (i64, i64), set_aside: &[String]) -> Vec<Note> {
         let cut = self.range_cut(caller, start, end).map(|cut| Note::new("range_cut", cut.to_string()));
         let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", some_of(set_aside));
         cut.into_iter().chain((!set_aside.is_empty()).then(|| Note::new("data_left_out", text()))).collect()

@@ -1,31 +1,51 @@
-//! Finds the functions whose share of the total changed between two sets of profiles. Each profile is one observation.
+//! Answers whether the code became more expensive between two sets of profiles (docs/comparisons.md).
 //!
-//! The values of a profile are divided by its own total, so that changes in load do not matter. The shares of each function before and
-//! after are compared with Welch's t-test, and also with a permutation test where Welch's assumptions are doubtful. Holm's correction keeps
-//! the probability of any false alarm among all functions below `1 - confidence`.
+//! A comparison states three things apart: the change of the total, the part of it that work explains, and the change of each function for
+//! the same work. It is a pure function of the [`Observations`] of both sides:
 //!
-//! The test assumes that profiles are independent. If a program's workload drifts within one side, it appears steadier than it is.
+//! 1. `totals` chooses the two numbers that are compared, and `series` puts the functions of both sides on one scale.
+//! 2. `mix` learns which functions rise and fall together, and `work` estimates the candidate's work from those that did not change.
+//! 3. `spread` measures the noise over time and between processes, and `judge` tests each function against it.
+//! 4. `summary`, `markdown` and `picture` present the result.
 
+mod observations;
+mod result;
+mod totals;
+mod algebra;
+mod series;
+mod mix;
+mod work;
 mod student;
 mod welch;
 mod shuffle;
+mod noise;
+mod spread;
+mod judge;
+mod summary;
 mod markdown;
 mod picture;
 
-use std::collections::BTreeMap;
+use flamelake_model::function_series::FunctionValue;
 
-use flamelake_model::TimestampMs;
-use flamelake_model::function_series::{FunctionSeries, FunctionValue};
-use serde::{Deserialize, Serialize};
+pub use self::judge::PROFILES_MIN;
+use self::judge::{Estimate, Judge, Verdict, Verdicts};
+pub use self::observations::{Observations, ProcessCost, Sums, Table};
+pub use self::result::{Change, Comparison, FunctionShares, Regression, SameWork, Side, UntestedFunction};
+pub use self::summary::format_change;
+use self::summary::{format_percent, sign};
+pub use self::totals::Subject;
+use self::totals::compare_totals;
+use crate::amount::format_reading;
+use crate::reading::{Measure, Note};
 
-use self::shuffle::{Shuffles, is_doubtful};
-use self::welch::{Sample, TestResult, holm};
-
-/// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
-pub const PROFILES_MIN: usize = 5;
-
-/// The fraction of the significance level that is held back, because the tests are only approximate.
-const RESERVE: f64 = 0.2;
+/// A difference within the noise is listed if it is this fraction of the total, and this fraction of the function's own cost.
+const UNCERTAIN_OF_TOTAL: f64 = 0.02;
+const UNCERTAIN_OF_FUNCTION: f64 = 0.2;
+const UNCERTAIN_MAX: usize = 3;
+/// A note says so if the mix of work moved this fraction of the cost.
+const MIX_NOTED: f64 = 0.02;
+/// A note says so if the work is said to have changed by this fraction, or a function to have changed, on the word of a single function.
+const WORK_NOTED: f64 = 0.05;
 
 /// The parameters of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -34,235 +54,196 @@ pub struct CompareOptions {
     pub by: FunctionValue,
     /// One minus the accepted probability of reporting any function that did not change. It is between 0 and 1.
     pub confidence: f64,
-    /// The smallest change of a share that is reported, as a fraction of the total.
+    /// The smallest change for the same work that is reported, as a fraction of the baseline's total.
     pub change_min: f64,
     /// Maximum number of functions in each list of the result.
     pub limit: usize,
+    /// Whether both sides did the same work, so that cost itself counts.
+    pub same_load: bool,
+    /// Whether [`Comparison::functions`] is filled.
+    pub all_functions: bool,
 }
 
-/// One side of a comparison.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Side {
-    /// Number of timestamps that have profiles. Each is one observation in the test.
-    pub profiles: usize,
-    /// Wrapping sum of all values.
-    pub total: i64,
-}
-
-/// A function whose share changed. Shares are fractions of the total.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Change {
-    /// Name of the function.
-    pub function: String,
-    /// Mean share before.
-    pub baseline: f64,
-    /// Mean share after.
-    pub candidate: f64,
-    /// `candidate` minus `baseline`.
-    pub change: f64,
-    /// Lower bound of the confidence interval of the change. It is not corrected for the number of functions.
-    pub change_low: f64,
-    /// Upper bound of that interval.
-    pub change_high: f64,
-    /// The change as a fraction of `baseline`, or `None` if `baseline` is 0.
-    pub relative: Option<f64>,
-    /// The probability of a change at least this large by chance.
-    pub p: f64,
-    /// `p`, corrected for the number of functions tested.
-    pub p_adjusted: f64,
-}
-
-/// A function that could not be tested because there are too few profiles.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct UntestedFunction {
-    /// Name of the function.
-    pub function: String,
-    /// Mean share before.
-    pub baseline: f64,
-    /// Mean share after.
-    pub candidate: f64,
-    /// A sentence that explains why the function was not tested.
-    pub reason: String,
-}
-
-/// The result of a comparison.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Comparison {
-    /// Whether the own or the total cost was compared.
-    pub by: FunctionValue,
-    /// One minus the probability of any false alarm.
-    pub confidence: f64,
-    /// The profiles before the change.
-    pub baseline: Side,
-    /// The profiles after the change.
-    pub candidate: Side,
-    /// Number of functions that were tested.
-    pub tested: usize,
-    /// The functions that changed, largest difference first, truncated to the limit.
-    pub changed: Vec<Change>,
-    /// Number of functions that changed, before truncation.
-    pub changed_count: usize,
-    /// The functions that could not be tested, largest difference first, truncated to the limit.
-    pub unjudged: Vec<UntestedFunction>,
-    /// Number of functions that could not be tested, before truncation.
-    pub unjudged_count: usize,
-    /// Number of functions that were skipped because they cost too little.
-    pub left_out: usize,
-}
-
-/// Compares two ungrouped query results. Each time bucket should hold a single profile, or as few as possible.
-pub fn compare(baseline: &FunctionSeries, candidate: &FunctionSeries, options: &CompareOptions) -> Comparison {
-    let sides = [baseline, candidate].map(|series| Shares::of(series, options.by));
-    let mut functions: BTreeMap<&str, [&[f64]; 2]> = BTreeMap::new();
-    for (side, shares) in sides.iter().enumerate() {
-        for (function, values) in &shares.functions {
-            functions.entry(function).or_insert([&[]; 2])[side] = values;
+impl Default for CompareOptions {
+    fn default() -> Self {
+        Self {
+            by: FunctionValue::Own,
+            confidence: 0.95,
+            change_min: 0.0,
+            limit: 50,
+            same_load: false,
+            all_functions: false,
         }
     }
-    let (mut judged, mut unjudged) = (Vec::new(), Vec::new());
-    for (function, values) in functions {
-        match test_function(values, &sides, options.confidence) {
-            Ok((samples, result)) => judged.push(TestedFunction { function, values, samples, result }),
-            Err(reason) => unjudged.push(to_unjudged(function, values, &sides, reason)),
+}
+
+/// Compares the baseline, which is the first side, with the candidate.
+pub fn compare(sides: [&Observations; 2], subject: &Subject, options: &CompareOptions) -> Comparison {
+    let CompareOptions { by, confidence, limit, same_load, .. } = *options;
+    let mut found = Comparison { by, confidence, ..compare_totals(sides, subject, same_load) };
+    // A candidate that costs nothing is as good as one that costs next to nothing.
+    let ratio = found.total_change.map_or(1.0, |change| (1.0 + change).max(1e-9));
+    let is_state = found.baseline.reading.measure == Measure::Average;
+    let judge = Judge::new(sides, ratio, same_load, is_state);
+    let verdicts = judge.test_all(by, 1.0 - confidence);
+    let whole = if found.baseline.value > 0.0 { found.baseline.value } else { found.candidate.value };
+    let rows = RowWriter { sides, options, whole, unit: found.value_unit.clone() };
+    rows.list_verdicts(&verdicts, &mut found);
+    if options.all_functions {
+        found.functions = rows.list_all(&judge);
+    }
+    if let Some(total) = found.total_change {
+        let same_work = if same_load { total } else { add_up_changes(&judge, &verdicts, options) };
+        found.same_work_change = Some(same_work);
+        found.work_change = Some(if same_load { 0.0 } else { (1.0 + total) / (1.0 + same_work).max(1e-9) - 1.0 });
+        found.total_changed = found.tested > 0 && judge.test_total(ratio).is_some_and(|p| p < 1.0 - confidence);
+        add_notes(&judge, &mut found);
+    }
+    found.summary = found.summarise(str::to_owned);
+    found.changed.truncate(limit);
+    found.unjudged.truncate(limit);
+    found
+}
+
+/// The change of the total for the same work. Differences within the noise are not a part of it.
+fn add_up_changes(judge: &Judge<'_>, verdicts: &Verdicts<'_>, options: &CompareOptions) -> f64 {
+    let level = 1.0 - options.confidence;
+    let changes = |verdicts: &Verdicts<'_>| -> Vec<f64> {
+        if verdicts.tested.is_empty() {
+            return verdicts.untested.iter().map(|(_, estimate, _)| estimate.change()).collect();
         }
-    }
-    let adjusted = correct_p_values(&mut judged, 1.0 - options.confidence);
-    let tested = judged.len();
-    let mut changed: Vec<Change> = judged
-        .into_iter()
-        .zip(adjusted)
-        .map(|(judged, p_adjusted)| change(&judged, p_adjusted))
-        .filter(|change| change.p_adjusted < 1.0 - options.confidence && change.change.abs() >= options.change_min)
-        .collect();
-    // The sort is stable, so ties stay sorted by name.
-    changed.sort_by(|left, right| right.change.abs().total_cmp(&left.change.abs()));
-    let difference = |unjudged: &UntestedFunction| (unjudged.candidate - unjudged.baseline).abs();
-    unjudged.sort_by(|left, right| difference(right).total_cmp(&difference(left)));
-    let (changed_count, unjudged_count) = (changed.len(), unjudged.len());
-    changed.truncate(options.limit);
-    unjudged.truncate(options.limit);
-    let [baseline, candidate] = sides.map(|shares| shares.side);
-    let CompareOptions { by, confidence, .. } = *options;
-    Comparison {
-        by,
-        confidence,
-        baseline,
-        candidate,
-        tested,
-        changed,
-        changed_count,
-        unjudged,
-        unjudged_count,
-        left_out: 0,
-    }
-}
-
-fn test_function(
-    values: [&[f64]; 2],
-    sides: &[Shares<'_>; 2],
-    confidence: f64,
-) -> Result<([Sample; 2], TestResult), String> {
-    for (name, side) in ["baseline", "candidate"].into_iter().zip(sides) {
-        if side.side.profiles < PROFILES_MIN {
-            return Err(format!("the {name} has {} profiles, {PROFILES_MIN} are the fewest", side.side.profiles));
-        }
-    }
-    let seen = values.map(<[f64]>::len);
-    if seen.iter().all(|seen| *seen < PROFILES_MIN) {
-        let of = [0, 1].map(|side| format!("{} of {}", seen[side], sides[side].side.profiles));
-        return Err(format!("it is in {} and {} profiles only, {PROFILES_MIN} are the fewest", of[0], of[1]));
-    }
-    let samples = [0, 1].map(|side| Sample::of(values[side], sides[side].side.profiles));
-    let result = welch::test(&samples[0], &samples[1], confidence);
-    Ok((samples, result))
-}
-
-/// A function with the result of its test.
-struct TestedFunction<'a> {
-    function: &'a str,
-    /// The non-zero shares of each side.
-    values: [&'a [f64]; 2],
-    samples: [Sample; 2],
-    result: TestResult,
-}
-
-/// Returns the p-values, corrected for multiple testing. If a function is significant at `level` but Welch's test is doubtful for it, it is
-/// first tested again by permutation.
-fn correct_p_values(judged: &mut [TestedFunction<'_>], level: f64) -> Vec<f64> {
-    let weights = weights(judged);
-    let corrected = |judged: &[TestedFunction<'_>]| {
-        holm(&judged.iter().map(|judged| judged.result.p).collect::<Vec<_>>(), &weights)
+        verdicts.tested.iter().filter(|one| one.p_adjusted < level).map(|one| one.estimate.change()).collect()
     };
-    let adjusted = corrected(judged);
-    let mut shuffles = None;
-    for (TestedFunction { values, samples, result, .. }, p_adjusted) in judged.iter_mut().zip(adjusted) {
-        if p_adjusted < level && is_doubtful(*values, samples, result.p) {
-            let counts = samples.map(|sample| sample.count);
-            let shuffles = shuffles.get_or_insert_with(|| Shuffles::new(counts));
-            result.p = result.p.max(shuffles.probability(*values, samples));
-        }
+    if options.by == FunctionValue::Own {
+        return changes(verdicts).iter().sum();
     }
-    corrected(judged)
+    // Only own costs add up. But a function can show a change that is too small in each of its callees.
+    let own: f64 = changes(&judge.test_all(FunctionValue::Own, level)).iter().sum();
+    let totals = changes(verdicts);
+    let net = totals.iter().copied().fold(0.0, f64::max) + totals.iter().copied().fold(0.0, f64::min);
+    if net.abs() > own.abs() && net * own >= 0.0 { net } else { own }
 }
 
-/// Divides the significance level among the functions: one half evenly, and the other half by cost. This makes changes of expensive
-/// functions easier to detect.
-fn weights(judged: &[TestedFunction<'_>]) -> Vec<f64> {
-    // Pool both sides, so that the weight does not depend on the difference that is being tested.
-    let share = |judged: &TestedFunction<'_>| judged.values.iter().copied().flatten().sum::<f64>();
-    let shares: Vec<f64> = judged.iter().map(share).collect();
-    let sum: f64 = shares.iter().sum();
-    shares.iter().map(|share| (1.0 - RESERVE) / 2.0 * (share / sum + 1.0 / judged.len() as f64)).collect()
-}
-
-fn change(judged: &TestedFunction<'_>, p_adjusted: f64) -> Change {
-    let TestedFunction { function, samples: [before, after], result, .. } = judged;
-    Change {
-        function: (*function).to_owned(),
-        baseline: before.mean,
-        candidate: after.mean,
-        change: result.difference,
-        change_low: result.interval[0],
-        change_high: result.interval[1],
-        relative: (before.mean > 0.0).then(|| result.difference / before.mean),
-        p: result.p,
-        p_adjusted,
+fn add_notes(judge: &Judge<'_>, found: &mut Comparison) {
+    if let Some((function, gain)) = judge.mix_gainer.filter(|_| judge.mix_change >= MIX_NOTED) {
+        let text = format!(
+            "The mix of work changed: {} of the cost moved between groups of functions that also rise and fall together over time. \
+             That counts as work. It explains {} in {:?}.",
+            format_percent(judge.mix_change),
+            format_change(gain),
+            function.replace('"', "'")
+        );
+        found.notes.push(Note::new("mix_changed", text));
+    }
+    let claims = [found.work_change, found.same_work_change].map(Option::unwrap_or_default);
+    if !found.same_load && judge.count_witnesses() < 2 && claims.iter().any(|claim| claim.abs() >= WORK_NOTED) {
+        let text = "No two functions changed alike, so the work is a guess. If both sides did the same work, compare for the same load.";
+        found.notes.push(Note::new("work_uncertain", text));
+    }
+    if judge.lacks_peers() && found.changed_count > 0 {
+        let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
+        found.notes.push(Note::new("single_processes", text));
     }
 }
 
-fn to_unjudged(function: &str, values: [&[f64]; 2], sides: &[Shares<'_>; 2], reason: String) -> UntestedFunction {
-    let [baseline, candidate] =
-        [0, 1].map(|side| values[side].iter().sum::<f64>() / sides[side].side.profiles.max(1) as f64);
-    UntestedFunction { function: function.to_owned(), baseline, candidate, reason }
+/// Turns estimates into the rows of the result.
+struct RowWriter<'a> {
+    sides: [&'a Observations; 2],
+    options: &'a CompareOptions,
+    /// The amount that a fraction of 1 stands for.
+    whole: f64,
+    unit: String,
 }
 
-/// For one side, the share of each function in every profile that contains it.
-struct Shares<'a> {
-    side: Side,
-    functions: BTreeMap<&'a str, Vec<f64>>,
-}
-
-impl<'a> Shares<'a> {
-    fn of(series: &'a FunctionSeries, by: FunctionValue) -> Self {
-        let mut totals: BTreeMap<TimestampMs, i64> = BTreeMap::new();
-        for point in series.totals.iter().flat_map(|totals| &totals.points).filter(|point| point.value > 0) {
-            let total = totals.entry(point.timestamp).or_default();
-            *total = total.wrapping_add(point.value);
-        }
-        let mut functions: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-        for function in &series.functions {
-            let share = |point| {
-                let (value, total) = (by.of(point), *totals.get(&point.timestamp)?);
-                (value > 0 && total > 0).then(|| value as f64 / total as f64)
-            };
-            let shares: Vec<f64> = function.points.iter().filter_map(share).collect();
-            if !shares.is_empty() {
-                functions.entry(&function.function).or_default().extend(shares);
-            }
-        }
-        let total = totals.values().fold(0_i64, |sum, total| sum.wrapping_add(*total));
-        Self { side: Side { profiles: totals.len(), total }, functions }
+impl RowWriter<'_> {
+    fn list_verdicts(&self, verdicts: &Verdicts<'_>, found: &mut Comparison) {
+        let mut tested: Vec<&Verdict<'_>> = verdicts.tested.iter().collect();
+        found.tested = tested.len();
+        tested.retain(|one| one.estimate.change().abs() >= self.options.change_min);
+        tested.sort_by(|left, right| order((left.function, left.estimate), (right.function, right.estimate)));
+        let (changed, others): (Vec<_>, Vec<_>) =
+            tested.into_iter().partition(|one| one.p_adjusted < 1.0 - self.options.confidence);
+        found.changed_count = changed.len();
+        found.changed = changed.into_iter().map(|one| self.to_change(one)).collect();
+        let is_large = |one: &&Verdict<'_>| {
+            one.estimate.change().abs() >= UNCERTAIN_OF_TOTAL.max(UNCERTAIN_OF_FUNCTION * one.estimate.before)
+        };
+        found.uncertain =
+            others.into_iter().filter(is_large).take(UNCERTAIN_MAX).map(|one| self.to_change(one)).collect();
+        let mut untested: Vec<_> = verdicts.untested.iter().collect();
+        untested.sort_by(|left, right| order((left.0, left.1), (right.0, right.1)));
+        let to_untested = |(function, estimate, reason): &(&str, Estimate, String)| {
+            let [baseline, candidate] = self.shares(function, self.options.by);
+            let (function, reason) = ((*function).to_owned(), reason.clone());
+            UntestedFunction { function, baseline, candidate, reason, same_work: self.to_same_work(*estimate) }
+        };
+        found.unjudged_count = untested.len();
+        found.unjudged = untested.into_iter().map(to_untested).collect();
+        found.left_out = verdicts.left_out;
     }
+
+    fn list_all(&self, judge: &Judge<'_>) -> Vec<FunctionShares> {
+        let names = Sums::rank(self.sides.map(|side| &side.sums), FunctionValue::Total);
+        let mut all: Vec<_> = names.into_iter().map(|name| (name, judge.estimate(name, self.options.by))).collect();
+        all.sort_by(|left, right| order(*left, *right));
+        let to_shares = |(name, estimate): (&str, Estimate)| FunctionShares {
+            function: name.to_owned(),
+            own: self.shares(name, FunctionValue::Own),
+            total: self.shares(name, FunctionValue::Total),
+            same_work: self.to_same_work(estimate),
+        };
+        all.into_iter().take(self.options.limit).map(to_shares).collect()
+    }
+
+    fn shares(&self, function: &str, by: FunctionValue) -> [f64; 2] {
+        self.sides.map(|side| side.sums.share(function, by))
+    }
+
+    fn to_change(&self, verdict: &Verdict<'_>) -> Change {
+        let [baseline, candidate] = self.shares(verdict.function, self.options.by);
+        let [low, high] = verdict.result.interval(self.options.confidence);
+        let change = candidate - baseline;
+        // The interval is as wide in proportion to the share as it is in proportion to the cost.
+        let reach = (high - low) / 2.0 * (baseline + candidate) / (verdict.estimate.before + verdict.estimate.after);
+        Change {
+            function: verdict.function.to_owned(),
+            baseline,
+            candidate,
+            change,
+            change_low: change - reach,
+            change_high: change + reach,
+            relative: (baseline > 0.0).then(|| change / baseline),
+            p: verdict.result.p,
+            p_adjusted: verdict.p_adjusted,
+            same_work: SameWork { low, high, ..self.to_same_work(verdict.estimate) },
+        }
+    }
+
+    fn to_same_work(&self, estimate: Estimate) -> SameWork {
+        let format = |fraction: f64| format_reading(fraction.abs() * self.whole, &self.unit);
+        let change = round(estimate.change());
+        SameWork {
+            change,
+            low: change,
+            high: change,
+            relative: (estimate.before > 0.0).then(|| round(estimate.change() / estimate.before)),
+            amount: change * self.whole,
+            text: format!("{}{}", sign(change), format(change)),
+            before: format(estimate.before),
+            after: format(estimate.after),
+        }
+    }
+}
+
+/// Removes the errors of floating point, so that a function that did not change shows exactly 0.
+fn round(fraction: f64) -> f64 {
+    (fraction * 1e12).round() / 1e12 + 0.0
+}
+
+/// Orders functions by the size of their change, and then by name.
+fn order(left: (&str, Estimate), right: (&str, Estimate)) -> std::cmp::Ordering {
+    let size = |estimate: Estimate| round(estimate.change()).abs();
+    size(right.1).total_cmp(&size(left.1)).then(left.0.cmp(right.0))
 }
 
 #[cfg(test)]

@@ -1,24 +1,23 @@
-//! `flamelake diff`: shows the functions whose share changed, according to a statistical test over single profiles. Its exit code can gate
-//! a pipeline.
+//! `flamelake diff`: shows the change of the total and of the work, and the functions whose cost changed for the same work. Its exit code
+//! can gate a pipeline.
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::type_name::short_name;
-use flamelake_client::query::QueryClient;
-use serde_json::{Value, json};
+use flamelake_analysis::compare::{CompareOptions, Comparison};
+use flamelake_client::compare::compare;
+use flamelake_model::function_series::FunctionValue;
 
 use crate::arguments::SeriesArgs;
 use crate::arguments::against::BaselineArgs;
+use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
 use crate::exit::Exit;
-use crate::hints::{explain_empty, open_baseline, open_queries};
-use crate::output::comparison::{rows, table};
+use crate::hints::{explain_empty, open_baseline, open_queries, show_warnings};
+use crate::output::comparison::{heading, rows, show_notes, summary, table};
 use crate::output::rows::Format;
-use crate::output::terminal::{Screen, print, print_drawn};
+use crate::output::terminal::{Screen, print, print_drawn, remark};
 use crate::target::Target;
 use crate::time::range;
-use crate::time::show_range;
 
 /// Number of functions to request. It is high, so that `--fail-over` also sees those that are not shown.
 const LIMIT: usize = 1_000;
@@ -26,13 +25,14 @@ const LIMIT: usize = 1_000;
 const UNJUDGED: usize = 10;
 
 /// Lines of the terminal that are needed besides the rows of functions.
-const LINES: usize = 9;
+const LINES: usize = 13;
 const ROWS: usize = 30;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   flamelake diff shop --against yesterday
-  flamelake diff shop version=2 --against version=1 --fail-over 2%")]
+  flamelake diff shop version=2 --against version=1 --fail-over 2%
+  flamelake diff bench commit=new --against commit=old --same-load --fail-over 2%")]
 pub(crate) struct Diff {
     #[command(flatten)]
     which: SeriesArgs,
@@ -56,13 +56,11 @@ pub(crate) struct Diff {
     /// Confidence of the result. With 95%, at most one comparison in twenty lists a function that did not change.
     #[arg(long, default_value = "95%", value_name = "PERCENT", value_parser = percent)]
     confidence: f64,
-    /// Smallest change to report, in percentage points of the total.
+    /// Smallest change to report, as a share of the baseline's total.
     #[arg(long, default_value = "0", value_name = "PERCENT", value_parser = percent)]
     min_change: f64,
-    /// End with exit code 4 if the test finds that a function's share grew by more than this number of percentage points: 2 or
-    /// 2%.
-    #[arg(long, value_name = "PERCENT", value_parser = percent)]
-    fail_over: Option<f64>,
+    #[command(flatten)]
+    gate: GateArgs,
     /// Maximum number of functions. Default: what fits on the terminal, 30 in a pipe.
     #[arg(long, short = 'n')]
     rows: Option<usize>,
@@ -107,103 +105,76 @@ impl Diff {
         let query = self.which.selector(&self.query)?;
         let (base_query, base_times) = self.against.resolve(&query, times)?;
         let client = self.target.client()?;
-        let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), times).await;
-        let base = open_baseline(&queries, base_query.clone(), base_times).await;
-        let profile_type = match queries.profile_type().await? {
-            Some(found) => Some(found),
-            None => base.profile_type().await?,
+        let queries = open_queries(client, query, self.profile_type.clone(), times).await;
+        let base = open_baseline(&queries, base_query, base_times).await;
+        let options = CompareOptions {
+            by: if self.by == By::Own { FunctionValue::Own } else { FunctionValue::Total },
+            confidence: self.confidence / 100.0,
+            change_min: self.min_change / 100.0,
+            limit: LIMIT,
+            same_load: self.gate.same_load,
+            all_functions: false,
         };
-        let Some(profile_type) = profile_type else {
+        let Some((types, found)) = compare(&base, &queries, &options).await? else {
+            show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
             // A gate must not pass when there was nothing to check.
-            ensure!(self.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
+            ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
             bail!(Exit::Empty(nothing));
         };
-        let body = json!({
-            "profile_type": profile_type,
-            "baseline": side(&base)?,
-            "candidate": side(&queries)?,
-            "by": if self.by == By::Own { "self" } else { "total" },
-            "confidence": self.confidence / 100.0,
-            "min_change": self.min_change / 100.0,
-            "limit": LIMIT,
-        });
-        let answer = client.post_json("api/v1/compare", body.to_string()).await?;
-        let found: Comparison = serde_json::from_str(&answer).context("cannot read the server's response")?;
-        let verdict = self.check_result(&found);
         let screen = Screen::of_stdout();
-        if screen.is_terminal && self.output == DiffFormat::Table {
-            let head = |text: String| print_drawn(&format!("{}\n", screen.fit_name(&text, 0)));
-            head(format!("{} of {query}, {}", short_name(&profile_type), show_range(times)))?;
-            head(format!("against {base_query}, {}", show_range(base_times)))?;
+        let text = self.text(found.clone(), &screen)?;
+        match self.output {
+            DiffFormat::Table if screen.is_terminal => {
+                print_drawn(&(heading(&types, &base, &queries, &screen) + &text))?
+            }
+            DiffFormat::Table => print_drawn(&text)?,
+            _ => print(&text)?,
         }
-        let text = self.text(found, &screen)?;
-        if self.output == DiffFormat::Table {
-            print_drawn(&text)?
-        } else {
-            print(&text)?
+        // The log of a pipeline shows the result even if the output goes to a file.
+        if !matches!(self.output, DiffFormat::Table | DiffFormat::Markdown) {
+            remark(summary(&found, &screen).trim_end());
         }
-        verdict
+        show_notes(&found, &screen);
+        self.check_result(&found)?.iter().for_each(|hint| remark(hint));
+        Ok(())
     }
 
     fn text(&self, mut found: Comparison, screen: &Screen) -> anyhow::Result<String> {
+        let rows_max = self.rows.or_else(|| screen.rows(LINES)).unwrap_or(ROWS);
         Ok(match self.output {
             DiffFormat::Json => serde_json::to_string_pretty(&found)? + "\n",
             DiffFormat::Csv => rows(&found.changed).text(Format::Csv).unwrap_or_default(),
-            DiffFormat::Table | DiffFormat::Markdown | DiffFormat::Svg => {
-                found.changed.truncate(self.rows.or_else(|| screen.rows(LINES)).unwrap_or(ROWS));
+            DiffFormat::Table => table(&found, rows_max, screen),
+            DiffFormat::Markdown | DiffFormat::Svg => {
+                found.changed.truncate(rows_max);
                 found.unjudged.truncate(UNJUDGED);
-                match self.output {
-                    DiffFormat::Markdown => found.markdown(),
-                    DiffFormat::Svg => found.svg(),
-                    _ => table(&found, screen),
-                }
+                if self.output == DiffFormat::Svg { found.svg() } else { found.markdown() }
             }
         })
     }
 
-    /// Applies `--fail-if-empty` and `--fail-over`. The error determines the exit code.
-    fn check_result(&self, found: &Comparison) -> anyhow::Result<()> {
+    /// Applies `--fail-if-empty` and `--fail-over`. The error determines the exit code, and the value is a hint.
+    fn check_result(&self, found: &Comparison) -> anyhow::Result<Option<String>> {
         if found.tested == 0 && self.fail_if_empty {
             bail!(Exit::Empty(
                 "there are too few profiles to test any function, and --fail-if-empty is set".to_owned()
             ));
         }
-        let Some(most) = self.fail_over else { return Ok(()) };
-        if found.tested == 0 {
+        if found.tested == 0 && self.gate.fail_over.is_some() {
             let why = found.unjudged.first().map_or("there are no profiles", |one| one.reason.as_str());
-            bail!("no function could be tested, so --fail-over was not checked: {why}");
+            let has_both = found.baseline.profiles > 0 && found.candidate.profiles > 0;
+            let hint = if has_both { "; `flamelake query diff` needs only one profile on each side" } else { "" };
+            bail!("no function could be tested, so --fail-over was not checked: {why}{hint}");
         }
-        let worst = found.changed.iter().max_by(|one, other| one.change.total_cmp(&other.change));
-        match worst.filter(|worst| worst.change * 100.0 > most) {
-            Some(worst) => bail!(Exit::Check(format!(
-                "the share of {} grew by {:.2} percentage points, more than {most}",
-                worst.function,
-                worst.change * 100.0
-            ))),
-            None => Ok(()),
-        }
+        self.gate.check(found, Comparison::find_regression)
     }
-}
-
-/// Builds one side of the request. The times are sent as Unix milliseconds, which the server recognises by their 13 digits.
-fn side(queries: &QueryClient) -> anyhow::Result<Value> {
-    let range = |[start, end]: [i64; 2]| json!({ "from": start.to_string(), "until": end.to_string() });
-    let mut ranges = queries.pieces()?.into_iter().map(range);
-    let mut side = ranges.next().context("a range has a part")?;
-    side["query"] = json!(queries.selector);
-    let more: Vec<Value> = ranges.collect();
-    // Omit the field if possible, because older servers do not know it.
-    if !more.is_empty() {
-        side["more"] = json!(more);
-    }
-    Ok(side)
 }
 
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_analysis::compare::{Change, Side, UntestedFunction};
+    use flamelake_analysis::compare::{Change, SameWork, Side, UntestedFunction};
 
     use super::*;
 
@@ -228,11 +199,25 @@ mod tests {
             relative: Some(change * 10.0),
             p: 0.0001,
             p_adjusted: 0.001,
+            same_work: SameWork {
+                change,
+                low: change - 0.001,
+                high: change + 0.001,
+                relative: Some(change * 10.0),
+                amount: change,
+                text: format!("{change:+} cores"),
+                before: "0.100 cores".to_owned(),
+                after: format!("{:.3} cores", 0.1 + change),
+            },
         };
+        let side = |profiles, text: &str| Side { profiles, text: text.to_owned(), ..Side::default() };
         Comparison {
             confidence: 0.95,
-            baseline: Side { profiles: 20, total: 1 },
-            candidate: Side { profiles: 30, total: 1 },
+            baseline: side(20, "1.00 cores"),
+            candidate: side(30, "1.94 cores"),
+            total_change: Some(0.94),
+            work_change: Some(1.0),
+            same_work_change: Some(-0.03),
             tested: 7,
             changed: vec![change("a", -0.05), change("b", 0.02)],
             changed_count: 2,
@@ -246,13 +231,19 @@ mod tests {
             |arguments: &[&str], found: &Comparison| compare(arguments).check_result(found).unwrap_err().to_string();
         assert_eq!(
             code(&["--fail-over", "1%"], &found()),
-            "the share of b grew by 2.00 percentage points, more than 1"
+            "the cost of b grew by 2.00 % of the baseline's total for the same work, more than 1 %"
         );
         for fine in [&["--fail-over", "2.1"][..], &[]] {
             assert!(compare(fine).check_result(&found()).is_ok());
         }
-        let unjudged =
-            UntestedFunction { reason: "few".to_owned(), function: "a".to_owned(), baseline: 0.0, candidate: 0.0 };
+        let hint = compare(&["--fail-over", "2.1"]).check_result(&found()).unwrap().unwrap();
+        assert!(hint.contains("(+100 %)") && hint.contains("--same-load"), "{hint}");
+        let slower = Comparison { same_load: true, total_changed: true, ..found() };
+        assert_eq!(
+            code(&["--fail-over", "5", "--same-load"], &slower),
+            "the total grew by 94.00 % for the same load, more than 5 %"
+        );
+        let unjudged = UntestedFunction { reason: "few".to_owned(), ..UntestedFunction::default() };
         let nothing = Comparison { unjudged: vec![unjudged], ..Comparison::default() };
         assert!(compare(&[]).check_result(&nothing).is_ok());
         assert!(code(&["--fail-over", "1%"], &nothing).ends_with("was not checked: few"));
@@ -262,13 +253,15 @@ mod tests {
     #[test]
     fn tables_and_rows() {
         let expected = "\
-2 of 7 functions changed their own share
+Total +94 %. Work +100 %. For the same work, the candidate costs 3 % less: a −50 % (-0.05 cores), b +20 % (+0.02 cores).
 
-  CHANGE   BEFORE    AFTER   RELATIVE           INTERVAL  FUNCTION
-  -5.00%   10.00%    5.00%     -50.0%      -5.10 … -4.90  a
+2 of 7 functions changed their own cost for the same work
+
+OF TOTAL  RELATIVE         BEFORE          AFTER         INTERVAL  FUNCTION
+  -5.00%     −50 %    0.100 cores    0.050 cores    -5.10 … -4.90  a
 … and 1 more
 
-20 profiles before, 30 after. Chance of any false alarm: at most 5 % (Welch's t-test, Holm's correction). 0 functions could not be judged.
+1.00 cores in 20 profiles before, 1.94 cores in 30 profiles after. Chance of any false alarm: at most 5 %. 0 functions could not be judged.
 ";
         assert_eq!(compare(&["-n", "1"]).text(found(), &Screen::PIPE).unwrap(), expected);
         let csv = compare(&["--output", "csv"]).text(found(), &Screen::PIPE).unwrap();

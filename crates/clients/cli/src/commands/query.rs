@@ -15,7 +15,8 @@ use super::callers::Callers;
 use super::flamegraph::Flamegraph;
 use super::top::Top;
 use crate::arguments::against::BaselineArgs;
-use crate::arguments::{SeriesArgs, percent, rows};
+use crate::arguments::gate::GateArgs;
+use crate::arguments::{SeriesArgs, rows};
 use crate::hints::{open_baseline, open_queries};
 use crate::output::functions;
 use crate::output::rows::Format;
@@ -92,7 +93,7 @@ pub(crate) enum QueryCommand {
         #[arg(long, short = 'n', alias = "limit", default_value_t = 100, value_parser = rows)]
         rows: usize,
     },
-    /// Show the functions whose share of the total changed. By default, the range is compared with the one just before it.
+    /// Show how all functions differ, by chance or not. By default, the range is compared with the one just before it.
     Diff {
         #[command(flatten)]
         which: SeriesArgs,
@@ -101,9 +102,8 @@ pub(crate) enum QueryCommand {
         /// Maximum number of rows. Default: what fits on the terminal, 30 in a pipe, all in JSON and CSV.
         #[arg(long, short = 'n', value_parser = rows)]
         rows: Option<usize>,
-        /// End with exit code 4 if a function's own share grew by more than this number of percentage points: 2 or 2%.
-        #[arg(long, value_name = "PERCENT", value_parser = percent)]
-        fail_over: Option<f64>,
+        #[command(flatten)]
+        gate: GateArgs,
     },
     /// Write a merged CPU profile for go build -pgo, which uses default.pgo in the folder of the main package.
     GoPgo {
@@ -219,10 +219,10 @@ async fn execute(
             view.show(&queries, &functions::rows(&found), || functions::table(&found, &screen, time::Zone::local()))
                 .await
         }
-        QueryCommand::Diff { which, against, rows, fail_over } => {
+        QueryCommand::Diff { which, against, rows, gate } => {
             let queries = ask(&which).await?;
             let (query, times) = against.resolve(&queries.selector, queries.range)?;
-            diff::show(&view, &queries, &open_baseline(&queries, query, times).await, rows, fail_over).await
+            diff::show(&view, &queries, &open_baseline(&queries, query, times).await, rows, &gate).await
         }
         QueryCommand::GoPgo { which, file, keep_locations } => go_pgo(&ask(&which).await?, &file, keep_locations).await,
         QueryCommand::Pprof { which, file } => pprof(&ask(&which).await?, &file).await,

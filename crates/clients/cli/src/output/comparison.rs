@@ -1,14 +1,58 @@
-//! Draws the result of `flamelake diff` as a table or as rows.
+//! Draws the result of `flamelake diff` as a table or as rows, and the heading, summary and notes that `query diff` has too.
 
 use flamelake_analysis::compare::{Change, Comparison};
+use flamelake_analysis::type_name::short_name;
+use flamelake_client::query::QueryClient;
 use serde_json::json;
 
 use super::rows::Rows;
 use super::share_changes::colour;
-use super::terminal::Screen;
+use super::terminal::{Screen, remark};
+use crate::time::show_range;
 
-/// Columns of a line before the name of the function.
-const COLUMNS: usize = 58;
+/// Columns of a line before the name of the function, without and with the interval.
+const COLUMNS: usize = 50;
+const COLUMNS_WITH_INTERVAL: usize = 67;
+/// A narrower terminal shows no intervals, to leave room for the names.
+const INTERVAL_COLUMNS_MIN: usize = 100;
+
+/// Returns the two lines that say what is compared.
+pub(crate) fn heading(types: &[String], base: &QueryClient, queries: &QueryClient, screen: &Screen) -> String {
+    let mut names: Vec<String> = types.iter().map(|id| short_name(id)).collect();
+    names.dedup();
+    let first = format!("{} of {}, {}", names.join(" + "), queries.selector, show_range(queries.range));
+    let second = format!("against {}, {}", base.selector, show_range(base.range));
+    format!("{}\n{}\n", screen.fit_name(&first, 0), screen.fit_name(&second, 0))
+}
+
+/// Returns the server's summary. On a terminal, its lines break between words.
+pub(crate) fn summary(found: &Comparison, screen: &Screen) -> String {
+    let text = safe_text(&found.summarise(|name| screen.fit_name(name, 0).into_owned()), screen);
+    let Some((columns, _)) = screen.size.filter(|_| screen.is_terminal) else { return text + "\n" };
+    let (mut out, mut used) = (String::new(), 0);
+    // A number stays on the line of its percent sign. The escaped text has no NUL of its own.
+    for word in text.replace(" %", "\0").split(' ').map(|word| word.replace('\0', " %")) {
+        let width = console::measure_text_width(&word);
+        let (gap, start) = match used {
+            0 => ("", 0),
+            _ if used + 1 + width > columns => ("\n", 0),
+            _ => (" ", used + 1),
+        };
+        out.extend([gap, &word]);
+        used = start + width;
+    }
+    out + "\n"
+}
+
+/// Writes the server's notes to standard error.
+pub(crate) fn show_notes(found: &Comparison, screen: &Screen) {
+    found.notes.iter().for_each(|note| remark(&format!("note: {}", safe_text(&note.text, screen))));
+}
+
+/// Escapes a text of the server, which can hold a unit from a profile, and writes its minus signs as the terminal can show them.
+fn safe_text(text: &str, screen: &Screen) -> String {
+    screen.escape_name(&text.replace('−', screen.sign("−", "-"))).into_owned()
+}
 
 /// Returns the changed functions as rows for CSV.
 pub(crate) fn rows(changed: &[Change]) -> Rows {
@@ -22,41 +66,58 @@ pub(crate) fn rows(changed: &[Change]) -> Rows {
         "relative",
         "p",
         "p_adjusted",
+        "same_work_change",
+        "same_work_low",
+        "same_work_high",
+        "same_work_relative",
+        "same_work_amount",
     ]);
     for change in changed {
         let numbers = [change.baseline, change.candidate, change.change, change.change_low, change.change_high];
         let mut row = vec![json!(change.function)];
         row.extend(numbers.map(|number| json!(number)));
         row.extend([json!(change.relative), json!(change.p), json!(change.p_adjusted)]);
+        let same_work = &change.same_work;
+        row.extend([same_work.change, same_work.low, same_work.high].map(|number| json!(number)));
+        row.extend([json!(same_work.relative), json!(same_work.amount)]);
         rows.push(row);
     }
     rows
 }
 
-/// Draws the result as a table for the terminal.
-pub(crate) fn table(found: &Comparison, screen: &Screen) -> String {
-    let mut out = found.headline() + "\n";
-    if !found.changed.is_empty() {
-        out += &format!(
-            "\n{:>8} {:>8} {:>8}  {:>9}  {:>17}  FUNCTION\n",
-            "CHANGE", "BEFORE", "AFTER", "RELATIVE", "INTERVAL"
-        );
+/// Draws the result as a table for the terminal, with at most `rows` changed functions.
+pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String {
+    let changed = &found.changed[..found.changed.len().min(rows)];
+    let mut out = format!("{}\n{}\n{}", summary(found, screen), found.headline(), draw_changes(changed, screen));
+    if found.changed_count > changed.len() {
+        out += &screen.more_rows(found.changed_count - changed.len());
     }
-    for change in &found.changed {
-        let relative = change.relative.map_or_else(|| "new".to_owned(), |part| format!("{:+.1}%", part * 100.0));
-        let to = screen.sign("…", "..");
-        let interval = format!("{:+.2} {to} {:+.2}", change.change_low * 100.0, change.change_high * 100.0);
-        let points = change.change * 100.0;
-        out += &format!(
-            "{} {:>7.2}% {:>7.2}%  {relative:>9}  {interval:>17}  {}\n",
-            screen.paint(colour(points), &format!("{points:>+7.2}%")),
-            change.baseline * 100.0,
-            change.candidate * 100.0,
-            screen.fit_name(&change.function, COLUMNS)
-        );
+    if !found.uncertain.is_empty() {
+        out += "\nThese differ too, but may be chance, because they vary as much between pods or over time\n";
+        out += &draw_changes(&found.uncertain, screen);
     }
-    if found.changed_count > found.changed.len() {
-        out += &screen.more_rows(found.changed_count - found.changed.len());
+    format!("{out}\n{}\n", safe_text(found.footer().trim_end(), screen))
+}
+
+fn draw_changes(changes: &[Change], screen: &Screen) -> String {
+    if changes.is_empty() {
+        return String::new();
     }
-    out + "\n" + &found.footer()
+    let has_interval = screen.size.is_none_or(|(columns, _)| columns >= INTERVAL_COLUMNS_MIN);
+    let cells = |[relative, before, after, interval]: [&str; 4]| {
+        let [relative, before, after] = [relative, before, after].map(|text| safe_text(text, screen));
+        let interval = if has_interval { format!("  {interval:>15}") } else { String::new() };
+        format!("  {relative:>8}  {before:>13}  {after:>13}{interval}  ")
+    };
+    let mut out = format!("\nOF TOTAL{}FUNCTION\n", cells(["RELATIVE", "BEFORE", "AFTER", "INTERVAL"]));
+    for Change { function, same_work, .. } in changes {
+        let interval =
+            format!("{:+.2} {} {:+.2}", same_work.low * 100.0, screen.sign("…", ".."), same_work.high * 100.0);
+        let points = same_work.change * 100.0;
+        out += &screen.paint(colour(points), &format!("{points:>+7.2}%"));
+        out += &cells([&same_work.format_relative(), &same_work.before, &same_work.after, &interval]);
+        out += &screen.fit_name(function, if has_interval { COLUMNS_WITH_INTERVAL } else { COLUMNS });
+        out.push('\n');
+    }
+    out
 }

@@ -1,15 +1,15 @@
-//! Draws the result of `flamelake query diff`: how the share of each function differs between two trees.
+//! Draws the result of `flamelake query diff`: each function's change for the same work, and its shares.
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::call_tree::ShareChange;
+use flamelake_analysis::compare::{Comparison, FunctionShares};
 use serde_json::json;
 
 use super::rows::Rows;
 use super::terminal::Screen;
 
 /// Columns of a line before the name of the function.
-const COLUMNS: usize = 47;
+const COLUMNS: usize = 58;
 
 /// The colour of a change: red for an increase, green for a decrease, and none if it rounds to zero.
 pub(crate) fn colour(percentage_points: f64) -> &'static str {
@@ -21,7 +21,7 @@ pub(crate) fn colour(percentage_points: f64) -> &'static str {
 }
 
 /// Returns the changes as rows for JSON and CSV.
-pub(crate) fn rows(changes: &[ShareChange]) -> Rows {
+pub(crate) fn rows(changes: &[FunctionShares]) -> Rows {
     let mut rows = Rows::new(&[
         "function",
         "self_percent_before",
@@ -29,29 +29,31 @@ pub(crate) fn rows(changes: &[ShareChange]) -> Rows {
         "self_change",
         "total_percent_before",
         "total_percent_after",
+        "same_work_change_percent",
+        "same_work_amount",
     ]);
-    for change in changes {
-        rows.push(vec![
-            json!(change.function),
-            json!(change.own[0]),
-            json!(change.own[1]),
-            json!(change.growth()),
-            json!(change.total[0]),
-            json!(change.total[1]),
-        ]);
+    for FunctionShares { function, own, total, same_work } in changes {
+        let percents =
+            [own[0], own[1], own[1] - own[0], total[0], total[1], same_work.change].map(|part| json!(part * 100.0));
+        rows.push([&[json!(function)], &percents[..], &[json!(same_work.amount)]].concat());
     }
     rows
 }
 
-/// Draws the first `rows` changes as a table for the terminal.
-pub(crate) fn table(changes: &[ShareChange], rows: usize, screen: &Screen) -> String {
-    let mut out = format!("{:>8} {:>8} {:>8}  {:>8} {:>8}  FUNCTION\n", "SELF", "BEFORE", "AFTER", "TOTAL", "AFTER");
-    for change in changes.iter().take(rows) {
-        let ShareChange { function, own, total } = change;
+/// Draws the first `rows` functions as a table for the terminal. Only the first column has colours, because a share also changes when
+/// other functions do.
+pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String {
+    let same = if found.same_load { "SAME LOAD" } else { "SAME WORK" };
+    let mut out =
+        format!("{same}  {:>8} {:>8} {:>8}  {:>8} {:>8}  FUNCTION\n", "SHARE", "BEFORE", "AFTER", "TOTAL", "AFTER");
+    for FunctionShares { function, own, total, same_work } in found.functions.iter().take(rows) {
+        let ([own, total], points) =
+            ([own, total].map(|shares| shares.map(|share| share * 100.0)), same_work.change * 100.0);
         let _ = writeln!(
             out,
-            "{} {:>7.2}% {:>7.2}%  {:>7.2}% {:>7.2}%  {}",
-            screen.paint(colour(change.growth()), &format!("{:>+7.2}%", change.growth())),
+            "{}  {:>+7.2}% {:>7.2}% {:>7.2}%  {:>7.2}% {:>7.2}%  {}",
+            screen.paint(colour(points), &format!("{points:>+8.2}%")),
+            own[1] - own[0],
             own[0],
             own[1],
             total[0],
@@ -59,42 +61,50 @@ pub(crate) fn table(changes: &[ShareChange], rows: usize, screen: &Screen) -> St
             screen.fit_name(function, COLUMNS)
         );
     }
-    if changes.len() > rows {
-        out += &screen.more_rows(changes.len() - rows);
+    if found.functions.len() > rows {
+        out += &screen.more_rows(found.functions.len() - rows);
     }
     out
 }
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::call_tree::{CallTree, share_changes};
+    use flamelake_analysis::compare::SameWork;
 
+    use super::super::rows::Format;
     use super::*;
 
-    fn tree(bars: &[(&str, i64)]) -> CallTree {
-        let mut tree = flamelake_model::tree::Tree::new();
-        bars.iter().for_each(|(name, value)| tree.add([*name], *value));
-        CallTree::from(&tree)
-    }
-
     #[test]
-    fn shares_are_compared_not_sums() {
-        let changes = share_changes(&tree(&[("a", 50), ("b", 50)]), &tree(&[("a", 300), ("b", 600), ("c", 100)]));
-        let told: Vec<String> =
-            changes.iter().map(|change| format!("{} {:+.0}", change.function, change.growth())).collect();
-        assert_eq!(told, ["a -20", "b +10", "c +10"]);
+    fn the_change_for_the_same_work_leads_and_shares_follow() {
+        let shares = |function: &str, own, change| FunctionShares {
+            function: function.to_owned(),
+            own,
+            total: own,
+            same_work: SameWork { change, ..SameWork::default() },
+        };
+        let functions =
+            vec![shares("a", [0.5, 0.25], -0.375), shares("c", [0.0, 0.125], 0.0625), shares("b", [0.5, 0.625], 0.0)];
+        let found = Comparison { functions, ..Comparison::default() };
         assert_eq!(
-            table(&changes, 1, &Screen::PIPE),
-            "    SELF   BEFORE    AFTER     TOTAL    AFTER  FUNCTION
- -20.00%   50.00%   30.00%    50.00%   30.00%  a
+            table(&found, 1, &Screen::PIPE),
+            "SAME WORK     SHARE   BEFORE    AFTER     TOTAL    AFTER  FUNCTION
+  -37.50%   -25.00%   50.00%   25.00%    50.00%   25.00%  a
 … and 2 more
 "
         );
-        let coloured = table(&changes, 2, &Screen { has_colours: true, ..Screen::PIPE });
+        let coloured = table(&found, 3, &Screen { has_colours: true, ..Screen::PIPE });
         assert!(
-            coloured.contains("\x1b[32m -20.00%\x1b[0m") && coloured.contains("\x1b[31m +10.00%\x1b[0m"),
+            coloured.contains("\x1b[32m  -37.50%\x1b[0m") && coloured.contains("\x1b[31m   +6.25%\x1b[0m"),
             "{coloured:?}"
         );
-        assert!(share_changes(&CallTree::default(), &CallTree::default()).is_empty());
+        assert!(
+            coloured.contains("\n   +0.00%   +12.50%"),
+            "a share that only grew because another fell has no colour"
+        );
+        let csv = rows(&found.functions).text(Format::Csv).unwrap();
+        assert!(
+            csv.starts_with("function,self_percent_before,self_percent_after,self_change,") && csv.lines().count() == 4,
+            "{csv}"
+        );
     }
 }

@@ -1,9 +1,7 @@
-//! `compare`: what changed between two times, versions or other label values, according to the server's statistical test.
+//! `compare`: whether code became more expensive between two times, versions or other label values.
 
-use flamelake_analysis::compare::{Change, Comparison, UntestedFunction};
+use flamelake_analysis::compare::{Change, Comparison, SameWork, UntestedFunction};
 use flamelake_analysis::moment::moment_ms;
-use flamelake_analysis::report::Report;
-use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::FunctionValue;
 use schemars::JsonSchema;
@@ -15,7 +13,7 @@ use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
-use crate::profiles::{Profiles, percent};
+use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
 use crate::selection::{SelectionArgs, is_labels, replace_matchers, service_of};
 use crate::source_locations::SourceLocations;
@@ -23,7 +21,7 @@ use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
 const FUNCTIONS_MAX: usize = 100;
-/// Untested functions are mentioned only if their share differs by at least this fraction.
+/// Untested functions are mentioned only if they differ by at least this fraction of the baseline's total.
 const UNJUDGED_MIN: f64 = 0.005;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -36,61 +34,44 @@ pub(super) struct Compare {
     against: String,
     /// own (default): cost in functions themselves. total: with everything that they call.
     by: By,
+    /// true: both sides did the same work (benchmarks), so any higher cost counts.
+    same_load: bool,
     /// How many functions (default 10).
     limit: usize,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
 }
 
-/// One side of the comparison.
-struct Side {
-    profiles: Profiles,
-    report: Report,
-    by: FunctionValue,
-}
-
 impl ToolCall for Compare {
     const NAME: &'static str = "compare";
     const TITLE: &'static str = "Compare";
     const ABOUT: &'static str = "\
-        What changed between two times, versions or label values of a service: the functions whose share of the \
-        cost grew or shrank by more than chance explains, with confidence. Use it after a release, an alert or a \
-        rise in cost.";
+        Whether code became more expensive between two times, versions or pods: the change of the total, of the work, and of each \
+        function for the same work, beyond chance. Use it after a release, an alert or a rise in cost.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
         let after = self.which.resolve_profiles(context).await?;
         let before = choose_baseline(&self.against, &after, context.now_ms)?;
         let by = FunctionValue::from(self.by);
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
-        let found = context.queries.compare([&before, &after], by, limit).await?;
-        let mut unjudged = found.unjudged.clone();
-        unjudged.retain(|one| (one.candidate - one.baseline).abs() >= UNJUDGED_MIN);
-        // List untested functions only if the test found no changes.
-        unjudged.truncate(if found.changed.is_empty() { limit } else { 0 });
-        let names: Vec<&str> = found.changed.iter().map(|change| change.function.as_str()).collect();
-        let names: Vec<&str> = names.into_iter().chain(unjudged.iter().map(|one| one.function.as_str())).collect();
-        let pprof = context.queries.locations(&after);
-        let (before, after, pprof) = futures::join!(
-            load_side(before, &names, by, context),
-            load_side(after.clone(), &names, by, context),
-            pprof
-        );
-        let (before, after, locations) = (before?, after?, pprof);
-        let mut page = Page::new(self.max_bytes, link(&before.profiles, &after.profiles, by).at(&context.site));
+        let compared = context.queries.compare([&before, &after], by, limit, self.same_load);
+        let (found, locations) = futures::join!(compared, context.queries.locations(&after));
+        let found = found?;
+        let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).at(&context.site));
         write_summary(&mut page, &found, &before, &after);
-        let changes = found.changed.iter().map(|change| change_row(change, &before, &after, &locations));
-        let left_out = found.changed_count - found.changed.len() + page.rows("changed", changes.collect(), 1.0);
-        if left_out > 0 {
-            page.line(&format!("{left_out} smaller changes are left out: raise limit or max_bytes."));
-        }
-        if !unjudged.is_empty() {
-            page.line("Not tested, for lack of profiles, so these differences may be chance:");
-            page.line(&format!("({})", unjudged[0].reason));
-            page.rows(
-                "untested",
-                unjudged.iter().map(|one| untested_row(one, &before, &after, &locations)).collect(),
-                1.0,
+        let rows = |changes: &[Change]| changes.iter().map(|change| change_row(change, &locations)).collect();
+        let left_out = found.changed_count - found.changed.len() + page.rows("changed", rows(&found.changed), 1.0);
+        page.left_out("changed", left_out, "smaller changes are left out: raise limit or max_bytes.");
+        if !found.uncertain.is_empty() {
+            page.note(
+                "The uncertain functions vary as much between pods or over time, so their differences may be chance.",
             );
+            let left_out = page.rows("uncertain", rows(&found.uncertain), 1.0);
+            page.left_out("uncertain", left_out, "uncertain functions are left out: raise max_bytes.");
+        }
+        write_untested(&mut page, &found, &locations);
+        if found.left_out > 0 {
+            page.note(&format!("{} functions cost too little to be tested.", found.left_out));
         }
         Ok(page.finish(context.queries.missing()))
     }
@@ -121,95 +102,101 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
     Ok(Profiles { range: [start, start + length], ..after.clone() })
 }
 
-async fn load_side(profiles: Profiles, names: &[&str], by: FunctionValue, context: &Context) -> Result<Side, ApiError> {
-    let functions = names.iter().map(|name| (*name).to_owned()).collect();
-    let request = ReadingsRequest { include: vec![Part::Functions], functions, ..profiles.request() };
-    Ok(Side { report: context.queries.report(&request).await?, profiles, by })
-}
-
-impl Side {
-    fn cost(&self, function: &str) -> String {
-        let row = self.report.functions.iter().find(|row| row.function == function);
-        escape(row.map_or("0", |row| if self.by == FunctionValue::Own { &row.own.text } else { &row.total.text }))
-    }
-}
-
-fn write_summary(page: &mut Page, found: &Comparison, before: &Side, after: &Side) {
-    let title = |side: &Side| format!("{}, {}", escape(&side.profiles.selector), show_range(side.profiles.range));
-    page.line(&format!("Before: {}", title(before)));
-    page.line(&format!("After: {}", title(after)));
-    let change = if before.report.total.value > 0.0 {
-        format!(" ({:+.0} %)", (after.report.total.value / before.report.total.value - 1.0) * 100.0)
-    } else {
-        String::new()
+fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: &Profiles) {
+    // Names are quoted. The units of amounts come from profiles too, so they are escaped.
+    let summary = escape(&found.summarise(quote));
+    page.line(&summary);
+    let per = match (found.per_profile, found.per_process) {
+        (true, _) => " per profile",
+        (_, true) => " per pod",
+        _ => "",
     };
+    for (title, name, profiles, side) in
+        [("Before", "before", before, &found.baseline), ("After", "after", after, &found.candidate)]
+    {
+        let cost = format!("{}{per}", escape(&side.text));
+        page.line(&format!("{title}: {}, {}: {cost}", escape(&profiles.selector), show_range(profiles.range)));
+        page.fact(name, json!(cost));
+    }
+    page.notes(&found.notes);
     page.line(&format!(
-        "Whole cost: {} before, {} after{change}.",
-        escape(&before.report.total.text),
-        escape(&after.report.total.text)
+        "{}, with {:.0} % confidence that none is named by chance.",
+        found.headline(),
+        found.confidence * 100.0
     ));
-    let sure = found.confidence * 100.0;
-    page.line(&format!(
-        "{} of {} tested functions have another share of the whole, with {sure:.0} % confidence that none is \
-            named by chance.",
-        found.changed_count, found.tested
-    ));
-    if !found.changed.is_empty() {
+    if !found.changed.is_empty() || !found.uncertain.is_empty() {
         page.line(
-            "Change of the share in percentage points (its 95 % interval); share; cost; function. A share \
-            also falls because others grow: the cost tells.",
+            "Change in % of the baseline's total (its interval); relative; cost at the baseline's work; function.",
         );
+    }
+    page.fact("summary", json!(summary));
+    for (name, change) in [
+        ("total_change", found.total_change),
+        ("work_change", found.work_change),
+        ("same_work_change", found.same_work_change),
+    ] {
+        page.fact(name, json!(change.map(rounded)));
     }
     page.fact("confidence", json!(found.confidence));
     page.fact("tested", json!(found.tested));
-    page.fact("before", json!(escape(&before.report.total.text)));
-    page.fact("after", json!(escape(&after.report.total.text)));
 }
 
-fn change_row(change: &Change, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
-    let name = &change.function;
-    let costs = [before, after].map(|side| side.cost(name));
+/// Lists the large differences that could not be tested. If the test has found changes, it only counts them.
+fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocations) {
+    let large: Vec<&UntestedFunction> =
+        found.unjudged.iter().filter(|one| one.same_work.change.abs() >= UNJUDGED_MIN).collect();
+    let mut listed = 0;
+    if let Some(first) = large.first().filter(|_| found.changed.is_empty()) {
+        page.note(&format!("The untested functions may differ by chance: {}.", escape(&first.reason)));
+        let rows = large.iter().map(|one| untested_row(one, locations)).collect();
+        listed = large.len() - page.rows("untested", rows, 1.0);
+    }
+    page.left_out(
+        "untested",
+        found.unjudged_count.saturating_sub(listed),
+        "more functions could not be tested, for lack of profiles.",
+    );
+}
+
+fn change_row(change: &Change, locations: &SourceLocations) -> Row {
+    let SameWork { low, high, .. } = change.same_work;
+    let interval = format!(" ({:+.1} to {:+.1})", low * 100.0, high * 100.0);
+    let mut row = row(&change.function, [change.baseline, change.candidate], &change.same_work, &interval, locations);
+    row.json["p"] = json!(change.p_adjusted);
+    row
+}
+
+fn untested_row(one: &UntestedFunction, locations: &SourceLocations) -> Row {
+    row(&one.function, [one.baseline, one.candidate], &one.same_work, "", locations)
+}
+
+fn row(name: &str, shares: [f64; 2], change: &SameWork, interval: &str, locations: &SourceLocations) -> Row {
+    let (before, after, relative) = (escape(&change.before), escape(&change.after), change.format_relative());
     let text = format!(
-        "{:+.1} ({:+.1} to {:+.1}); {} to {}; {} to {}; {}{}",
+        "{:+.1}{interval}; {relative}; {before} to {after}; {}{}",
         change.change * 100.0,
-        change.change_low * 100.0,
-        change.change_high * 100.0,
-        percent(change.baseline, 1.0),
-        percent(change.candidate, 1.0),
-        costs[0],
-        costs[1],
         quote(name),
         locations.at(name)
     );
     let json = json!({
-        "function": escape(name), "share_before": rounded(change.baseline), "share_after": rounded(change.candidate),
-        "p": change.p_adjusted, "before": costs[0], "after": costs[1], "at": locations.json(name),
+        "function": escape(name), "same_work_change": rounded(change.change), "relative": change.relative.map(rounded),
+        "share_before": rounded(shares[0]), "share_after": rounded(shares[1]), "before": before, "after": after,
+        "at": locations.json(name),
     });
     Row { weight: change.change.abs(), text, json }
-}
-
-fn untested_row(one: &UntestedFunction, before: &Side, after: &Side, locations: &SourceLocations) -> Row {
-    let name = &one.function;
-    let costs = [before, after].map(|side| side.cost(name));
-    let (from, to) = (percent(one.baseline, 1.0), percent(one.candidate, 1.0));
-    let text = format!("{from} to {to}; {} to {}; {}{}", costs[0], costs[1], quote(name), locations.at(name));
-    let json = json!({
-        "function": escape(name), "share_before": rounded(one.baseline), "share_after": rounded(one.candidate),
-        "before": costs[0], "after": costs[1],
-    });
-    Row { weight: (one.candidate - one.baseline).abs(), text, json }
 }
 
 fn rounded(share: f64) -> f64 {
     (share * 1e4).round() / 1e4
 }
 
-fn link(before: &Profiles, after: &Profiles, by: FunctionValue) -> Link {
+fn link(before: &Profiles, after: &Profiles, by: FunctionValue, same_load: bool) -> Link {
     let [times_before, times_after] = [before, after].map(|side| side.range.map(|ms| ms.to_string()));
     let other_service = if before.service == after.service { "" } else { before.service.as_str() };
     Link::of("compare", &Profiles { labels: String::new(), ..after.clone() })
         .with("pane", "changes")
         .with("by", if by == FunctionValue::Own { "" } else { "total" })
+        .with("load", if same_load { "same" } else { "" })
         .with("left.service", other_service)
         .with("left.filter", &before.labels)
         .with("left.from", &times_before[0])

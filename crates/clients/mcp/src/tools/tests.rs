@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_analysis::amount::format_reading;
-use flamelake_analysis::compare::{Change, Comparison};
+use flamelake_analysis::compare::{Change, Comparison, SameWork};
 use flamelake_analysis::reading::{Measure, Note, Reading};
 use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
 use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample};
@@ -213,9 +213,18 @@ fn comparison() -> Comparison {
         relative: None,
         p: 1e-9,
         p_adjusted: 1e-7,
+        same_work: SameWork { change: candidate - baseline, text: "+0.400 cores".to_owned(), ..SameWork::default() },
     };
     let changed = vec![change("json.Marshal", 0.1, 0.5), change(BAD, 0.0, 0.01)];
-    Comparison { confidence: 0.95, tested: 5, changed, changed_count: 2, ..Comparison::default() }
+    Comparison {
+        confidence: 0.95,
+        total_change: Some(0.41),
+        same_work_change: Some(0.41),
+        tested: 5,
+        changed,
+        changed_count: 2,
+        ..Comparison::default()
+    }
 }
 
 #[async_trait]

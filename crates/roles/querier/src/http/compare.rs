@@ -1,4 +1,4 @@
-//! `POST /api/v1/compare` reports which functions changed between two sets of profiles, as JSON, Markdown or SVG.
+//! `POST /api/v1/compare` reports how the cost of two sets of profiles differs, as JSON, Markdown or SVG.
 
 use std::sync::Arc;
 
@@ -18,11 +18,9 @@ use crate::check::FunctionSeriesInput;
 
 /// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
-/// `CONFIDENCE` and `LIMIT` are the defaults of the request fields with these names.
-const CONFIDENCE: f64 = 0.95;
-const LIMIT: usize = 50;
-/// The largest `limit` that a request may set.
+/// The largest `limit` that a request may set, without and with `all_functions`.
 const LIMIT_MAX: usize = 1_000;
+const LIMIT_OF_ALL_MAX: usize = 100_000;
 /// The maximum number of ranges per side.
 const RANGES_MAX: usize = 400;
 
@@ -30,6 +28,7 @@ const RANGES_MAX: usize = 400;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Request {
+    /// A type ID, or a name for people such as `memory`.
     profile_type: String,
     baseline: Side,
     candidate: Side,
@@ -37,9 +36,15 @@ struct Request {
     by: FunctionValue,
     /// One minus the probability of reporting any false change.
     confidence: Option<f64>,
-    /// The smallest change to report, as a fraction of the total.
+    /// The smallest change to report, as a fraction of the baseline's total.
     min_change: Option<f64>,
     limit: Option<usize>,
+    /// Whether both sides did the same work.
+    #[serde(default)]
+    same_load: bool,
+    /// Whether the answer also lists all functions, without a test.
+    #[serde(default)]
+    all_functions: bool,
 }
 
 /// One set of profiles.
@@ -49,6 +54,8 @@ struct Side {
     /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     query: String,
+    /// Replaces the request's type for this side.
+    profile_type: Option<String>,
     from: Moment,
     /// Defaults to now.
     until: Option<Moment>,
@@ -130,19 +137,22 @@ fn form(text: &str) -> Result<OutputFormat, StatusError> {
 
 impl Request {
     fn options(&self) -> Result<CompareOptions, StatusError> {
-        let confidence = self.confidence.unwrap_or(CONFIDENCE);
+        let usual = CompareOptions::default();
+        let confidence = self.confidence.unwrap_or(usual.confidence);
         if !(0.5..1.0).contains(&confidence) {
             return Err(StatusError::invalid_argument("confidence is at least 0.5 and below 1"));
         }
-        let change_min = self.min_change.unwrap_or(0.0);
+        let change_min = self.min_change.unwrap_or(usual.change_min);
         if !(0.0..=1.0).contains(&change_min) {
             return Err(StatusError::invalid_argument("min_change is a fraction of the total, from 0 to 1"));
         }
-        let limit = self.limit.unwrap_or(LIMIT);
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(StatusError::invalid_argument(format!("limit is a number from 1 to {LIMIT_MAX}")));
+        let limit = self.limit.unwrap_or(usual.limit);
+        let limit_max = if self.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
+        if !(1..=limit_max).contains(&limit) {
+            return Err(StatusError::invalid_argument(format!("limit is a number from 1 to {limit_max}")));
         }
-        Ok(CompareOptions { by: self.by, confidence, change_min, limit })
+        let Self { by, same_load, all_functions, .. } = *self;
+        Ok(CompareOptions { by, confidence, change_min, limit, same_load, all_functions })
     }
 }
 
@@ -175,7 +185,7 @@ impl Side {
             return Err(StatusError::invalid_argument(text));
         }
         let input = |(start, end): (TimestampMs, TimestampMs)| FunctionSeriesInput {
-            profile_type: profile_type.to_owned(),
+            profile_type: self.profile_type.as_deref().unwrap_or(profile_type).to_owned(),
             label_selector: if self.query.is_empty() { "{}".to_owned() } else { self.query.clone() },
             start: start.0,
             end: end.0,
@@ -201,7 +211,14 @@ mod tests {
     #[test]
     fn requests_have_defaults() {
         let request = request("").unwrap();
-        let expected = CompareOptions { by: FunctionValue::Own, confidence: 0.95, change_min: 0.0, limit: 50 };
+        let expected = CompareOptions {
+            by: FunctionValue::Own,
+            confidence: 0.95,
+            change_min: 0.0,
+            limit: 50,
+            same_load: false,
+            all_functions: false,
+        };
         assert_eq!(request.options().unwrap(), expected);
         let now = TimestampMs(1_795_363_200_000);
         let sides = request.baseline.inputs(&request.profile_type, "baseline", now).unwrap();
@@ -218,7 +235,8 @@ mod tests {
             let range =
                 |(from, until): &(u64, u64)| Range { from: Moment::Number(*from), until: Moment::Number(*until) };
             let (from, until) = (Moment::Number(1), Some(Moment::Number(2)));
-            let side = Side { query: String::new(), from, until, more: more.iter().map(range).collect() };
+            let side =
+                Side { query: String::new(), profile_type: None, from, until, more: more.iter().map(range).collect() };
             let inputs = side.inputs("t", "baseline", TimestampMs(1)).map_err(|error| error.message)?;
             Ok::<_, String>(inputs.iter().map(|input| (input.start, input.end)).collect::<Vec<_>>())
         };
@@ -234,10 +252,12 @@ mod tests {
         assert!(options(r#", "confidence": 1"#).contains("confidence"));
         assert!(options(r#", "min_change": -0.1"#).contains("min_change"));
         assert!(options(r#", "limit": 0"#).contains("limit"));
+        assert!(options(r#", "limit": 1001"#).ends_with("to 1000"));
+        assert!(options(r#", "limit": 100001, "all_functions": true"#).ends_with("to 100000"));
         assert!(options(r#", "by": "cost""#).contains("unknown variant `cost`"));
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
         let from = Moment::Text("soon".to_owned());
-        let side = Side { query: String::new(), from, until: None, more: Vec::new() };
+        let side = Side { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
         let error = side.inputs("t", "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,

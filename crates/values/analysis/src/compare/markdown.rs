@@ -2,54 +2,78 @@
 
 use std::fmt::Write as _;
 
-use super::{Change, Comparison};
+use flamelake_model::function_series::FunctionValue;
+
+use super::result::{Change, Comparison, SameWork, UntestedFunction};
 
 impl Comparison {
-    /// Returns the changed functions and the confidence of the result in GitHub's Markdown.
+    /// Returns the summary, the changed functions and the confidence of the result in GitHub's Markdown.
     pub fn markdown(&self) -> String {
-        let mut out = format!("### {}\n\n", self.headline());
-        if !self.changed.is_empty() {
-            let percent = format_number(self.confidence * 100.0);
-            let _ = writeln!(out, "| Function | Before | After | Change | Relative | {percent} % interval | p |");
-            out.push_str("|---|---:|---:|---:|---:|---:|---:|\n");
-            self.changed.iter().for_each(|change| out.push_str(&row(change)));
-            if self.changed_count > self.changed.len() {
-                let _ = writeln!(out, "\n… and {} more", self.changed_count - self.changed.len());
-            }
-            out.push('\n');
+        let mut out = format!("### {}\n\n{}\n\n", self.headline(), self.summarise(format_code));
+        self.write_table(&mut out, "Function", &self.changed);
+        if self.changed_count > self.changed.len() {
+            let _ = writeln!(out, "… and {} more\n", self.changed_count - self.changed.len());
         }
-        out.push_str(&self.footer());
+        self.write_table(&mut out, "Within the noise", &self.uncertain);
+        for note in &self.notes {
+            let _ = writeln!(out, "{}\n", note.text.split(' ').map(format_text).collect::<Vec<_>>().join(" "));
+        }
+        out.push_str(&self.write_footer(format_text));
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
-            for one in &self.unjudged {
-                let (before, after) = (one.baseline * 100.0, one.candidate * 100.0);
-                let _ =
-                    writeln!(out, "| {} | {before:.2} % | {after:.2} % | {} |", format_code(&one.function), one.reason);
+            for UntestedFunction { function, reason, same_work: SameWork { before, after, .. }, .. } in &self.unjudged {
+                let _ = writeln!(
+                    out,
+                    "| {} | {} | {} | {reason} |",
+                    format_code(function),
+                    format_text(before),
+                    format_text(after)
+                );
             }
         }
         out
     }
 
-    /// Summarises the result: `2 of 50 functions changed their own share`.
+    fn write_table(&self, out: &mut String, title: &str, changes: &[Change]) {
+        if changes.is_empty() {
+            return;
+        }
+        let percent = format_number(self.confidence * 100.0);
+        let _ = writeln!(out, "| {title} | Before | After | Relative | Of the total | {percent} % interval | p |");
+        out.push_str("|---|---:|---:|---:|---:|---:|---:|\n");
+        changes.iter().for_each(|change| out.push_str(&row(change)));
+        out.push('\n');
+    }
+
+    /// Counts the changes: `2 of 50 functions changed their own cost for the same work`.
     pub fn headline(&self) -> String {
         if self.tested == 0 {
             return "No function could be judged".to_owned();
         }
-        let share = match self.by {
-            super::FunctionValue::Own => "own share",
-            super::FunctionValue::Total => "share of the total",
+        let cost = match self.by {
+            FunctionValue::Own => "own cost",
+            FunctionValue::Total => "cost with callees",
         };
         let changed = if self.changed_count == 0 { "None".to_owned() } else { self.changed_count.to_string() };
-        format!("{changed} of {} functions changed their {share}", self.tested)
+        let same = if self.same_load { "load" } else { "work" };
+        format!("{changed} of {} functions changed their {cost} for the same {same}", self.tested)
     }
 
-    /// Returns a line with the numbers of profiles and the test that the result is based on.
+    /// Returns a line with the totals, the numbers of profiles and the confidence of the result.
     pub fn footer(&self) -> String {
+        self.write_footer(str::to_owned)
+    }
+
+    fn write_footer(&self, quote: fn(&str) -> String) -> String {
+        let per = match (self.per_profile, self.per_process) {
+            (true, _) => " per profile",
+            (_, true) => " per pod",
+            _ => "",
+        };
+        let [before, after] = [&self.baseline, &self.candidate]
+            .map(|side| format!("{}{per} in {} profiles", quote(&side.text), side.profiles));
         format!(
-            "{} profiles before, {} after. Chance of any false alarm: at most {} % (Welch's t-test, Holm's correction). {} \
-             functions could not be judged.\n",
-            self.baseline.profiles,
-            self.candidate.profiles,
+            "{before} before, {after} after. Chance of any false alarm: at most {} %. {} functions could not be judged.\n",
             format_number((1.0 - self.confidence) * 100.0),
             self.unjudged_count
         )
@@ -57,17 +81,28 @@ impl Comparison {
 }
 
 fn row(change: &Change) -> String {
-    let relative = change.relative.map_or_else(|| "new".to_owned(), |relative| format!("{:+.1} %", relative * 100.0));
+    let same_work = &change.same_work;
     format!(
-        "| {} | {:.2} % | {:.2} % | {:+.2} | {relative} | {:+.2} … {:+.2} | {} |\n",
+        "| {} | {} | {} | {} | {:+.2} % | {:+.2} … {:+.2} | {} |\n",
         format_code(&change.function),
-        change.baseline * 100.0,
-        change.candidate * 100.0,
-        change.change * 100.0,
-        change.change_low * 100.0,
-        change.change_high * 100.0,
+        format_text(&same_work.before),
+        format_text(&same_work.after),
+        same_work.format_relative(),
+        same_work.change * 100.0,
+        same_work.low * 100.0,
+        same_work.high * 100.0,
         format_p_value(change.p_adjusted)
     )
+}
+
+/// Keeps an amount or a word of a note from becoming markup, because it can hold a unit or a name from a profile.
+fn format_text(text: &str) -> String {
+    let is_plain = |char: char| char.is_alphanumeric() || " ./,:%()+−".contains(char);
+    if text.chars().all(is_plain) && !text.contains("://") && !text.contains("www.") {
+        text.to_owned()
+    } else {
+        format_code(text)
+    }
 }
 
 /// Formats a p-value: `0.0310` or `< 0.0001`.
@@ -101,34 +136,45 @@ fn format_code(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Side, UntestedFunction};
+    use super::super::result::Side;
     use super::*;
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
     pub(in super::super) fn example() -> Comparison {
-        let change = |function: &str, baseline, candidate: f64, relative, p_adjusted| Change {
-            function: function.to_owned(),
-            baseline,
-            candidate,
-            change: candidate - baseline,
-            change_low: candidate - baseline - 0.001,
-            change_high: candidate - baseline + 0.001,
-            relative,
-            p: p_adjusted / 2.0,
-            p_adjusted,
+        let same_work = |before: f64, after: f64| SameWork {
+            change: after - before,
+            low: after - before - 0.001,
+            high: after - before + 0.001,
+            relative: (before > 0.0).then(|| after / before - 1.0),
+            amount: after - before,
+            text: format!("{:+.4} cores", after - before),
+            before: format!("{before} cores"),
+            after: format!("{after} cores"),
         };
-        let reason = "it is rare".to_owned();
+        let change = |function: &str, before, after, p_adjusted| Change {
+            function: function.to_owned(),
+            p_adjusted,
+            same_work: same_work(before, after),
+            ..Change::default()
+        };
+        let rare = UntestedFunction {
+            function: "rare".to_owned(),
+            reason: "it is rare".to_owned(),
+            same_work: same_work(0.0, 0.001),
+            ..UntestedFunction::default()
+        };
+        let side = |profiles, text: &str| Side { profiles, text: text.to_owned(), ..Side::default() };
         Comparison {
             confidence: 0.95,
-            baseline: Side { profiles: 200, total: 1 },
-            candidate: Side { profiles: 100, total: 1 },
+            baseline: side(200, "1.00 cores"),
+            candidate: side(100, "1.98 cores"),
+            total_change: Some(0.976),
+            work_change: Some(1.0),
+            same_work_change: Some(-0.012),
             tested: 50,
-            changed: vec![
-                change("shop.Cart<T>|`x`", 0.10, 0.0775, Some(-0.225), 1e-9),
-                change("new", 0.0, 0.01, None, 0.0123),
-            ],
+            changed: vec![change("shop.Cart<T>|`x`", 0.10, 0.078, 1e-9), change("new", 0.0, 0.01, 0.0123)],
             changed_count: 3,
-            unjudged: vec![UntestedFunction { function: "rare".to_owned(), baseline: 0.0, candidate: 0.001, reason }],
+            unjudged: vec![rare],
             unjudged_count: 1,
             ..Comparison::default()
         }
@@ -137,24 +183,28 @@ mod tests {
     #[test]
     fn a_table_of_what_changed() {
         let expected = "\
-### 3 of 50 functions changed their own share
+### 3 of 50 functions changed their own cost for the same work
 
-| Function | Before | After | Change | Relative | 95 % interval | p |
+Total +98 %. Work +100 %. For the same work, the candidate costs 1.2 % less: `shop.Cart<T>\\|'x'` −22 % (-0.0220 cores), `new` new (+0.0100 cores) and 1 more.
+
+| Function | Before | After | Relative | Of the total | 95 % interval | p |
 |---|---:|---:|---:|---:|---:|---:|
-| `shop.Cart<T>\\|'x'` | 10.00 % | 7.75 % | -2.25 | -22.5 % | -2.35 … -2.15 | < 0.0001 |
-| `new` | 0.00 % | 1.00 % | +1.00 | new | +0.90 … +1.10 | 0.0123 |
+| `shop.Cart<T>\\|'x'` | 0.1 cores | 0.078 cores | −22 % | -2.20 % | -2.30 … -2.10 | < 0.0001 |
+| `new` | 0 cores | 0.01 cores | new | +1.00 % | +0.90 … +1.10 | 0.0123 |
 
 … and 1 more
 
-200 profiles before, 100 after. Chance of any false alarm: at most 5 % (Welch's t-test, Holm's correction). 1 functions could not be judged.
+1.00 cores in 200 profiles before, 1.98 cores in 100 profiles after. Chance of any false alarm: at most 5 %. 1 functions could not be judged.
 
 | Not judged | Before | After | Why |
 |---|---:|---:|---|
-| `rare` | 0.00 % | 0.10 % | it is rare |
+| `rare` | 0 cores | 0.001 cores | it is rare |
 ";
         assert_eq!(example().markdown(), expected);
         let nothing = Comparison { changed: Vec::new(), changed_count: 0, ..example() };
-        assert!(nothing.markdown().starts_with("### None of 50 functions changed their own share\n\n200 profiles"));
+        let expected = "### None of 50 functions changed their own cost for the same work\n\nTotal +98 %. Work +100 %. For the same \
+                        work, no function changed beyond the noise.\n\n1.00 cores in 200 profiles";
+        assert!(nothing.markdown().starts_with(expected), "{}", nothing.markdown());
         assert_eq!(Comparison { tested: 0, ..nothing }.headline(), "No function could be judged");
     }
 
@@ -162,13 +212,16 @@ mod tests {
     fn names_stay_in_their_cells() {
         assert_eq!(format_code("a|b\nc`"), "`a\\|b c'`");
         assert_eq!(format_code("<a>\\|b"), "<code>&#60;a&#62;&#92;&#124;b</code>");
+        let notes = vec![crate::reading::Note::new("mix_changed", "It explains +3 % in \"[a](b)\".")];
+        assert!(Comparison { notes, ..example() }.markdown().contains("\nIt explains +3 % in `\"[a](b)\".`\n"));
+        assert_eq!(format_text("3.00 [a](b)|"), "`3.00 [a](b)\\|`");
     }
 
     #[test]
     fn a_picture_has_a_bar_for_each() {
         let picture = example().svg();
         assert_eq!(picture.matches("<title>").count(), 2);
-        assert!(picture.contains("shop.Cart&lt;T&gt;|`x`") && picture.contains("-2.25 (7.75 %)"));
+        assert!(picture.contains("shop.Cart&lt;T&gt;|`x`") && picture.contains("-2.20 (−22 %)"));
         let ends = picture.matches("</").count() + picture.matches("/>").count();
         assert_eq!(picture.matches('<').count() - picture.matches("</").count(), ends, "every tag is closed");
         assert!(Comparison::default().svg().ends_with("</svg>\n"));

@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use super::{Change, Comparison};
+use super::result::{Change, Comparison};
+use super::summary::format_change;
 
 /// Maximum number of bars.
 const BARS_MAX: usize = 40;
@@ -29,7 +30,11 @@ impl Comparison {
         );
         let _ =
             writeln!(out, "<text x=\"16\" y=\"26\" font-size=\"16\" font-weight=\"bold\">{}</text>", self.headline());
-        let _ = writeln!(out, "<text x=\"16\" y=\"46\" fill=\"#555555\">Change in percentage points</text>");
+        let part =
+            |name, change: Option<f64>| change.map(|it| format!("{name} {}. ", format_change(it))).unwrap_or_default();
+        let (total, work) = (part("Total", self.total_change), part("Work", self.work_change));
+        let legend = "Bars show the change in percent of the baseline's total.";
+        let _ = writeln!(out, "<text x=\"16\" y=\"46\" fill=\"#555555\">{total}{work}{legend}</text>");
         let scale = Scale::over(bars);
         let zero = scale.x(0.0);
         let end = HEAD + ROW * bars.len() as f64;
@@ -37,16 +42,20 @@ impl Comparison {
             writeln!(out, "<line x1=\"{zero:.1}\" y1=\"{HEAD}\" x2=\"{zero:.1}\" y2=\"{end}\" stroke=\"#999999\"/>");
         (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, &scale));
         let foot = height - 16.0;
-        let _ = writeln!(out, "<text x=\"16\" y=\"{foot}\" fill=\"#555555\">{}</text>", self.footer().trim_end());
+        let _ = writeln!(
+            out,
+            "<text x=\"16\" y=\"{foot}\" fill=\"#555555\">{}</text>",
+            escape_xml(self.footer().trim_end())
+        );
         out.push_str("</svg>\n");
         out
     }
 }
 
 fn draw_bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
-    let (zero, tip) = (scale.x(0.0), scale.x(change.change));
-    let (low, high) = (scale.x(change.change_low), scale.x(change.change_high));
-    let colour = if change.change > 0.0 { GREW } else { SHRANK };
+    let (zero, tip) = (scale.x(0.0), scale.x(change.same_work.change));
+    let (low, high) = (scale.x(change.same_work.low), scale.x(change.same_work.high));
+    let colour = if change.same_work.change > 0.0 { GREW } else { SHRANK };
     let (base, middle) = (top + 17.0, top + ROW / 2.0);
     let names_end = NAMES_WIDTH - 8.0;
     let _ = writeln!(out, "<g><title>{}</title>", escape_xml(&change.function));
@@ -64,11 +73,11 @@ fn draw_bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
         "<path d=\"M{low:.1} {middle}H{high:.1}M{low:.1} {0}v8M{high:.1} {0}v8\" stroke=\"#000000\" fill=\"none\"/>",
         middle - 4.0
     );
-    let value = format!("{:+.2} ({:.2} %)", change.change * 100.0, change.candidate * 100.0);
+    let value = format!("{:+.2} ({})", change.same_work.change * 100.0, change.same_work.format_relative());
     let _ = writeln!(out, "<text x=\"{}\" y=\"{base}\" text-anchor=\"end\">{value}</text></g>", WIDTH - 12.0);
 }
 
-/// Maps changes of a share to x coordinates.
+/// Maps changes to x coordinates.
 struct Scale {
     least: f64,
     most: f64,
@@ -76,8 +85,8 @@ struct Scale {
 
 impl Scale {
     fn over(bars: &[Change]) -> Self {
-        let least = bars.iter().map(|bar| bar.change_low).fold(0.0, f64::min);
-        let most = bars.iter().map(|bar| bar.change_high).fold(0.0, f64::max);
+        let least = bars.iter().map(|bar| bar.same_work.low).fold(0.0, f64::min);
+        let most = bars.iter().map(|bar| bar.same_work.high).fold(0.0, f64::max);
         Self { least, most: if most > least { most } else { least + 1.0 } }
     }
 

@@ -7,8 +7,6 @@
 //!
 //! The test is studentised, so the sides may have different variances. The shuffles are the same in every run.
 
-use std::cmp::Reverse;
-
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::student;
@@ -18,76 +16,72 @@ use super::welch::{Sample, Statistic};
 const STEPS: usize = 2_000_000;
 const SHUFFLES_MIN: usize = 999;
 const SHUFFLES_MAX: usize = 4_999;
+/// The test ends once this many shuffles are as rare as the observed result, because the p-value is then precise enough.
+const AS_RARE_MAX: usize = 12;
 /// The rarest one in this many shuffles form the tail from which smaller p-values are extrapolated.
 const TAIL_ONE_IN: usize = 20;
 /// Welch's p-value is double-checked if its estimated relative error exceeds this.
 const RELATIVE_ERROR_MAX: f64 = 0.25;
 
-/// The profiles that end up on the smaller side in each shuffle, as a bit set with one bit per profile. The baseline's profiles come first.
+/// The profiles that end up on the smaller side in each shuffle. The baseline's profiles are numbered first.
 pub(super) struct Shuffles {
+    /// The numbers of profiles of the smaller and of the larger side.
     counts: [usize; 2],
-    /// Number of 64-bit words per shuffle.
-    words: usize,
-    bits: Vec<u64>,
+    /// All profiles, in the order that the last shuffle left.
+    profiles: Vec<usize>,
+    /// The shuffles so far, one after the other. They are generated on demand, because most tests end early.
+    chosen: Vec<usize>,
 }
 
 impl Shuffles {
-    /// Generates the shuffles for two sides with these numbers of profiles.
-    pub(super) fn new(counts: [usize; 2]) -> Self {
-        let (all, smaller) = (counts[0] + counts[1], counts[0].min(counts[1]));
-        let words = all.div_ceil(64);
-        let mut bits = vec![0; words * (STEPS / all.max(1)).clamp(SHUFFLES_MIN, SHUFFLES_MAX)];
-        let mut profiles: Vec<usize> = (0..all).collect();
-        let mut drawn = 0_u64;
-        for shuffle in bits.chunks_mut(words.max(1)) {
-            for at in 0..smaller {
-                drawn += 1;
-                // The modulo bias is of the order of 2⁻⁵⁰, which is negligible.
-                profiles.swap(at, at + (xxh3_64(&drawn.to_le_bytes()) % (all - at) as u64) as usize);
-                shuffle[profiles[at] / 64] |= 1 << (profiles[at] % 64);
-            }
+    /// Prepares the shuffles for two sides with these numbers of profiles.
+    pub(super) fn new([before, after]: [usize; 2]) -> Self {
+        Self {
+            counts: [before.min(after), before.max(after)],
+            profiles: (0..before + after).collect(),
+            chosen: Vec::new(),
         }
-        Self { counts, words, bits }
     }
 
-    /// Returns the probability that shuffled profiles differ as much as the samples do. `values` holds the non-zero values of each side.
-    pub(super) fn probability(&self, values: [&[f64]; 2], samples: &[Sample; 2]) -> f64 {
-        let centred = CentredValues::of(values, self.counts);
-        let mut found: Vec<Statistic> =
-            self.bits.chunks(self.words.max(1)).map(|smaller| self.statistic(&centred, smaller)).collect();
-        found.sort_by_cached_key(|statistic| Reverse(statistic.rarity().to_bits()));
-        let probability =
-            |statistic: &Statistic| student::two_sided(statistic.t, statistic.freedom).max(f64::MIN_POSITIVE);
-        let p = probability(&statistic(&samples[0], &samples[1]));
+    fn smaller_side(&mut self, shuffle: usize) -> &[usize] {
+        let (few, all) = (self.counts[0], self.profiles.len());
+        while self.chosen.len() < (shuffle + 1) * few {
+            let (drawn, at) = (self.chosen.len() as u64 + 1, self.chosen.len() % few);
+            // The modulo bias is of the order of 2⁻⁵⁰, which is negligible.
+            self.profiles.swap(at, at + (xxh3_64(&drawn.to_le_bytes()) % (all - at) as u64) as usize);
+            self.chosen.push(self.profiles[at]);
+        }
+        &self.chosen[shuffle * few..][..few]
+    }
+
+    /// Returns the probability that shuffled profiles differ as much as the samples do. `values` holds all values of each side.
+    pub(super) fn probability(&mut self, values: [&[f64]; 2], samples: &[Sample; 2]) -> f64 {
+        let [few, many] = self.counts;
+        let mean = values.iter().copied().flatten().sum::<f64>() / (few + many) as f64;
+        let centred: Vec<f64> = values.iter().copied().flatten().map(|value| value - mean).collect();
+        let all = Sums::of(centred.iter().copied());
+        let observed = statistic(&samples[0], &samples[1]);
         // The tolerance makes a shuffle that equals the observed split count as equally rare, despite rounding errors.
-        let as_rare = found.partition_point(|statistic| probability(statistic) <= p * (1.0 + 1e-6));
-        let counted = (as_rare + 1) as f64 / (found.len() + 1) as f64;
-        let rarest = found.len() / TAIL_ONE_IN;
-        if as_rare >= rarest {
-            return counted;
-        }
-        let depth = |statistic: &Statistic| -probability(statistic).ln();
-        let edge = depth(&found[rarest]);
-        let mean = found[..rarest].iter().map(|statistic| depth(statistic) - edge).sum::<f64>() / rarest as f64;
-        let beyond = rarest as f64 / found.len() as f64 * ((p.ln() + edge) / mean.max(1.0)).exp();
-        if as_rare > 0 { beyond.max(counted) } else { beyond }
-    }
-
-    fn statistic(&self, centred: &CentredValues<'_>, smaller: &[u64]) -> Statistic {
-        let mut sums = Sums::default();
-        let mut start = 0;
-        for (side, values) in centred.values.iter().enumerate() {
-            for (at, value) in values.iter().enumerate() {
-                let at = start + at;
-                if smaller[at / 64] >> (at % 64) & 1 == 1 {
-                    sums.add(value - centred.mean);
-                }
+        let rarity_min = observed.rarity() * (1.0 - 1e-6);
+        let (mut found, mut as_rare) = (Vec::new(), 0);
+        for shuffle in 0..(STEPS / few.max(1)).clamp(SHUFFLES_MIN, SHUFFLES_MAX) {
+            let sums = Sums::of(self.smaller_side(shuffle).iter().map(|at| centred[*at]));
+            let statistic = statistic(&sums.sample(few), &all.minus(&sums).sample(many));
+            let rarity = statistic.rarity();
+            found.push((rarity, statistic));
+            as_rare += usize::from(rarity >= rarity_min);
+            if as_rare == AS_RARE_MAX {
+                return as_rare as f64 / found.len() as f64;
             }
-            start = self.counts[side];
         }
-        let (few, many) = (self.counts[0].min(self.counts[1]), self.counts[0].max(self.counts[1]));
-        sums.add_zeros(few - sums.count, centred.mean);
-        statistic(&sums.sample(few), &centred.sums.minus(&sums).sample(many))
+        let rarest = found.len() / TAIL_ONE_IN;
+        found.select_nth_unstable_by(rarest, |(left, _), (right, _)| right.total_cmp(left));
+        let depth =
+            |statistic: &Statistic| -student::two_sided(statistic.t, statistic.freedom).max(f64::MIN_POSITIVE).ln();
+        let edge = depth(&found[rarest].1);
+        let mean = found[..rarest].iter().map(|(_, statistic)| depth(statistic) - edge).sum::<f64>() / rarest as f64;
+        let beyond = rarest as f64 / found.len() as f64 * ((edge - depth(&observed)) / mean.max(1.0)).exp();
+        if as_rare > 0 { beyond.max((as_rare + 1) as f64 / (found.len() + 1) as f64) } else { beyond }
     }
 }
 
@@ -97,47 +91,22 @@ fn statistic(left: &Sample, right: &Sample) -> Statistic {
     Statistic::of(&left.shrunk_towards(right), &right.shrunk_towards(left))
 }
 
-/// The values of both sides with their overall mean, and the sums of their deviations from that mean.
-struct CentredValues<'a> {
-    values: [&'a [f64]; 2],
-    mean: f64,
-    sums: Sums,
-}
-
-impl<'a> CentredValues<'a> {
-    fn of(values: [&'a [f64]; 2], counts: [usize; 2]) -> Self {
-        let all = counts[0] + counts[1];
-        let mean = values.iter().copied().flatten().sum::<f64>() / all as f64;
-        let mut sums = Sums::default();
-        values.iter().copied().flatten().for_each(|value| sums.add(value - mean));
-        sums.add_zeros(all - sums.count, mean);
-        Self { values, mean, sums }
-    }
-}
-
 #[derive(Clone, Copy, Debug, Default)]
 struct Sums {
-    count: usize,
     values: f64,
     squares: f64,
 }
 
 impl Sums {
-    fn add(&mut self, value: f64) {
-        self.count += 1;
-        self.values += value;
-        self.squares += value * value;
-    }
-
-    fn add_zeros(&mut self, count: usize, mean: f64) {
-        self.count += count;
-        self.values -= count as f64 * mean;
-        self.squares += count as f64 * mean * mean;
+    fn of(values: impl Iterator<Item = f64>) -> Self {
+        values.fold(Self::default(), |sums, value| Self {
+            values: sums.values + value,
+            squares: sums.squares + value * value,
+        })
     }
 
     fn minus(&self, other: &Self) -> Self {
-        let (values, squares) = (self.values - other.values, self.squares - other.squares);
-        Self { count: self.count - other.count, values, squares }
+        Self { values: self.values - other.values, squares: self.squares - other.squares }
     }
 
     fn sample(&self, count: usize) -> Sample {
@@ -153,9 +122,8 @@ impl Sums {
 pub(super) fn is_doubtful(values: [&[f64]; 2], samples: &[Sample; 2], p: f64) -> bool {
     let (mut squares, mut cubes, mut all) = (0.0, 0.0, 0.0);
     for (values, sample) in values.iter().zip(samples) {
-        let zeros = (sample.count - values.len()) as f64;
-        squares += zeros * sample.mean.powi(2) + values.iter().map(|value| (value - sample.mean).powi(2)).sum::<f64>();
-        cubes += values.iter().map(|value| (value - sample.mean).powi(3)).sum::<f64>() - zeros * sample.mean.powi(3);
+        squares += values.iter().map(|value| (value - sample.mean).powi(2)).sum::<f64>();
+        cubes += values.iter().map(|value| (value - sample.mean).powi(3)).sum::<f64>();
         all += sample.count as f64;
     }
     if squares <= 0.0 {

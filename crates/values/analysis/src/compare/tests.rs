@@ -1,11 +1,20 @@
 //! Compares synthetic services, to check that real changes are found and that unchanged functions are not reported.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
-use flamelake_model::function_series::{FunctionPoint, FunctionTotals, PartialFunctionSeries, TotalPoint};
+mod fleet;
+mod releases;
+mod verdicts;
+
+use flamelake_model::TimestampMs;
+use flamelake_model::function_series::{
+    FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries, TotalPoint,
+};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use self::fleet::{normal, poisson};
 use super::*;
+use crate::reading::Reading;
 
 const FUNCTIONS: usize = 50;
 const PROFILES: usize = 200;
@@ -36,20 +45,6 @@ enum Measurement {
 
 const STEADY: Service =
     Service { profiles: PROFILES, noise: 0.03, presence: 1.0, factor: 1.0, measured: Measurement::Exactly };
-
-fn normal(random: &mut StdRng) -> f64 {
-    let (radius, angle): (f64, f64) = (random.random(), random.random());
-    (-2.0 * (1.0 - radius).ln()).sqrt() * (std::f64::consts::TAU * angle).cos()
-}
-
-fn poisson(random: &mut StdRng, mean: f64) -> i64 {
-    let (end, mut product, mut count) = ((-mean).exp(), random.random::<f64>(), 0);
-    while product > end {
-        product *= random.random::<f64>();
-        count += 1;
-    }
-    count
-}
 
 impl Service {
     /// The sum of the costs of all functions.
@@ -94,8 +89,28 @@ impl Service {
     }
 }
 
-const OPTIONS: CompareOptions =
-    CompareOptions { by: FunctionValue::Own, confidence: 0.95, change_min: 0.0, limit: 1000 };
+const OPTIONS: CompareOptions = CompareOptions {
+    by: FunctionValue::Own,
+    confidence: 0.95,
+    change_min: 0.0,
+    limit: 1000,
+    same_load: false,
+    all_functions: false,
+};
+
+/// Compares two series of one process, with one profile per point.
+fn compare(before: &FunctionSeries, after: &FunctionSeries, options: &CompareOptions) -> Comparison {
+    let [before, after] = [before, after].map(|series| {
+        let points: Vec<&TotalPoint> = series.totals.iter().flat_map(|totals| &totals.points).collect();
+        let (sum, profiles) = (points.iter().map(|point| point.value).sum(), points.len() as u64);
+        let reading = Some(Reading { sum, profiles, ..Reading::default() });
+        let mut side =
+            Observations { reading, steps: Table::by_time(&[(series.clone(), 1.0)]), ..Observations::default() };
+        side.sums.add(series, 1.0);
+        side
+    });
+    super::compare([&before, &after], &Subject::default(), options)
+}
 
 /// Returns the fraction of `rounds` comparisons for which `is_reported` is true.
 fn rate(rounds: u64, before: Service, after: Service, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
@@ -194,8 +209,16 @@ fn a_change_is_told_with_its_size() {
     assert!((first.relative.unwrap() - (more / share - 1.0)).abs() < 0.02);
     assert!(first.change_low < first.change && first.change < first.change_high && first.p_adjusted < 1e-6);
     assert!(first.change_low > 0.9 * (more - share) && first.change_high < 1.1 * (more - share));
+    let same_work = &first.same_work;
+    assert!(
+        (same_work.relative.unwrap() - 0.5).abs() < 0.01 && (same_work.change - share / 2.0).abs() < 0.001,
+        "{first:?}"
+    );
+    assert!(same_work.low < share / 2.0 && share / 2.0 < same_work.high, "{first:?}");
+    assert_eq!(found.changed_count, 1, "the others did not change");
     let few = compare(&before, &after, &CompareOptions { change_min: 0.02, limit: 1, ..OPTIONS });
-    assert_eq!((few.changed.len(), few.changed_count), (1, 1), "the others shrank by less");
+    assert_eq!((few.changed.len(), few.changed_count), (1, 1));
+    assert_eq!(compare(&before, &after, &CompareOptions { change_min: 0.03, ..OPTIONS }).changed_count, 0);
     let by_total = compare(&before, &after, &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
     assert!((by_total.changed[0].baseline - 2.0 * share).abs() < 0.002);
 }
@@ -215,5 +238,7 @@ fn what_has_too_few_profiles_is_not_judged() {
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
     let nothing = compare(&FunctionSeries::default(), &FunctionSeries::default(), &OPTIONS);
-    assert_eq!(nothing, Comparison { confidence: 0.95, ..Comparison::default() });
+    let (summary, side) = ("Neither side has profiles.".to_owned(), Side { text: "0".to_owned(), ..Side::default() });
+    let (baseline, candidate) = (side.clone(), side);
+    assert_eq!(nothing, Comparison { summary, baseline, candidate, confidence: 0.95, ..Comparison::default() });
 }

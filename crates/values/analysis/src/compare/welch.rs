@@ -4,6 +4,8 @@ use super::student;
 
 /// The weight of the pooled variance, in degrees of freedom, when the variance of one side is shrunk towards it.
 const POOLED_WEIGHT: f64 = 3.0;
+/// Values that differ by less than this fraction are equal but for rounding.
+const ROUNDING: f64 = 1e-6;
 
 /// The summary statistics of one side. Most of its values may be 0.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -37,31 +39,36 @@ impl Sample {
     }
 }
 
-/// The result of testing the difference of two means.
+/// The result of testing a difference.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct TestResult {
-    /// The mean after minus the mean before.
+    /// The value after minus the value before.
     pub(super) difference: f64,
-    /// The bounds of the confidence interval of the difference.
-    pub(super) interval: [f64; 2],
+    /// Standard error of the difference.
+    error: f64,
+    freedom: f64,
     /// The probability of a difference at least this large by chance alone.
     pub(super) p: f64,
 }
 
-/// Runs Welch's t-test, which allows the variances to differ.
-pub(super) fn test(before: &Sample, after: &Sample, confidence: f64) -> TestResult {
-    let difference = after.mean - before.mean;
-    let statistic = Statistic::of(before, after);
-    // Both sides are constant, so the t distribution does not apply. Any difference beyond rounding errors is certain.
-    if statistic.error <= f64::EPSILON * before.mean.abs().max(after.mean.abs()) {
-        let is_same = difference.abs() <= 1e-9 * before.mean.abs().max(after.mean.abs());
-        return TestResult { difference, interval: [difference; 2], p: if is_same { 1.0 } else { 0.0 } };
+impl TestResult {
+    /// Runs a t-test on the difference of two values with this standard error.
+    pub(super) fn of([before, after]: [f64; 2], error: f64, freedom: f64) -> Self {
+        let (difference, freedom) = (after - before, freedom.max(1.0));
+        // If both sides are constant, the t distribution does not apply. Any difference beyond rounding errors is then certain.
+        let rounding = ROUNDING * before.abs().max(after.abs());
+        let p = match (difference.abs() <= rounding, error > f64::EPSILON * difference.abs()) {
+            (true, _) => 1.0,
+            (false, true) => student::two_sided(difference / error, freedom),
+            (false, false) => 0.0,
+        };
+        Self { difference, error, freedom, p }
     }
-    let reach = student::quantile(1.0 - confidence, statistic.freedom) * statistic.error;
-    TestResult {
-        difference,
-        interval: [difference - reach, difference + reach],
-        p: student::two_sided(statistic.t, statistic.freedom),
+
+    /// The bounds of the confidence interval of the difference. They take far longer to compute than `p`.
+    pub(super) fn interval(&self, confidence: f64) -> [f64; 2] {
+        let reach = student::quantile(1.0 - confidence, self.freedom) * self.error;
+        [self.difference - reach, self.difference + reach]
     }
 }
 
@@ -107,7 +114,7 @@ fn freedom(before: &Sample, after: &Sample) -> f64 {
 }
 
 /// Applies the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the input; they can all be compared with
-/// one significance level. The weights must be positive and sum to at most 1. The remainder is kept in reserve.
+/// one significance level. The weights must be positive, and their expected sum must be at most 1. The remainder is kept in reserve.
 pub(super) fn holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     let weighted: Vec<f64> = probabilities.iter().zip(weights).map(|(p, weight)| p / weight).collect();
     let mut order: Vec<usize> = (0..weighted.len()).collect();
@@ -116,7 +123,7 @@ pub(super) fn holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     let mut adjusted = vec![1.0; weighted.len()];
     let (mut highest, mut done): (f64, f64) = (0.0, 0.0);
     for &at in &order {
-        highest = highest.max((sum - done) / sum * weighted[at]).min(1.0);
+        highest = highest.max((sum - done) / sum * weighted[at]).max(probabilities[at]).min(1.0);
         adjusted[at] = highest;
         done += weights[at];
     }
@@ -131,6 +138,11 @@ mod tests {
         assert!((found - expected).abs() < 5e-5 * expected.abs().max(1e-3), "{found} is not {expected}");
     }
 
+    fn test(before: &Sample, after: &Sample) -> TestResult {
+        let statistic = Statistic::of(before, after);
+        TestResult::of([before.mean, after.mean], statistic.error, statistic.freedom)
+    }
+
     /// Two samples with very different variances, whose t and degrees of freedom are worked out below.
     #[test]
     fn unequal_variances() {
@@ -138,7 +150,7 @@ mod tests {
         let after = Sample::of(&[10.0, 20.0, 30.0], 3);
         assert_eq!((before.mean, before.variance), (3.0, 2.5));
         assert_eq!((after.mean, after.variance), (20.0, 100.0));
-        let result = test(&before, &after, 0.95);
+        let result = test(&before, &after);
         // t = 17 / sqrt(0.5 + 100 / 3) = 2.92265 with (0.5 + 100 / 3)² / (0.5² / 4 + (100 / 3)² / 2) = 2.06022 degrees of freedom.
         let (t, freedom): (f64, f64) = (17.0 / (0.5_f64 + 100.0 / 3.0).sqrt(), 2.0602);
         near(t, 2.922_65);
@@ -147,8 +159,9 @@ mod tests {
             student::two_sided(t, (0.5 + 100.0 / 3.0_f64).powi(2) / (0.0625 + (100.0 / 3.0_f64).powi(2) / 2.0)),
         );
         assert!((result.p - student::two_sided(t, freedom)).abs() < 1e-3);
-        near(result.interval[0] + result.interval[1], 34.0);
-        assert!(result.interval[0] < 0.0, "p is above 5 %, so 0 lies in the interval: {result:?}");
+        let interval = result.interval(0.95);
+        near(interval[0] + interval[1], 34.0);
+        assert!(interval[0] < 0.0, "p is above 5 %, so 0 lies in the interval: {result:?}");
     }
 
     #[test]
@@ -162,9 +175,9 @@ mod tests {
     #[test]
     fn constants_differ_for_certain_or_not_at_all() {
         let constant = |value: f64| Sample::of(&[value; 7], 7);
-        assert_eq!(test(&constant(0.1), &constant(0.1), 0.95).p, 1.0);
-        assert_eq!(test(&constant(0.0), &constant(0.0), 0.95).p, 1.0);
-        assert_eq!(test(&constant(0.1), &constant(0.2), 0.95).p, 0.0);
+        assert_eq!(test(&constant(0.1), &constant(0.1)).p, 1.0);
+        assert_eq!(test(&constant(0.0), &constant(0.0)).p, 1.0);
+        assert_eq!(test(&constant(0.1), &constant(0.2)).p, 0.0);
     }
 
     #[test]

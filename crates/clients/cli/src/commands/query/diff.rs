@@ -1,60 +1,68 @@
-//! `flamelake query diff`: compares the shares of functions in two merged profiles. Unlike `flamelake diff`, it runs no statistical test.
+//! `flamelake query diff`: lists how all functions differ between two sets of profiles. Unlike `flamelake diff`, it does not rule out
+//! chance, so one profile on each side is enough.
 
 use anyhow::{bail, ensure};
-use flamelake_analysis::call_tree::{ShareChange, share_changes};
+use flamelake_analysis::compare::{CompareOptions, Comparison};
+use flamelake_client::compare::compare;
 use flamelake_client::query::QueryClient;
+use flamelake_client::readings::ROWS_MAX;
 
+use crate::arguments::gate::GateArgs;
 use crate::exit::Exit;
-use crate::hints::explain_empty;
+use crate::hints::{explain_empty, show_warnings};
+use crate::output::comparison::{heading, show_notes, summary};
+use crate::output::rows::Format;
 use crate::output::share_changes;
 use crate::output::terminal::remark;
 use crate::time::show_range;
 use crate::view::View;
+
+/// Lines of the terminal that are needed besides the rows of functions.
+const LINES: usize = 7;
 
 pub(super) async fn show(
     view: &View,
     queries: &QueryClient,
     base: &QueryClient,
     rows: Option<usize>,
-    fail_over: Option<f64>,
+    gate: &GateArgs,
 ) -> anyhow::Result<()> {
-    let types = (queries.profile_type().await?, base.profile_type().await?);
-    let Some(profile_type) = types.0.or(types.1) else {
-        ensure!(
-            fail_over.is_none() || view.fail_if_empty,
-            "neither the candidate nor the baseline has profiles, so --fail-over was not checked: {}",
-            explain_empty(queries).await
-        );
+    let options =
+        CompareOptions { limit: ROWS_MAX, same_load: gate.same_load, all_functions: true, ..CompareOptions::default() };
+    let compared = compare(base, queries, &options).await?;
+    let Some((types, found)) = compared.filter(|(_, found)| found.baseline.profiles + found.candidate.profiles > 0)
+    else {
+        show_warnings(queries.client());
+        if gate.fail_over.is_some() && !view.fail_if_empty {
+            bail!(
+                "neither the candidate nor the baseline has profiles, so --fail-over was not checked: {}",
+                explain_empty(queries).await
+            );
+        }
         return view.report_empty(queries).await;
     };
-    let (before, after) = tokio::try_join!(base.sums(&profile_type), queries.sums(&profile_type))?;
-    let changes = share_changes(&before, &after);
     let table = || {
-        let against = format!("against {}, {}\n", base.selector, show_range(base.range));
-        let table = share_changes::table(&changes, view.rows(rows, 4), &view.screen);
-        view.with_heading(queries, &profile_type, &if view.has_heading { against + &table } else { table })
+        let heading = if view.has_heading { heading(&types, base, queries, &view.screen) } else { String::new() };
+        let table = share_changes::table(&found, view.rows(rows, LINES), &view.screen);
+        format!("{heading}{}\n{table}", summary(&found, &view.screen))
     };
-    view.show(queries, &share_changes::rows(&changes[..changes.len().min(rows.unwrap_or(usize::MAX))]), table).await?;
-    for (side, queries, tree) in [("baseline", base, &before), ("candidate", queries, &after)] {
-        if tree.total() > 0 || (changes.is_empty() && fail_over.is_none()) {
-            continue;
+    let listed = &found.functions[..found.functions.len().min(rows.unwrap_or(usize::MAX))];
+    view.print(&share_changes::rows(listed), table)?;
+    if view.format != Format::Table || listed.is_empty() {
+        remark(summary(&found, &view.screen).trim_end());
+    }
+    show_notes(&found, &view.screen);
+    for (name, queries, side) in [("baseline", base, &found.baseline), ("candidate", queries, &found.candidate)] {
+        if side.profiles == 0 {
+            let of = format!("{} from {}", queries.selector, show_range(queries.range));
+            ensure!(gate.fail_over.is_none(), "the {name} has no profiles, so --fail-over was not checked: {of}");
+            remark(&format!("flamelake: the {name} has no profiles: {of}"));
         }
-        let of = format!("{} from {}", queries.selector, show_range(queries.range));
-        ensure!(fail_over.is_none(), "the {side} has no profiles, so --fail-over was not checked: {of}");
-        remark(&format!("flamelake: the {side} has no profiles: {of}"));
     }
-    fail_over.map_or(Ok(()), |most| check_growth(&changes, most))
-}
-
-/// Fails if a function's own share grew by more percentage points than `most`.
-fn check_growth(changes: &[ShareChange], most: f64) -> anyhow::Result<()> {
-    let worst = changes.iter().max_by(|one, other| one.growth().total_cmp(&other.growth()));
-    match worst.filter(|worst| worst.growth() > most) {
-        Some(worst) => bail!(Exit::Check(format!(
-            "the own share of {} grew by {:.2} percentage points, more than {most}",
-            worst.function,
-            worst.growth()
-        ))),
-        None => Ok(()),
-    }
+    ensure!(
+        !(listed.is_empty() && view.fail_if_empty),
+        Exit::Empty("the profiles of both sides have no samples".to_owned())
+    );
+    gate.check(&found, Comparison::find_untested_regression)?.iter().for_each(|hint| remark(hint));
+    Ok(())
 }

@@ -1,0 +1,187 @@
+//! The answer of a comparison, as `POST /api/v1/compare` sends it, and the gate that `--fail-over` applies to it.
+
+use flamelake_model::function_series::FunctionValue;
+use serde::{Deserialize, Serialize};
+
+use crate::reading::{Note, Reading};
+
+/// One side of a comparison.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Side {
+    /// Number of profiles.
+    pub profiles: usize,
+    /// Wrapping sum of all values.
+    pub total: i64,
+    /// What people call the side, such as its version. It may be empty.
+    pub name: String,
+    /// The rate or average of the side.
+    pub reading: Reading,
+    /// The number that was compared: that of `reading`, or its part per process or per profile.
+    pub value: f64,
+    /// `value` for people.
+    pub text: String,
+}
+
+/// How the cost of a function changed for the same work.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct SameWork {
+    /// The change as a fraction of the baseline's total.
+    pub change: f64,
+    /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
+    pub low: f64,
+    /// Upper bound of that interval. Without a test, both bounds equal `change`.
+    pub high: f64,
+    /// The change as a fraction of the function's cost in the baseline, or `None` if it had none.
+    pub relative: Option<f64>,
+    /// The change in the comparison's `value_unit`.
+    pub amount: f64,
+    /// `amount` for people, with its sign.
+    pub text: String,
+    /// The function's cost in the baseline, for people.
+    pub before: String,
+    /// Its cost in the candidate at the baseline's work, for people.
+    pub after: String,
+}
+
+/// A function whose cost changed for the same work. Shares are fractions of their own side's total.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Change {
+    /// Name of the function.
+    pub function: String,
+    /// Share before.
+    pub baseline: f64,
+    /// Share after.
+    pub candidate: f64,
+    /// `candidate` minus `baseline`.
+    pub change: f64,
+    /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
+    pub change_low: f64,
+    /// Upper bound of that interval.
+    pub change_high: f64,
+    /// `change` as a fraction of `baseline`, or `None` if `baseline` is 0.
+    pub relative: Option<f64>,
+    /// The probability that chance alone causes a change for the same work that is at least this large.
+    pub p: f64,
+    /// `p`, corrected for the number of functions tested.
+    pub p_adjusted: f64,
+    /// The change that was tested.
+    pub same_work: SameWork,
+}
+
+/// A function that could not be tested because there are too few profiles.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct UntestedFunction {
+    /// Name of the function.
+    pub function: String,
+    /// Share before.
+    pub baseline: f64,
+    /// Share after.
+    pub candidate: f64,
+    /// A sentence that explains why the function was not tested.
+    pub reason: String,
+    /// Its change, which may be chance.
+    pub same_work: SameWork,
+}
+
+/// The exact shares of a function on both sides, and its change without a test.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FunctionShares {
+    /// Name of the function.
+    pub function: String,
+    /// The share of its own cost before and after.
+    #[serde(rename = "self")]
+    pub own: [f64; 2],
+    /// The share including what it calls.
+    pub total: [f64; 2],
+    /// Its change, which may be chance.
+    pub same_work: SameWork,
+}
+
+/// The result of a comparison. Changes are fractions, so that `(1 + total) = (1 + work) × (1 + same_work)`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Comparison {
+    /// The result in a few sentences. It contains names from the profiles.
+    pub summary: String,
+    /// Whether the own or the total cost was compared.
+    pub by: FunctionValue,
+    /// One minus the probability of any false alarm.
+    pub confidence: f64,
+    /// Whether both sides are known to have done the same work.
+    pub same_load: bool,
+    /// Whether values and amounts are those of one process.
+    pub per_process: bool,
+    /// Whether values and amounts are sums per profile.
+    pub per_profile: bool,
+    /// The unit of values and amounts.
+    pub value_unit: String,
+    /// The profiles before the change.
+    pub baseline: Side,
+    /// The profiles after the change.
+    pub candidate: Side,
+    /// The change of the total. This and the next two are `None` if a side has no profiles or the baseline no cost.
+    pub total_change: Option<f64>,
+    /// The change that more, less or other work explains.
+    pub work_change: Option<f64>,
+    /// The change of the total for the same work.
+    pub same_work_change: Option<f64>,
+    /// Whether the total changed by more than its noise. That is tested only under the same load.
+    pub total_changed: bool,
+    /// Number of functions that were tested.
+    pub tested: usize,
+    /// The functions that changed, largest change for the same work first, truncated to the limit.
+    pub changed: Vec<Change>,
+    /// Number of functions that changed, before truncation.
+    pub changed_count: usize,
+    /// The few largest differences that are within the noise, such as those of one odd process or of a burst.
+    pub uncertain: Vec<Change>,
+    /// The functions that could not be tested, largest difference first, truncated to the limit.
+    pub unjudged: Vec<UntestedFunction>,
+    /// Number of functions that could not be tested, before truncation.
+    pub unjudged_count: usize,
+    /// Number of functions that were skipped because they cost too little.
+    pub left_out: usize,
+    /// If requested, all functions, largest difference first, truncated to the limit.
+    pub functions: Vec<FunctionShares>,
+    /// What a person must know to read the result.
+    pub notes: Vec<Note>,
+}
+
+/// Growth that fails a gate.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Regression<'a> {
+    /// The function that grew most, or `None` if only the total exceeds the bound.
+    pub function: Option<&'a str>,
+    /// The growth as a fraction of the baseline's total.
+    pub growth: f64,
+}
+
+impl Comparison {
+    /// Returns the growth beyond the noise that exceeds `bound`, which is a fraction of the baseline's total.
+    pub fn find_regression(&self, bound: f64) -> Option<Regression<'_>> {
+        let changes = self.changed.iter().map(|change| (change.function.as_str(), &change.same_work));
+        self.find_growth(changes, self.total_changed, bound)
+    }
+
+    /// Like [`Self::find_regression`], but among `functions`, whether by chance or not.
+    pub fn find_untested_regression(&self, bound: f64) -> Option<Regression<'_>> {
+        let changes = self.functions.iter().map(|shares| (shares.function.as_str(), &shares.same_work));
+        self.find_growth(changes, self.same_load, bound)
+    }
+
+    /// The total counts too if the load is the same, because a slower program may have no function that exceeds the bound alone.
+    fn find_growth<'a>(
+        &self,
+        changes: impl Iterator<Item = (&'a str, &'a SameWork)>,
+        counts_total: bool,
+        bound: f64,
+    ) -> Option<Regression<'a>> {
+        // The margin keeps a rounding error from failing a bound of 0.
+        let exceeds = |regression: &Regression<'_>| regression.growth > bound + 1e-9;
+        let functions =
+            changes.map(|(function, change)| Regression { function: Some(function), growth: change.change });
+        let total = self.total_change.filter(|_| counts_total).map(|growth| Regression { function: None, growth });
+        functions.max_by(|left, right| left.growth.total_cmp(&right.growth)).filter(exceeds).or(total.filter(exceeds))
+    }
+}

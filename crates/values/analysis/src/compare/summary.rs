@@ -1,0 +1,135 @@
+//! States a comparison in a few sentences: the total, the work, and the cost for the same work.
+
+use flamelake_model::function_series::FunctionValue;
+
+use super::result::{Comparison, SameWork, Side};
+
+/// The summary names at most this many functions.
+const NAMED_MAX: usize = 2;
+/// A function explains the change of a caller if it has this fraction of it.
+const EXPLAINS: f64 = 0.6;
+/// A smaller fraction is written as 0.
+const NEGLIGIBLE: f64 = 0.0005;
+/// Without a test, only a change of this fraction of the total is worth naming.
+const UNTESTED_MIN: f64 = 0.005;
+
+/// Formats a fraction with its sign: `+30 %`, `−3.6 %`, `0 %`.
+pub fn format_change(fraction: f64) -> String {
+    format!("{}{}", sign(if fraction.abs() < NEGLIGIBLE { 0.0 } else { fraction }), format_percent(fraction))
+}
+
+pub(super) fn sign(value: f64) -> &'static str {
+    match value {
+        0.0 => "",
+        ..0.0 => "−",
+        _ => "+",
+    }
+}
+
+/// Formats the size of a fraction, with one decimal below 10 %.
+pub(super) fn format_percent(fraction: f64) -> String {
+    let percent = fraction.abs() * 100.0;
+    let text = if percent < 10.0 { format!("{percent:.1}") } else { format!("{percent:.0}") };
+    format!("{} %", text.strip_suffix(".0").unwrap_or(&text))
+}
+
+impl SameWork {
+    /// The change relative to the function's own cost: `+30 %`, `new` or `gone`.
+    pub fn format_relative(&self) -> String {
+        match self.relative {
+            None => "new".to_owned(),
+            Some(..=-1.0) => "gone".to_owned(),
+            Some(relative) => format_change(relative),
+        }
+    }
+}
+
+impl Comparison {
+    /// Writes the summary. `quote` marks the names of functions and sides as text in the caller's format.
+    pub fn summarise(&self, quote: impl Fn(&str) -> String) -> String {
+        let Some(total) = self.total_change else {
+            return match (self.baseline.profiles, self.candidate.profiles) {
+                (0, 0) => "Neither side has profiles.".to_owned(),
+                (0, _) => format!("The baseline has no profiles. The candidate's total is {}.", self.candidate.text),
+                (_, 0) => format!("The candidate has no profiles. The baseline's total is {}.", self.baseline.text),
+                _ => format!("Total {} before, {} after.", self.baseline.text, self.candidate.text),
+            };
+        };
+        let total = format!("Total {}{}.", format_change(total), self.describe_denominator());
+        let (work, same) = match self.same_load {
+            true => (String::new(), "load"),
+            false => (format!(" Work {}.", format_change(self.work_change.unwrap_or_default())), "work"),
+        };
+        let caveat = if self.tested == 0 { " There are too few profiles to rule out chance." } else { "" };
+        format!("{total}{work} For the same {same}, {}.{caveat}", self.describe_cost(&quote))
+    }
+
+    fn describe_denominator(&self) -> String {
+        let sides = [&self.baseline, &self.candidate];
+        let [before, after] = sides.map(|side| side.reading.processes.round().max(1.0));
+        let counts = format!("{after} against {before}");
+        let per_process = |side: &Side| side.reading.per_process;
+        match (self.per_profile, self.per_process, before == after) {
+            (true, ..) if sides.iter().any(|side| side.profiles > 1) => " per profile".to_owned(),
+            (true, ..) | (_, false, true) => String::new(),
+            (_, true, true) => " per pod".to_owned(),
+            (_, true, false) => format!(" per pod ({counts})"),
+            (_, false, false) => {
+                let change = per_process(&self.candidate) / per_process(&self.baseline).max(f64::MIN_POSITIVE) - 1.0;
+                format!(" ({} per pod, {counts})", format_change(change))
+            }
+        }
+    }
+
+    fn describe_cost(&self, quote: &impl Fn(&str) -> String) -> String {
+        let change = self.same_work_change.unwrap_or_default();
+        let (named, count) = self.choose_named(change);
+        if named.is_empty() && !(self.same_load && (self.total_changed || self.tested == 0)) {
+            let why = match (self.tested, self.uncertain.len()) {
+                (0, _) => "no function differs much",
+                (_, 0) => "no function changed beyond the noise",
+                _ => "some functions differ, but none beyond its noise",
+            };
+            return why.to_owned();
+        }
+        let side =
+            if self.candidate.name.is_empty() { "the candidate".to_owned() } else { quote(&self.candidate.name) };
+        let cost = match change {
+            _ if change.abs() < NEGLIGIBLE => format!("{side} costs the same in all"),
+            ..0.0 => format!("{side} costs {} less", format_percent(change)),
+            _ => format!("{side} costs {} more", format_percent(change)),
+        };
+        let describe = |(name, change): &(&str, &SameWork)| {
+            format!("{} {} ({})", quote(name), change.format_relative(), change.text)
+        };
+        let list = named.iter().map(describe).collect::<Vec<_>>().join(", ");
+        match (named.len(), count.saturating_sub(named.len())) {
+            (0, _) => cost,
+            (_, 0) => format!("{cost}: {list}"),
+            (_, more) => format!("{cost}: {list} and {more} more"),
+        }
+    }
+
+    /// Returns the functions that best explain `change`, and the number of functions that changed.
+    fn choose_named(&self, change: f64) -> (Vec<(&str, &SameWork)>, usize) {
+        let mut all: Vec<(&str, &SameWork)> = match self.tested {
+            0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
+            _ => self.changed.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
+        };
+        all.retain(|(_, one)| self.tested > 0 || one.change.abs() >= UNTESTED_MIN);
+        let count = all.len().max(self.changed_count);
+        // The first function must not contradict the direction of the whole.
+        if let Some(leader) = all.iter().position(|(_, one)| one.change * change > 0.0) {
+            all[..=leader].rotate_right(1);
+        }
+        if let (FunctionValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
+            // All callers of a function grow with it. The function itself grows most in proportion.
+            let proportion = |one: &SameWork| one.relative.map_or(f64::INFINITY, f64::abs);
+            all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
+            all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));
+            all.truncate(1);
+        }
+        all.truncate(NAMED_MAX);
+        (all, count)
+    }
+}

@@ -1,0 +1,206 @@
+//! Small comparisons whose truth is known, each with the verdict that a person should get.
+
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use super::OPTIONS;
+use super::fleet::{Fleet, compare_fleets, normal};
+use crate::compare::*;
+use crate::reading::Measure;
+
+const NAMES: [&str; 3] = ["parse", "encode", "log"];
+const SAME_LOAD: CompareOptions = CompareOptions { same_load: true, ..OPTIONS };
+const BOUND: f64 = 0.02;
+
+/// One pod with 40 profiles, in which each function has this cost with 3 % of noise.
+fn noisy(version: u64, seed: u64, cost: impl Fn(usize, usize) -> f64) -> Fleet {
+    let mut random = StdRng::seed_from_u64(seed * 10 + version);
+    Fleet::flat(version, &NAMES, [1, 40], |_, at, function| cost(at, function) * (0.03 * normal(&mut random)).exp())
+}
+
+fn exact(version: u64, size: [usize; 2], costs: [f64; 3]) -> Fleet {
+    Fleet::flat(version, &NAMES, size, |_, _, function| costs[function])
+}
+
+/// Returns what fails the gate: a function, `total`, or nothing.
+fn blame(regression: Option<Regression<'_>>) -> &str {
+    regression.map_or("", |regression| regression.function.unwrap_or("total"))
+}
+
+#[test]
+fn the_gate_fails_for_regressions_only() {
+    let usual = [0.5, 0.3, 0.2];
+    // The costs before and after, and what fails the gate for the same work and for the same load.
+    for (before, after, for_work, for_load) in [
+        (usual, usual, "", ""),
+        (usual, [0.25, 0.3, 0.2], "", ""),
+        (usual, [0.25, 0.15, 0.2], "", ""),
+        (usual, [0.25, 0.2, 0.2], "", ""),
+        (usual, [0.5, 0.3, 0.0], "", ""),
+        (usual, [0.5, 0.6, 0.4], "", "encode"),
+        (usual, [1.0, 0.6, 0.4], "", "parse"),
+        (usual, [0.25, 0.15, 0.1], "", ""),
+        (usual, [0.5, 0.36, 0.2], "encode", "encode"),
+        (usual, [0.25, 0.45, 0.2], "encode", "encode"),
+        (usual, [0.25, 0.15, 0.15], "log", ""),
+        ([0.98, 0.02, 0.0], [1.96, 0.02, 0.0], "parse", "parse"),
+        ([0.98, 0.02, 0.0], [0.49, 0.02, 0.0], "", ""),
+        ([0.5, 0.5, 0.0], [0.25, 0.5, 0.0], "", ""),
+        ([0.9, 0.05, 0.05], [3.6, 0.1, 0.1], "parse", "parse"),
+        ([0.5, 0.5, 0.0], [0.5, 0.5, 0.1], "log", "log"),
+        ([1.0, 0.0, 0.0], [2.0, 0.0, 0.0], "", "parse"),
+    ] {
+        // Two of three functions that double look like more work and an improvement of the third, or like two regressions.
+        let is_ambiguous = after == [0.5, 0.6, 0.4];
+        for (options, expected) in
+            [(OPTIONS, for_work), (SAME_LOAD, for_load)].into_iter().skip(usize::from(is_ambiguous))
+        {
+            for seed in 0..20 {
+                let fleets =
+                    [noisy(1, seed, |_, function| before[function]), noisy(2, seed, |_, function| after[function])];
+                let found = compare_fleets(fleets.each_ref(), &options);
+                assert_eq!(
+                    blame(found.find_regression(BOUND)),
+                    expected,
+                    "{before:?} {after:?} {seed}: {}",
+                    found.summary
+                );
+            }
+            let options = CompareOptions { all_functions: true, ..options };
+            let found = compare_fleets([&exact(1, [1, 1], before), &exact(2, [1, 1], after)], &options);
+            assert_eq!(
+                blame(found.find_untested_regression(BOUND)),
+                expected,
+                "{before:?} {after:?}: {}",
+                found.summary
+            );
+        }
+    }
+}
+
+#[test]
+fn total_work_and_cost_are_stated_apart() {
+    let fleets =
+        [exact(41, [3, 40], [0.6, 0.456, 0.144]), exact(42, [3, 40], [0.6 * 0.89, 0.456 * 0.89, 0.144 * 0.89 * 1.3])];
+    let found = compare_fleets(fleets.each_ref(), &OPTIONS);
+    let expected = "Total −7.8 %. Work −11 %. For the same work, 1.42.0 costs 3.6 % more: log +30 % (+0.130 cores).";
+    assert_eq!(found.summary, expected);
+    let log = &found.changed[0].same_work;
+    assert_eq!((log.before.as_str(), log.after.as_str(), found.changed_count), ("0.432 cores", "0.562 cores", 1));
+    let by_total = compare_fleets(fleets.each_ref(), &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
+    assert_eq!(
+        by_total.summary,
+        expected.replace("cores).", "cores) and 1 more."),
+        "main grew too, but log explains it"
+    );
+}
+
+#[test]
+fn pods_are_compared_per_pod_and_times_as_a_whole() {
+    let peers = exact(1, [4, 40], [0.5, 0.3, 0.2]);
+    let found = compare_fleets([&peers, &exact(2, [1, 40], [1.3, 0.3, 0.2])], &OPTIONS);
+    let expected = "Total +80 % per pod (1 against 4). Work 0 %. For the same work, 1.2.0 costs 80 % more: parse +160 % (+0.800 cores).";
+    assert_eq!((found.summary.as_str(), found.baseline.text.as_str()), (expected, "1.00 cores"));
+    let found = compare_fleets([&peers, &exact(1, [8, 40], [0.5, 0.3, 0.2])], &OPTIONS);
+    let expected = "Total +100 % (0 % per pod, 8 against 4). Work +100 %. For the same work, no function changed beyond the noise.";
+    assert_eq!(found.summary, expected);
+}
+
+#[test]
+fn under_the_same_load_periodic_jobs_and_phases_count() {
+    let steady = |_, function: usize| [0.6, 0.4, 0.0][function];
+    for period in [2, 4, 10, 40] {
+        let job = |at: usize, function: usize| {
+            if function == 2 && at % period == 1 { 0.05 * period as f64 } else { steady(at, function) }
+        };
+        for seed in 0..10 {
+            let found = compare_fleets([&noisy(1, seed, steady), &noisy(2, seed, job)], &SAME_LOAD);
+            assert_eq!(blame(found.find_regression(BOUND)), "log", "{period} {seed}: {}", found.summary);
+            let found = compare_fleets([&noisy(1, seed, job), &noisy(2, seed, job)], &SAME_LOAD);
+            assert_eq!(blame(found.find_regression(BOUND)), "", "{period} {seed}: {}", found.summary);
+        }
+    }
+    let phases = |factor: f64| {
+        move |at: usize, function: usize| if at / 14 == function { [1.0, factor, 1.0][function] } else { 0.0 }
+    };
+    let found = compare_fleets([&noisy(1, 0, phases(1.0)), &noisy(2, 0, phases(1.2))], &SAME_LOAD);
+    assert_eq!(blame(found.find_regression(BOUND)), "encode", "{}", found.summary);
+}
+
+#[test]
+fn under_the_same_load_the_total_counts_if_no_function_is_large() {
+    let names: Vec<String> = (0..100).map(|number| format!("f{number}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    // The load is distributed very unevenly among the pods.
+    let fleet = |version: u64| {
+        Fleet::flat(version, &names, [3, 10], |pod, _, _| 0.01 * (version * (1 + 3 * pod as u64)) as f64)
+    };
+    let found = compare_fleets([&fleet(1), &fleet(2)], &SAME_LOAD);
+    assert_eq!(blame(found.find_regression(BOUND)), "total", "{}", found.summary);
+    assert!(found.summary.starts_with("Total +100 %. For the same load, 1.2.0 costs 100 % more"), "{}", found.summary);
+}
+
+#[test]
+fn a_run_that_takes_longer_costs_more() {
+    // Both runs keep one core busy, but the second takes 20 s instead of 10 s.
+    let run = |seconds: i64| Observations {
+        reading: Some(crate::reading::Reading {
+            sum: seconds * 1_000_000_000,
+            profiles: 1,
+            seconds: seconds as f64,
+            measure: Measure::Rate,
+            together: 1.0,
+            ..Default::default()
+        }),
+        processes: vec![ProcessCost::default()],
+        ..Observations::default()
+    };
+    let subject = Subject { unit: "nanoseconds".to_owned(), has_two_selections: true };
+    let found = compare([&run(10), &run(20)], &subject, &SAME_LOAD);
+    assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));
+    assert_eq!(
+        (blame(found.find_untested_regression(BOUND)), found.notes[0].kind.as_str()),
+        ("total", "lengths_differ")
+    );
+    assert_eq!(compare([&run(10), &run(20)], &subject, &OPTIONS).total_change, Some(0.0));
+}
+
+#[test]
+fn a_leak_is_a_change_of_a_state() {
+    const MIB: f64 = 1_048_576.0;
+    let heap = |start: usize| {
+        let bytes = |_, at: usize, function: usize| [64.0, 32.0, 12.5 + (start + at) as f64][function] * MIB;
+        Fleet { measure: Measure::Average, ..Fleet::flat(1, &NAMES, [2, 40], bytes) }
+    };
+    let found = compare_fleets([&heap(0), &heap(40)], &OPTIONS);
+    assert_eq!(
+        found.summary,
+        "Total +31 % per pod. Work 0 %. For the same work, 1.1.0 costs 31 % more: log +125 % (+40.0MiB)."
+    );
+}
+
+#[test]
+fn one_odd_pod_is_shown_but_not_blamed() {
+    let odd =
+        Fleet::flat(2, &NAMES, [3, 40], |pod, _, function| [0.5, 0.3, if pod == 0 { 0.8 } else { 0.2 }][function]);
+    let found = compare_fleets([&exact(1, [3, 40], [0.5, 0.3, 0.2]), &odd], &OPTIONS);
+    assert_eq!((found.changed_count, found.uncertain[0].function.as_str()), (0, "log"), "{}", found.summary);
+    assert!(found.summary.ends_with("some functions differ, but none beyond its noise."), "{}", found.summary);
+}
+
+#[test]
+fn a_side_without_cost_gives_finite_numbers() {
+    let (idle, busy) = (exact(1, [1, 40], [0.0; 3]), exact(2, [1, 40], [0.5, 0.3, 0.2]));
+    for options in [OPTIONS, SAME_LOAD].map(|options| CompareOptions { all_functions: true, ..options }) {
+        let found = compare_fleets([&idle, &busy], &options);
+        assert_eq!(found.summary, "Total 0 cores before, 1.00 cores after.");
+        assert_eq!(blame(found.find_untested_regression(BOUND)), "parse");
+        let found = compare_fleets([&busy, &idle], &options);
+        assert!(
+            found.summary.starts_with("Total −100 %.") && found.find_untested_regression(0.0).is_none(),
+            "{}",
+            found.summary
+        );
+        assert!(!format!("{found:?}").contains("NaN"), "{found:?}");
+    }
+}

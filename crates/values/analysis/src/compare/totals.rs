@@ -1,0 +1,79 @@
+//! Chooses the two numbers that stand for the totals of the sides: of all processes together, per process or per profile.
+
+use super::observations::Observations;
+use super::result::{Comparison, Side};
+use crate::amount::format_reading;
+use crate::reading::{Measure, Note, Reading};
+
+/// Numbers of processes that differ by less than this fraction are equal.
+const PROCESSES_TOLERANCE: f64 = 0.01;
+/// Under the same load, a note says so if the sides differ in length by more than this fraction.
+const LENGTH_TOLERANCE: f64 = 0.1;
+
+/// What a comparison knows about its sides before it reads any profile.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Subject {
+    /// The unit of the stored values, such as `nanoseconds`.
+    pub unit: String,
+    /// Whether the sides select different series. They are then compared per process, because a canary is not cheaper for being alone.
+    pub has_two_selections: bool,
+}
+
+/// Returns a comparison that has only its sides, their unit and the change of the total.
+pub(super) fn compare_totals(sides: [&Observations; 2], subject: &Subject, same_load: bool) -> Comparison {
+    let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
+    let present: Vec<&Reading> = readings.iter().filter(|reading| reading.profiles > 0).collect();
+    let has = |measure| present.iter().any(|reading| reading.measure == measure);
+    let (is_state, has_both) = (has(Measure::Average), present.len() == 2);
+    // If each profile is a whole run, a slower run is longer, and its rate is the same.
+    let is_whole_run =
+        |side: &&Observations| side.reading.as_ref().is_some_and(|it| it.profiles == side.processes.len() as u64);
+    let are_runs = same_load && sides.iter().all(is_whole_run);
+    let per_profile = !is_state && (has(Measure::Sum) || are_runs);
+    let [before, after] = readings.each_ref().map(|reading| reading.processes);
+    let per_process = match is_state {
+        true => before.max(after) > 1.0 + PROCESSES_TOLERANCE,
+        false => {
+            let differ = has_both && (after - before).abs() > PROCESSES_TOLERANCE * before;
+            !per_profile && subject.has_two_selections && differ
+        }
+    };
+    let value_unit = match present.first() {
+        Some(reading) if !per_profile => reading.value_unit.clone(),
+        _ => subject.unit.clone(),
+    };
+    let [baseline, candidate] = [0, 1].map(|side| {
+        let reading = readings[side].clone();
+        let value = match (per_profile, per_process || is_state) {
+            (true, _) => reading.sum as f64 / reading.profiles.max(1) as f64,
+            (false, true) => reading.per_process,
+            (false, false) => reading.together,
+        };
+        let (profiles, total, name) = (reading.profiles as usize, reading.sum, sides[side].name.clone());
+        Side { profiles, total, name, reading, value, text: format_reading(value, &value_unit) }
+    });
+    let total_change = (has_both && baseline.value > 0.0).then(|| candidate.value.max(0.0) / baseline.value - 1.0);
+    let mut notes = Vec::new();
+    let [before, after] = readings.each_ref().map(|reading| reading.seconds);
+    if same_load && has_both && !is_state && !has(Measure::Sum) && (after - before).abs() > LENGTH_TOLERANCE * before {
+        let compared = match per_profile {
+            true => "Each profile is taken as one run, so sums are compared.",
+            false => "Costs per second are compared, so a run that only takes longer does not count.",
+        };
+        notes.push(Note::new(
+            "lengths_differ",
+            format!("The profiles cover {before:.0} s and {after:.0} s. {compared}"),
+        ));
+    }
+    Comparison {
+        same_load,
+        per_process,
+        per_profile,
+        value_unit,
+        baseline,
+        candidate,
+        total_change,
+        notes,
+        ..Comparison::default()
+    }
+}
