@@ -152,8 +152,11 @@ impl Querier {
         report.notes = totals.notes();
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
         let (own_input, group_by) = ((*input).clone(), query.group_by.clone());
-        let mut report = off_reactor(move || with_groups(report, &totals, &group_by, &own_input)).await??;
-        tables::add_functions(&mut report, &mut reader, checked).await?;
+        let add_groups =
+            move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_round());
+        let (report, steps_per_round) = off_reactor(add_groups).await?;
+        let mut report = report?;
+        tables::add_functions(&mut report, &mut reader, checked, steps_per_round).await?;
         tables::add_calls(&mut report, &mut reader, checked).await?;
         hold_until_sent(Charge::of(response_bytes(&report)).await);
         let set_aside = merge_set_aside(merge_set_aside(resolved.set_aside, set_aside), reader.into_set_aside());

@@ -73,16 +73,35 @@ impl StepCosts {
     }
 
     /// Sets the series of a function, given the series of the whole selection. `with_sums` also sets the sums of its total.
-    pub fn fill_series(&self, row: &mut FunctionRow, series: &[Option<f64>], with_sums: bool) {
+    ///
+    /// Shares are taken over the last `round` steps. See [`Readings::steps_per_round`](crate::reading::Readings::steps_per_round).
+    pub fn fill_series(&self, row: &mut FunctionRow, series: &[Option<f64>], with_sums: bool, round: usize) {
         let zeros = || vec![Costs::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
-        row.self_series = apportion(series, costs.iter().map(|costs| costs.own), &self.all);
-        row.total_series = apportion(series, costs.iter().map(|costs| costs.total), &self.all);
+        let all = add_rounds(self.all.iter().copied(), round);
+        row.self_series = apportion(series, add_rounds(costs.iter().map(|costs| costs.own), round).into_iter(), &all);
+        row.total_series =
+            apportion(series, add_rounds(costs.iter().map(|costs| costs.total), round).into_iter(), &all);
         if with_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
         }
     }
+}
+
+/// Replaces the value of each step by that of the `round` steps that end with it. The first steps share the first whole round.
+fn add_rounds(costs: impl Iterator<Item = Cost>, round: usize) -> Vec<Cost> {
+    let costs: Vec<Cost> = costs.collect();
+    if round <= 1 {
+        return costs;
+    }
+    let mut before = vec![0.0];
+    costs.iter().for_each(|cost| before.push(before[before.len() - 1] + cost.value));
+    let of_round = |(at, cost): (usize, &Cost)| {
+        let end = (at + 1).max(round).min(costs.len());
+        Cost { value: before[end] - before[end.saturating_sub(round)], ..*cost }
+    };
+    costs.iter().enumerate().map(of_round).collect()
 }
 
 /// Multiplies the value of each step by the share that a part has of the whole.
@@ -113,13 +132,25 @@ mod tests {
     }
 
     #[test]
+    fn a_process_that_pushes_seldom_keeps_its_share_in_the_steps_between() {
+        let range = flamelake_model::TimeRange::new(TimestampMs(100), TimestampMs(159)).unwrap();
+        let mut costs = StepCosts::new(Some(Steps::new(range, Some(10))));
+        (0..6).for_each(|at| costs.add(part("often", 109 + at * 10, 0, 10), 1.0));
+        [119, 149].into_iter().for_each(|end_ms| costs.add(part("seldom", end_ms, 30, 30), 1.0));
+        let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
+        costs.fill_series(&mut row, &[Some(2.0); 6], true, 3);
+        assert_eq!(row.self_series, [Some(1.0); 6]);
+        assert_eq!(row.total_sums, [0, 30, 0, 0, 30, 0].map(|seldom| Some(seldom + 10)));
+    }
+
+    #[test]
     fn a_function_gets_its_weighted_share_of_each_step() {
         let range = flamelake_model::TimeRange::new(TimestampMs(103), TimestampMs(135)).unwrap();
         let mut costs = StepCosts::new(Some(Steps::new(range, Some(10))));
         costs.add(part("a", 109, 60, 60), 1.0);
         costs.add(part("b", 109, 0, 10), 6.0);
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.fill_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true);
+        costs.fill_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
         assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
         assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
         let pod = vec![Some("b".to_owned())];

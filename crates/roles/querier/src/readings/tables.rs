@@ -27,6 +27,7 @@ pub(super) async fn add_functions(
     report: &mut Report,
     reader: &mut SampleReader<'_>,
     checked: &CheckedReadings<'_>,
+    steps_per_round: usize,
 ) -> Result<(), StatusError> {
     let input = checked.input;
     let (with_functions, with_packages) =
@@ -53,7 +54,10 @@ pub(super) async fn add_functions(
     if input.has(Part::FunctionSeries) && !listed.is_empty() {
         check_values(listed.len(), "functions", report.timestamps.len())?;
         let costs = reader.over_time(listed).await?;
-        report.functions.iter_mut().for_each(|row| costs.fill_series(row, &report.series, input.has(Part::Sums)));
+        report
+            .functions
+            .iter_mut()
+            .for_each(|row| costs.fill_series(row, &report.series, input.has(Part::Sums), steps_per_round));
     }
     add_services(report, reader, counted).await
 }

@@ -1,6 +1,6 @@
 //! Readings over time: one value for each step.
 
-use super::{GroupTally, Measure, Readings, Steps};
+use super::{GroupTally, Measure, Process, Readings, Steps};
 
 impl Readings {
     /// The steps of all series.
@@ -16,6 +16,33 @@ impl Readings {
     /// The start of each step.
     pub fn timestamps(&self) -> Vec<i64> {
         self.steps.timestamps()
+    }
+
+    /// The number of steps in which every process pushes once, leaving out slower ones that together have little of the value. Fewer steps
+    /// have the samples of only some processes, and so give wrong shares. A single process always has its own shares.
+    pub fn steps_per_round(&self) -> usize {
+        const LEFT_OUT_PART: f64 = 0.05;
+        // An interval that is longer than a step by less than this part is taken for jitter.
+        const JITTER_PART: f64 = 0.1;
+        if self.processes.len() < 2 {
+            return 1;
+        }
+        let interval_and_value = |process: &Process| {
+            let (held_ms, pushes) =
+                process.stints.iter().fold((0, 0), |(ms, pushes), it| (ms + it.held_ms(), pushes + it.pushes));
+            let value: f64 =
+                process.stints.iter().map(|stint| (stint.sum as f64 * self.weight(process, stint)).abs()).sum();
+            (if pushes > 1 { held_ms as f64 / pushes as f64 } else { 0.0 }, value)
+        };
+        let mut processes: Vec<(f64, f64)> = self.processes.iter().map(interval_and_value).collect();
+        processes.sort_by(|left, right| right.0.total_cmp(&left.0));
+        let mut spare = processes.iter().map(|(_, value)| value).sum::<f64>() * LEFT_OUT_PART;
+        let slowest = processes.into_iter().find(|(_, value)| {
+            spare -= value;
+            spare < 0.0
+        });
+        let steps = slowest.map_or(0.0, |(interval_ms, _)| interval_ms / self.step_ms() as f64);
+        (if steps - steps.floor() <= steps * JITTER_PART { steps.round() } else { steps.ceil() }).max(1.0) as usize
     }
 
     /// The value of the whole selection in each step. `None` where it has no profiles.

@@ -122,6 +122,9 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
 fn processes_in_different_rhythms_add_up() {
     let readings = read(CPU, &rhythms().concat(), 3600, &["pod"], None);
     assert_near(readings.total().value, 8.0, 1e-9);
+    let rounds =
+        [1..2, 0..2, 0..4].map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_round());
+    assert_eq!(rounds, [1, 1, 4]);
     assert!(values(&readings).iter().all(|(_, cores)| *cores == 1.0), "{:?}", values(&readings));
     readings.series().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
 }
