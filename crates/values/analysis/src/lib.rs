@@ -3,7 +3,6 @@
 //! The crate does no I/O. Only crates that read or write text for people depend on it, so a change of wording does not recompile the storage.
 
 pub mod amount;
-pub mod call_tree;
 pub mod compare;
 pub mod cost;
 pub mod function_name;
