@@ -15,6 +15,8 @@ const OVERLAP_FACTOR: f64 = 1.2;
 const EARLY_PART: f64 = 0.9;
 /// A process was running at an edge if less than this part of its interval is missing. A successor starts a whole interval later.
 const EDGE_PART: f64 = 0.98;
+/// A running process can have just one profile in a time of up to this many intervals, since its newest may not have arrived yet.
+const SINGLE_INTERVALS_MAX: i64 = 3;
 
 /// Consecutive pushes of a process within one step, and the time that they stand for.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -166,6 +168,11 @@ pub(super) fn extend_to_edges(stints: &mut [&mut Stint], range_end_ms: i64) -> V
     for stint in stints.iter_mut().filter(|stint| stint.held_ms() > 0) {
         let at = span_of(stint);
         let (from_ms, until_ms) = spans[at];
+        // A process that ran all along would have pushed again, so this is a single profile that somebody took.
+        let is_single = stint.pushes == 1 && stint.opening_ms > 0 && stint.closing_ms > 0;
+        if is_single && measured_ends[at] - from_ms > stint.closing_ms.saturating_mul(SINGLE_INTERVALS_MAX) {
+            continue;
+        }
         let from_ms = if is_near(stint.from_ms - from_ms, stint.opening_ms) { from_ms } else { stint.from_ms };
         let is_running = is_near(measured_ends[at] - stint.until_ms, stint.closing_ms);
         let until_ms = if is_running { until_ms } else { stint.until_ms };

@@ -133,6 +133,8 @@ fn processes_in_different_rhythms_add_up() {
 fn a_range_as_short_as_one_profile_has_all_pods() {
     let pushes = [agent("a", 1.0, 60, 60, 0..60), agent("b", 1.0, 60, 60, 20..60), agent("c", 1.0, 60, 60, 50..60)];
     assert_near(cores(&pushes.concat(), 60), 3.0, 1e-9);
+    let with_upload = [agent("a", 1.0, 10, 10, 0..600), agent("upload", 1.0, 60, 60, 510..511)].concat();
+    assert_near(cores(&with_upload, 600), 1.1, 1e-9);
 }
 
 #[test]
