@@ -263,17 +263,27 @@ async fn trends_are_for_states_and_rates_for_amounts() -> anyhow::Result<()> {
     for (kind, text, advice) in [
         (CPU, "deriv(TOTAL{}[5m])", "use rate() or increase()"),
         (CPU, r#"predict_linear(FUNCTION{function="work"}[5m], 60)"#, "use rate() or increase()"),
-        (HEAP, "sum(rate(TOTAL{}[5m]))", "use avg_over_time()"),
-        (HEAP, "increase(sum(TOTAL{})[5m:1m])", "use avg_over_time()"),
-        ("pool:open:count::", "rate(TOTAL{}[5m])", "use avg_over_time()"),
     ] {
         let answer = shop.answer(kind, text, 600).await?;
         let is_refused = answer["error"].as_str().is_some_and(|error| error.contains(advice));
         ensure!(is_refused && answer["errorType"] == "execution", "{text}: {answer}");
     }
-    let both = format!(r#"sum(rate(flamelake_profile_value{{profile_type=~"{CPU}|{HEAP}"}}[5m]))"#);
+    for (kind, text) in [
+        (HEAP, "sum(rate(TOTAL{}[5m]))"),
+        (HEAP, "increase(sum(TOTAL{})[5m:1m])"),
+        ("pool:open:count::", "rate(TOTAL{}[5m])"),
+    ] {
+        let answer = shop.answer(kind, text, 600).await?;
+        let warns = answer["warnings"][0].as_str().is_some_and(|text| text.contains("use avg_over_time()"));
+        ensure!(warns && answer["data"]["result"][0].is_object(), "{text}: {answer}");
+    }
+    let both =
+        format!(r#"count(deriv(flamelake_profile_value{{profile_type=~"{CPU}|{HEAP}"}}[5m])) by (profile_type)"#);
     let both = shop.answer("", &both, 600).await?;
-    ensure!(both["data"]["result"][0]["value"][1] == "1000000000", "{both}");
-    ensure!(both["warnings"][0].as_str().is_some_and(|text| text.contains("leaves out states")), "{both}");
+    let kinds = both["data"]["result"]
+        .as_array()
+        .map(|all| all.iter().map(|one| &one["metric"]["profile_type"]).collect::<Vec<_>>());
+    ensure!(kinds.is_some_and(|kinds| kinds == [HEAP]), "{both}");
+    ensure!(both["warnings"][0].as_str().is_some_and(|text| text.contains("leaves out amounts")), "{both}");
     Ok(())
 }

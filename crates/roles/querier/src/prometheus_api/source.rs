@@ -79,6 +79,9 @@ impl<'a> ProfileSource<'a> {
             let selector = selected.selector.clone().with_equal(label_name::PROFILE_TYPE, &id);
             let selected = SelectedMetric { selector, ..selected.clone() };
             let part = match (ProfileType::parse(&id), nature) {
+                (_, Nature::State) if load.usage.demand.is_some_and(|demand| demand.nature == Nature::Amount) => {
+                    self.load_metric(&selected, load).await?
+                }
                 (Ok(kind), Nature::State) => Box::pin(self.states(&selected, &kind, load)).await?,
                 (Ok(kind), Nature::Amount) if load.usage.is_rate => {
                     Box::pin(self.rates(&selected, &kind, load)).await?

@@ -55,28 +55,27 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Removes the types that a function cannot be applied to, and returns a warning about them. Fails if no other type remains.
+/// Returns a warning if a function gets types that it would misread.
+///
+/// Functions of states leave out amounts, and fail if no other type remains. `rate` and `increase` keep states, because rules that were
+/// written for an earlier release must not begin to fail.
 pub(super) fn apply_demand(natures: &mut Natures, demand: Demand) -> Result<Option<String>, StatusError> {
     let Demand { function, nature } = demand;
     let Some(id) = natures.iter().find(|(_, own)| **own != nature).map(|(id, _)| id.clone()) else { return Ok(None) };
-    natures.retain(|_, own| *own == nature);
-    let (others, advice) = match nature {
-        Nature::Amount => (
-            "states",
-            "a state does not add up over time: use avg_over_time() for its level, or deriv() for its growth",
-        ),
-        Nature::State => (
-            "amounts",
-            "each value covers only its own profile: use rate() or increase(), or compare with an offset, as \
-             rate(x[5m]) - rate(x[5m] offset 5m)",
-        ),
-    };
-    if natures.is_empty() {
-        return Err(execution_error(format!(
-            "function {function}() is not supported for {others} such as {id}, because {advice}"
+    if nature == Nature::Amount {
+        return Ok(Some(format!(
+            "{function}() has no meaning for states such as {id}, because a state does not add up over time: use avg_over_time() \
+             for its level, or deriv() for its growth"
         )));
     }
-    Ok(Some(format!("{function}() leaves out {others} such as {id}: select one profile_type")))
+    natures.retain(|_, own| *own == nature);
+    if natures.is_empty() {
+        return Err(execution_error(format!(
+            "function {function}() is not supported for amounts such as {id}, because each value covers only its own profile: use \
+             rate() or increase(), or compare with an offset, as rate(x[5m]) - rate(x[5m] offset 5m)"
+        )));
+    }
+    Ok(Some(format!("{function}() leaves out amounts such as {id}: select one profile_type")))
 }
 
 #[cfg(test)]
@@ -84,20 +83,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_function_gets_only_the_types_that_it_can_read() {
+    fn a_function_warns_of_the_types_that_it_would_misread() {
         let both = || Natures::from([("cpu".to_owned(), Nature::Amount), ("heap".to_owned(), Nature::State)]);
         let rate = Demand { function: "rate", nature: Nature::Amount };
         let deriv = Demand { function: "deriv", nature: Nature::State };
-        for (first, kept, warning, second, refusal) in [
-            (rate, "cpu", "rate() leaves out states such as heap", deriv, "use rate() or increase()"),
-            (deriv, "heap", "deriv() leaves out amounts such as cpu", rate, "use avg_over_time()"),
-        ] {
-            let mut natures = both();
-            assert!(apply_demand(&mut natures, first).unwrap().unwrap().starts_with(warning));
-            assert_eq!(natures.keys().collect::<Vec<_>>(), [kept]);
-            assert_eq!(apply_demand(&mut natures, first).unwrap(), None);
-            assert!(apply_demand(&mut natures, second).unwrap_err().message.contains(refusal));
-        }
+        let mut natures = both();
+        assert!(apply_demand(&mut natures, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
+        assert_eq!(natures, both());
+        assert!(
+            apply_demand(&mut natures, deriv).unwrap().unwrap().starts_with("deriv() leaves out amounts such as cpu")
+        );
+        assert_eq!(natures.keys().collect::<Vec<_>>(), ["heap"]);
+        assert_eq!(apply_demand(&mut natures, deriv).unwrap(), None);
+        let mut amounts = Natures::from([("cpu".to_owned(), Nature::Amount)]);
+        assert_eq!(apply_demand(&mut amounts, rate).unwrap(), None);
+        assert!(apply_demand(&mut amounts, deriv).unwrap_err().message.contains("use rate() or increase()"));
         assert_eq!(apply_demand(&mut Natures::new(), rate).unwrap(), None);
     }
 }
