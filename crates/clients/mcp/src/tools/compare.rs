@@ -119,12 +119,11 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
         page.fact(name, json!(cost));
     }
     page.notes(&found.notes);
-    page.line(&format!(
-        "{}, with {:.0} % confidence that none is named by chance.",
-        found.headline(),
-        found.confidence * 100.0
-    ));
-    if !found.changed.is_empty() || !found.uncertain.is_empty() {
+    if found.tested > 0 {
+        let sure = found.confidence * 100.0;
+        page.line(&format!("{}, with {sure:.0} % confidence that none is named by chance.", found.headline()));
+    }
+    if !found.changed.is_empty() || !found.uncertain.is_empty() || found.tested == 0 {
         page.line(
             "Change in % of the baseline's total (its interval); relative; cost at the baseline's work; function.",
         );
