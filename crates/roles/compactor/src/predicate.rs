@@ -1,6 +1,7 @@
 //! Validates delete requests and decides which rows they match. The merge code uses the predicate to drop those rows.
 
-use flamelake_model::selector::Selector;
+use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, empty_profile, label_name};
 
 /// Maximum length of a selector.
@@ -46,6 +47,19 @@ impl DeleteRequest {
         let predicate =
             DeletePredicate { selector: Selector::parse(selector)?, profile_type: profile_type.clone(), range };
         Ok(Self { selector: selector.to_owned(), profile_type, predicate })
+    }
+
+    /// Refuses a new request that would destroy more than a query with its selector shows. A query can leave out the samples of one span,
+    /// but a delete takes whole profiles. Requests that were accepted earlier are not checked again.
+    pub(crate) fn refuse_sample_ids(self) -> Result<Self, StatusError> {
+        let keeps_samples = |matcher: &&Matcher| IdMatcher::new(matcher).is_some() && matcher.matches_value("");
+        match self.predicate.selector.matchers().iter().find(keeps_samples) {
+            None => Ok(self),
+            Some(matcher) => Err(StatusError::invalid_argument(format!(
+                "a delete removes whole profiles, so it cannot keep samples by {:?}: remove that matcher",
+                matcher.name()
+            ))),
+        }
     }
 }
 

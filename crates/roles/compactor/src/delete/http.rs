@@ -105,7 +105,8 @@ pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
             "{error}: send {{\"selector\": \"{{service_name=\\\"a\\\"}}\", \"profile_type\": …, \"start\": Unix ms, \"end\": Unix ms}}"
         ))
     })?;
-    DeleteRequest::parse(&selector, profile_type.as_deref(), start.map(TimestampMs), end.map(TimestampMs))
+    DeleteRequest::parse(&selector, profile_type.as_deref(), start.map(TimestampMs), end.map(TimestampMs))?
+        .refuse_sample_ids()
 }
 
 fn to_client_error(error: DeleteError) -> StatusError {

@@ -66,3 +66,12 @@ fn fuzz_objects_of_deletes() {
         let _ = parse(&bytes.to_vec().into());
     });
 }
+
+#[test]
+fn a_delete_cannot_spare_the_samples_of_a_span() {
+    let check = |selector| DeleteRequest::parse(selector, None, None, None).unwrap().refuse_sample_ids().map(drop);
+    for selector in [r#"{span_id!="b7ad6b7169203331"}"#, r#"{pod="a",trace_id=""}"#] {
+        assert!(check(selector).unwrap_err().message.contains("whole profiles"), "{selector}");
+    }
+    assert!(check(r#"{pod!="a","span id"="7"}"#).is_ok());
+}
