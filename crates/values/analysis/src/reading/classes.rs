@@ -13,9 +13,10 @@ use super::{Measure, Process, Readings, Stint};
 const CLASSES_MAX: usize = 8;
 /// The weights of amounts in one class differ by at most this part.
 const RATE_TOLERANCE: f64 = 0.02;
-/// If that takes no more than [`FINE_CLASSES_MAX`] classes, they differ by at most this part, which is below the digits that are shown.
+/// With up to [`FEW_PROCESSES`], they differ by at most this part, which is below the digits that are shown. Among more processes, the
+/// differences cancel out.
 const FINE_TOLERANCE: f64 = 0.0005;
-const FINE_CLASSES_MAX: usize = 4;
+const FEW_PROCESSES: usize = 4;
 /// Weights or intervals that differ by more than this part belong to different rhythms.
 const RHYTHM_TOLERANCE: f64 = 0.25;
 /// Snapshots that are closer together than this were sent by hand. Their interval says nothing.
@@ -83,9 +84,9 @@ impl Readings {
             }
         }
         let weight = |run: &Run| run.weighted_sum / run.sum;
-        let weights: Vec<f64> = members.iter().map(|(_, _, run)| weight(run)).collect();
-        let fine = cluster(weights.clone(), FINE_TOLERANCE);
-        let floors = if fine.len() <= FINE_CLASSES_MAX { fine } else { cluster(weights, RATE_TOLERANCE) };
+        let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
+        let tolerance = if is_few { FINE_TOLERANCE } else { RATE_TOLERANCE };
+        let floors = cluster(members.iter().map(|(_, _, run)| weight(run)).collect(), tolerance);
         let mut classes = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
             let (ranges, sum, weighted_sum) = &mut classes[find_cluster(&floors, weight(&run))];
