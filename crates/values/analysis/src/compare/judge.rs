@@ -19,6 +19,8 @@ pub const PROFILES_MIN: usize = 5;
 const RESERVE: f64 = 0.2;
 /// The fraction of the significance level that is divided among the functions by their cost. The rest is divided evenly.
 const BY_COST: f64 = 0.75;
+/// No function counts with more than this share there. Otherwise one hot function would take what the others need.
+const COST_CAP: f64 = 0.05;
 /// The fraction of the significance level that is spent on growth, because a missed regression costs more than a missed improvement.
 const FOR_GROWTH: f64 = 0.7;
 /// A function says nothing about the work if its relative standard error is larger than this.
@@ -79,6 +81,10 @@ pub(super) struct Judge<'a> {
     work: Work,
     /// The fraction of the weight that each function has in the estimate of the work.
     weights: BTreeMap<&'a str, f64>,
+    /// The fit that discards no function, if the mix varies. See [`Work::fit_inclusively`].
+    inclusive: Option<Work>,
+    /// How far each function pulls its own prediction in that fit.
+    pulls: BTreeMap<&'a str, f64>,
     same_load: Option<SameLoadNoise>,
     /// States may rise steadily on both sides, which is a change and not slow noise.
     is_state: bool,
@@ -112,17 +118,33 @@ impl<'a> Judge<'a> {
             .unzip();
         let tiers = Tiers::pool(&spreads, None);
         let unchanged = scale.candidate_total() / ratio;
+        let anchors = to_anchors(&spreads, &tiers, is_testable);
         let work = match (&same_load, spreads.is_empty()) {
             (Some(_), _) => Work::known(unchanged, spreads.len()),
             // The functions are too rare to tell the work one by one, but their sum in the base can.
             (None, true) if has_overlap => Work::known(1.0, 0),
             // The sides have nothing in common, so only their shares can be compared.
             (None, true) => Work::known(scale.candidate_total(), 0),
-            (None, false) => Work::estimate(&to_anchors(&spreads, &tiers, is_testable), unchanged),
+            (None, false) => Work::estimate(&anchors, unchanged),
         };
         let weights = names.iter().copied().zip(work.weights.iter().copied()).collect();
-        let mut judge =
-            Self { sides, scale, gauge, tiers, work, weights, same_load, is_state, mix_change: 0.0, mix_gainer: None };
+        let has_factors = spreads.iter().any(|spread| !spread.loadings.is_empty());
+        let (inclusive, pulls) = has_factors.then(|| work.fit_inclusively(&anchors)).unzip();
+        let pulls = names.iter().copied().zip(pulls.unwrap_or_default()).collect();
+        let mut judge = Self {
+            sides,
+            scale,
+            gauge,
+            tiers,
+            work,
+            weights,
+            inclusive,
+            pulls,
+            same_load,
+            is_state,
+            mix_change: 0.0,
+            mix_gainer: None,
+        };
         let gain = |spread: &Spread| judge.predict(spread) / judge.work.amount() - spread.series.means[0];
         let gains: Vec<f64> = spreads.iter().map(gain).collect();
         let largest = (0..gains.len()).max_by(|left, right| gains[*left].total_cmp(&gains[*right]));
@@ -224,6 +246,15 @@ impl<'a> Judge<'a> {
         of_known_kinds.powi(2) + UNKNOWN_KIND_SHARE * f64::midpoint(expected, after) * self.mix_change.powi(2)
     }
 
+    /// The square of the part of a function's difference that the inclusive fit explains from the other functions. If those that rise
+    /// and fall with it moved in the same direction, the difference may be a change of the mix.
+    fn variance_of_outvoted(&self, name: &str, spread: &Spread) -> f64 {
+        let Some(inclusive) = &self.inclusive else { return 0.0 };
+        let ([before, after], expected) = (spread.series.means, self.predict(spread));
+        let explained = inclusive.predict(before, &spread.loadings) - self.pulls.get(name).unwrap_or(&0.0) - expected;
+        if explained * (after - expected) > 0.0 { explained.powi(2) } else { 0.0 }
+    }
+
     fn variance(&self, name: &str, spread: &Spread, by: FunctionValue) -> Variance {
         let (expected, tier) = (self.predict(spread), self.tiers.of(spread));
         let size = f64::midpoint(expected, spread.series.means[1]);
@@ -239,7 +270,7 @@ impl<'a> Judge<'a> {
             variance = variance.plus(spread.drift.beyond(variance.value - processes.value));
         }
         variance = variance.plus(spread.processes.beyond(steps.value + processes.value + scatter.value));
-        let of_mix = self.variance_of_mix(spread);
+        let of_mix = self.variance_of_mix(spread) + self.variance_of_outvoted(name, spread);
         // With a constant mix, the base already carries the error of the work. The exception is a function near the root, which follows
         // the base so closely that it shows no noise at all.
         let of_work = match by == FunctionValue::Own && spread.loadings.is_empty() {
@@ -305,7 +336,9 @@ fn to_anchors(spreads: &[Spread], tiers: &Tiers, is_testable: bool) -> Vec<Ancho
             true => spread.noisiness() + tiers.of(spread).sum().value,
             false => ASSUMED_ERROR.powi(2) * (ASSUMED_SHARE / before).max(1.0),
         };
-        Anchor { regressors: [&[before], &spread.loadings[..]].concat(), after, variance: variance.max(1e-12) }
+        let (regressors, of_loadings) =
+            ([&[before], &spread.loadings[..]].concat(), spread.of_loadings / spread.series.size().powi(2));
+        Anchor { regressors, after, variance: variance.max(1e-12), of_loadings }
     };
     spreads.iter().map(anchor).collect()
 }
@@ -324,7 +357,7 @@ pub(super) fn explain_too_few(sides: [&Observations; 2]) -> Option<String> {
 /// Applies Holm's correction. Dividing the significance level mostly by cost makes changes of expensive functions easier to detect.
 fn correct_p_values(verdicts: &mut [Verdict<'_>]) {
     // Both sides are pooled, so that the weight does not depend on the difference that is being tested.
-    let cost = |verdict: &Verdict<'_>| verdict.estimate.before + verdict.estimate.after;
+    let cost = |verdict: &Verdict<'_>| f64::midpoint(verdict.estimate.before, verdict.estimate.after).min(COST_CAP);
     let (sum, count) = (verdicts.iter().map(cost).sum::<f64>(), verdicts.len() as f64);
     let weight = |verdict: &Verdict<'_>| {
         // By chance both directions are equally likely, so the mean of this factor is 1.

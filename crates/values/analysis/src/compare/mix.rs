@@ -32,6 +32,16 @@ pub(super) struct Mix {
     common: Vec<f64>,
     /// Orthonormal vectors with one value per period, those of the baseline first.
     factors: Vec<Vec<f64>>,
+    /// Where an episode can be.
+    spans: Vec<Span>,
+}
+
+/// Consecutive periods of one side, from `start` up to but excluding `end`.
+struct Span {
+    start: usize,
+    end: usize,
+    /// The sum of squares of its indicator that neither the side's mean nor the factors explain.
+    unexplained: f64,
 }
 
 /// How a function relates to the mix.
@@ -57,7 +67,12 @@ impl Mix {
     /// Finds the factors one after the other, the strongest first. Without any functions, the mix is constant.
     pub(super) fn learn(scale: &Scale<'_>, functions: &[&Series]) -> Self {
         let periods = [0, 1].map(|side| group(&scale.steps[side], PERIODS));
-        let mut mix = Self { common: vec![0.0; periods[0].len() + periods[1].len()], periods, factors: Vec::new() };
+        let mut mix = Self {
+            common: vec![0.0; periods[0].len() + periods[1].len()],
+            periods,
+            factors: Vec::new(),
+            spans: Vec::new(),
+        };
         if functions.len() >= SUPPORT_MIN + 2 {
             mix.common = mix.find_common(functions);
         }
@@ -81,6 +96,7 @@ impl Mix {
                 mix.factors.push(factor);
             }
         }
+        mix.spans = mix.list_spans();
         mix
     }
 
@@ -165,32 +181,55 @@ impl Mix {
     /// Finds consecutive periods in which a function had another level, such as a burst or the time after a release. The episode resembles
     /// some factor by chance, and would distort the function's loadings.
     fn find_episode(&self, rest: &[f64]) -> Option<Episode> {
-        let freedom = rest.len().saturating_sub(2 + self.factors.len());
-        if self.factors.is_empty() || freedom < EPISODE_FREEDOM_MIN {
+        if self.spans.is_empty() {
             return None;
         }
-        let (mut best, mut explained_min, mut offset) = (None, EPISODE_PART_MIN * dot(rest, rest), 0);
-        for weights in &self.periods {
-            let roots: Vec<f64> = weights.iter().map(|weight| weight.sqrt()).collect();
-            for start in 0..weights.len() {
-                // The products of the episode's indicator with itself, with the rest and with each factor.
-                let (mut length, mut with_rest, mut with_factors) = (0.0, 0.0, vec![0.0; self.factors.len()]);
-                for (at, root) in (offset..).zip(&roots).skip(start) {
-                    length += root * root;
-                    with_rest += root * rest[at];
-                    with_factors.iter_mut().zip(&self.factors).for_each(|(sum, factor)| *sum += root * factor[at]);
-                    let unexplained = length * (1.0 - length) - dot(&with_factors, &with_factors);
-                    if unexplained > 0.02 * length && with_rest * with_rest > explained_min * unexplained {
-                        let height = with_rest / unexplained;
-                        explained_min = height * with_rest;
-                        let corrections = with_factors.iter().map(|sum| height * sum).collect();
-                        best = Some(Episode { explained: explained_min, corrections });
+        let with_rest = self.accumulate(rest);
+        let (mut best, mut explained) = (None, EPISODE_PART_MIN * dot(rest, rest));
+        for span in &self.spans {
+            let product = with_rest[span.end] - with_rest[span.start];
+            if product * product > explained * span.unexplained {
+                let height = product / span.unexplained;
+                (best, explained) = (Some((span, height)), height * product);
+            }
+        }
+        let (span, height) = best?;
+        let with_factors = self.factors.iter().map(|factor| self.accumulate(factor));
+        let corrections = with_factors.map(|sums| height * (sums[span.end] - sums[span.start])).collect();
+        Some(Episode { explained, corrections })
+    }
+
+    /// Lists the spans that can be told from the factors. They are the same for all functions.
+    fn list_spans(&self) -> Vec<Span> {
+        let freedom = self.common.len().saturating_sub(2 + self.factors.len());
+        if self.factors.is_empty() || freedom < EPISODE_FREEDOM_MIN {
+            return Vec::new();
+        }
+        let with_factors: Vec<Vec<f64>> = self.factors.iter().map(|factor| self.accumulate(factor)).collect();
+        let mut spans = Vec::new();
+        for (weights, offset) in self.periods.iter().zip([0, self.periods[0].len()]) {
+            for start in offset..offset + weights.len() {
+                let mut length = 0.0;
+                for (end, weight) in (start + 1..).zip(&weights[start - offset..]) {
+                    length += weight;
+                    let explained: f64 = with_factors.iter().map(|sums| (sums[end] - sums[start]).powi(2)).sum();
+                    let unexplained = length * (1.0 - length) - explained;
+                    if unexplained > 0.02 * length {
+                        spans.push(Span { start, end, unexplained });
                     }
                 }
             }
-            offset += weights.len();
         }
-        best
+        spans
+    }
+
+    /// Returns running sums, so that the product of `values` with the indicator of a span is the difference of two of them.
+    fn accumulate(&self, values: &[f64]) -> Vec<f64> {
+        let mut sums = vec![0.0; values.len() + 1];
+        for (at, (value, weight)) in values.iter().zip(self.periods.iter().flatten()).enumerate() {
+            sums[at + 1] = sums[at] + value * weight.sqrt();
+        }
+        sums
     }
 
     /// The degrees of freedom that the factors take from each side.

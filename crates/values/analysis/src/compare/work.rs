@@ -23,6 +23,12 @@ const ROUNDS: usize = 12;
 const SHIFT_MAX: f64 = 7.0;
 /// The mix explains at most this factor in the cost of a function, because it is extrapolated linearly.
 const MIX_FACTOR_MAX: f64 = 5.0;
+/// The inclusive fit weighs functions as for a large shift, with this [`Work::extrapolation`]. So exact loadings count most.
+const INCLUSIVE_EXTRAPOLATION: f64 = 10.0;
+/// Its weights depend on its predictions only slightly, so a few rounds are enough.
+const INCLUSIVE_ROUNDS: usize = 3;
+/// A function that determines its own prediction cannot be left out entirely.
+const LEVERAGE_MAX: f64 = 0.9;
 
 /// A function that has cost of its own on both sides.
 pub(super) struct Anchor {
@@ -32,9 +38,19 @@ pub(super) struct Anchor {
     pub(super) after: f64,
     /// The variance of the difference between the sides, relative to its cost. It is positive.
     pub(super) variance: f64,
+    /// The variance of each loading, relative to its cost.
+    pub(super) of_loadings: f64,
+}
+
+impl Anchor {
+    /// The variance of its residual. The further the mix shifted, the more the errors of the loadings count.
+    fn variance_at(&self, extrapolation: f64) -> f64 {
+        self.variance + extrapolation * self.of_loadings
+    }
 }
 
 /// The candidate's work in terms of the baseline's.
+#[derive(Clone)]
 pub(super) struct Work {
     /// The factor of the amount, followed by the shift of each factor of the mix.
     coefficients: Vec<f64>,
@@ -60,8 +76,9 @@ impl Work {
             // Least absolute deviations come first. They also find a small kind of request that changed a lot, which the biweight
             // would discard as outliers.
             for _ in 0..2 * ROUNDS {
+                let extrapolation = work.extrapolation();
                 let weight = |anchor: &Anchor| {
-                    let error = (anchor.variance + typical).sqrt();
+                    let error = (anchor.variance_at(extrapolation) + typical).sqrt();
                     1.0 / (error * work.residual(anchor).abs().max(0.3 * error))
                 };
                 let weights = anchors.iter().map(weight).collect();
@@ -69,10 +86,13 @@ impl Work {
             }
         }
         for _ in 0..ROUNDS {
-            let excess = anchors.iter().map(|anchor| work.residual(anchor).powi(2) / MEDIAN_SQUARE - anchor.variance);
+            let extrapolation = work.extrapolation();
+            let excess = anchors
+                .iter()
+                .map(|anchor| work.residual(anchor).powi(2) / MEDIAN_SQUARE - anchor.variance_at(extrapolation));
             let scatter = if anchors.len() < SCATTER_ANCHORS_MIN { 0.0 } else { median(excess).max(0.0) };
             let weight = |anchor: &Anchor| {
-                let variance = anchor.variance + scatter;
+                let variance = anchor.variance_at(extrapolation) + scatter;
                 let distance = work.residual(anchor).powi(2) / variance / OUTLIER.powi(2);
                 (1.0 - distance).max(0.0).powi(2) / variance.max(typical + scatter)
             };
@@ -80,6 +100,29 @@ impl Work {
             work.refit(anchors, weights);
         }
         work
+    }
+
+    /// Fits the work again without discarding outliers. Also returns how far each anchor pulls its own prediction towards itself.
+    ///
+    /// The errors of the loadings make a large shift look unlikely to most functions. So the robust estimate can outvote a small kind of
+    /// request, and discard all its functions. In the inclusive fit, they speak for each other.
+    pub(super) fn fit_inclusively(&self, anchors: &[Anchor]) -> (Self, Vec<f64>) {
+        let typical = median(anchors.iter().map(|anchor| anchor.variance));
+        let weights: Vec<f64> =
+            anchors.iter().map(|anchor| 1.0 / (anchor.variance_at(INCLUSIVE_EXTRAPOLATION) + typical)).collect();
+        let mut work = self.clone();
+        for _ in 0..INCLUSIVE_ROUNDS {
+            work.refit(anchors, weights.clone());
+        }
+        let pull = |(anchor, weight): (&Anchor, &f64)| {
+            let (before, loadings) = (anchor.regressors[0], &anchor.regressors[1..]);
+            let expected = work.predict(before, loadings);
+            let size = f64::midpoint(expected, anchor.after);
+            let leverage = (work.variance_of_prediction(before, loadings) * weight / size.powi(2)).min(LEVERAGE_MAX);
+            (anchor.after - expected) * leverage / (1.0 - leverage)
+        };
+        let pulls = anchors.iter().zip(&weights).map(pull).collect();
+        (work, pulls)
     }
 
     fn refit(&mut self, anchors: &[Anchor], weights: Vec<f64>) {
@@ -158,4 +201,36 @@ fn vote(anchors: &[Anchor], unchanged: f64) -> f64 {
     let is_improvement = |ratio: f64| ratio > favourite && plausibility(favourite) < 0.5;
     let vote_of_load = |ratio: f64| cap * plausibility(ratio) * if is_improvement(ratio) { 1.5 } else { 0.5 };
     best(&|at| supports[at] + vote_of_load(ratios[at])).exp()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the fractions of the first function's growth that the robust fit explains, and the inclusive fit without that function.
+    /// Of 65 functions, the first five follow a factor, and the first `grown` cost 60 % more. The loadings of the others are errors.
+    fn explain_growth(grown: usize) -> [f64; 2] {
+        let anchor = |at: usize| Anchor {
+            regressors: vec![1.0, if at < 5 { 0.15 } else { [0.02, -0.02][at % 2] }],
+            after: if at < grown { 1.6 } else { 1.0 },
+            variance: 0.04 * 0.04,
+            of_loadings: 0.02 * 0.02,
+        };
+        let anchors: Vec<Anchor> = (0..65).map(anchor).collect();
+        let robust = Work::estimate(&anchors, 1.0);
+        let (inclusive, pulls) = robust.fit_inclusively(&anchors);
+        [robust.predict(1.0, &[0.15]), inclusive.predict(1.0, &[0.15]) - pulls[0]].map(|cost| (cost - 1.0) / 0.6)
+    }
+
+    #[test]
+    fn the_functions_of_an_outvoted_kind_speak_for_each_other() {
+        let [robust, inclusive] = explain_growth(5);
+        assert!(robust.abs() < 0.01 && inclusive > 0.5, "{robust} {inclusive}");
+    }
+
+    #[test]
+    fn a_function_that_grew_alone_does_not_speak_for_itself() {
+        let explained = explain_growth(1);
+        assert!(explained.iter().all(|part| part.abs() < 0.01), "{explained:?}");
+    }
 }
