@@ -40,7 +40,8 @@ async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Resu
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), found).await??;
+    // The first profile has to read the symbols of the whole binary, which takes long on a busy machine.
+    tokio::time::timeout(Duration::from_secs(300), found).await??;
 
     // A requested profile takes precedence over the continuous one.
     let profile = client.get_bytes("/debug/pprof/profile?seconds=1").await?;

@@ -209,6 +209,8 @@ async fn users_log_in_and_again_after_a_restart() {
         let mut config = config_for(&etcd);
         (config.etcd.username, config.etcd.password) = (name.to_owned(), Secret::new(password));
         config.etcd.prefix = prefix.to_owned();
+        // Etcd makes logins slow on purpose, and other tests run at the same time.
+        config.etcd.timeout = Duration::from_secs(15);
         config
     };
     for (name, password, prefix) in
