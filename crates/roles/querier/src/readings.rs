@@ -30,7 +30,7 @@ use crate::service::{Answer, Caller, merge_set_aside};
 use crate::survey::{Survey, SurveyInput};
 
 /// A valid type ID that replaces the real ones while the rest of a request is validated.
-const ANY_TYPE: &str = "::::";
+pub(crate) const ANY_TYPE: &str = "::::";
 /// The cost of one row of a report and of one value in its series, each with its JSON.
 const ROW_BYTES: usize = 1024;
 const VALUE_BYTES: usize = 40;
@@ -119,7 +119,7 @@ impl Querier {
     }
 
     /// Returns the notes about the part of a range that a limit has cut, and about data that could not be read.
-    fn missing_data(&self, caller: &Caller, (start, end): (i64, i64), set_aside: &[String]) -> Vec<Note> {
+    pub(crate) fn missing_data(&self, caller: &Caller, (start, end): (i64, i64), set_aside: &[String]) -> Vec<Note> {
         let cut = self.range_cut(caller, start, end).map(|cut| Note::new("range_cut", cut.to_string()));
         let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", some_of(set_aside));
         cut.into_iter().chain((!set_aside.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
@@ -152,8 +152,11 @@ impl Querier {
         report.notes = totals.notes();
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
         let (own_input, group_by) = ((*input).clone(), query.group_by.clone());
-        let mut report = off_reactor(move || with_groups(report, &totals, &group_by, &own_input)).await??;
-        tables::add_functions(&mut report, &mut reader, checked).await?;
+        let add_groups =
+            move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_round());
+        let (report, steps_per_round) = off_reactor(add_groups).await?;
+        let mut report = report?;
+        tables::add_functions(&mut report, &mut reader, checked, steps_per_round).await?;
         tables::add_calls(&mut report, &mut reader, checked).await?;
         hold_until_sent(Charge::of(response_bytes(&report)).await);
         let set_aside = merge_set_aside(merge_set_aside(resolved.set_aside, set_aside), reader.into_set_aside());

@@ -122,6 +122,9 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
 fn processes_in_different_rhythms_add_up() {
     let readings = read(CPU, &rhythms().concat(), 3600, &["pod"], None);
     assert_near(readings.total().value, 8.0, 1e-9);
+    let rounds =
+        [1..2, 0..2, 0..4].map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_round());
+    assert_eq!(rounds, [1, 1, 4]);
     assert!(values(&readings).iter().all(|(_, cores)| *cores == 1.0), "{:?}", values(&readings));
     readings.series().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
 }
@@ -130,6 +133,8 @@ fn processes_in_different_rhythms_add_up() {
 fn a_range_as_short_as_one_profile_has_all_pods() {
     let pushes = [agent("a", 1.0, 60, 60, 0..60), agent("b", 1.0, 60, 60, 20..60), agent("c", 1.0, 60, 60, 50..60)];
     assert_near(cores(&pushes.concat(), 60), 3.0, 1e-9);
+    let with_upload = [agent("a", 1.0, 10, 10, 0..600), agent("upload", 1.0, 60, 60, 510..511)].concat();
+    assert_near(cores(&with_upload, 600), 1.1, 1e-9);
 }
 
 #[test]
