@@ -140,9 +140,25 @@ fn seq_of(entry: &ObjectEntry) -> Option<u64> {
 impl Shared {
     /// Lists the log's objects with their segment numbers, ascending.
     async fn list(&self, log: &LogId) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
-        let entries = self.bucket.list(&folder_of(log)).await?;
+        self.list_after(log, None).await
+    }
+
+    async fn list_after(&self, log: &LogId, after: Option<&str>) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
+        let entries = self.bucket.list_after(&folder_of(log), after).await?;
         self.store_time.observe(&entries);
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
+    }
+
+    /// Lists the objects above `seq`, and at least the one before them if there is any, which is needed to find a gap. A reader that
+    /// continues at an existing segment thus skips the pages that it has read.
+    async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
+        if seq > 0 {
+            let rest = self.list_after(log, Some(&key_of(log, seq - 1))).await?;
+            if rest.first().is_some_and(|(first, _)| *first == seq) {
+                return Ok(rest);
+            }
+        }
+        self.list(log).await
     }
 
     /// Deletes segments in ascending order, so that a gap after a remaining segment indicates damage. The exception is a gap that blocks
@@ -432,7 +448,7 @@ impl OldLog for OldObjectLog {
 
     async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError> {
         let mut previous = None;
-        let listed = self.shared.list(&self.id).await?.into_iter();
+        let listed = self.shared.list_from(&self.id, after).await?.into_iter();
         let wanted =
             listed.map(|(seq, entry)| (seq, previous.replace(seq), entry.bytes)).filter(|(seq, ..)| *seq > after);
         let log = Arc::new(Self { shared: Arc::clone(&self.shared), id: self.id.clone() });

@@ -148,6 +148,11 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     let found = replay(&epoch, 0).await;
     assert_eq!(found.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true]);
     assert!(matches!(&found[1], Err(JournalError::Missing { from: 6, to: 6, .. })));
+    // A reader that continues finds the gap too, whether or not its last segment still exists.
+    for after in [5, 6] {
+        let found = replay(&epoch, after).await;
+        assert!(matches!(&found[..], [Err(JournalError::Missing { from: 6, to: 6, .. }), Ok(_)]), "after {after}");
+    }
 }
 
 /// Every read takes one round trip, so the number of round trips shows how many segments are fetched at once.

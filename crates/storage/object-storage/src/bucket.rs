@@ -446,13 +446,19 @@ impl Bucket {
 
     /// Lists all objects below `prefix`, sorted by key. The prefix is a folder that ends in `/`, or empty for the whole bucket.
     pub async fn list(&self, prefix: &str) -> Result<Vec<ObjectEntry>, StorageError> {
+        self.list_after(prefix, None).await
+    }
+
+    /// Like [`list`](Self::list), but leaves out the keys up to and including `after`. A remote store then sends only the remaining pages.
+    pub async fn list_after(&self, prefix: &str, after: Option<&str>) -> Result<Vec<ObjectEntry>, StorageError> {
         let path = self.path("list", prefix.trim_end_matches('/'))?;
+        let offset = after.map(|key| self.path("list", key)).transpose()?;
         let list = || async {
             let listing = self.inner.store.list(Some(&path)).take(LIST_OBJECTS_MAX + 1);
             listing.try_collect::<Vec<ObjectMeta>>().await
         };
         let found = match &self.inner.pages {
-            Some(pages) => self.list_pages(&**pages, prefix, &path, LIST_OBJECTS_MAX + 1).await?,
+            Some(pages) => self.list_pages(&**pages, prefix, &path, offset.as_ref(), LIST_OBJECTS_MAX + 1).await?,
             None => self.request("list", prefix, 64 << 20, list).await?,
         };
         if found.len() > LIST_OBJECTS_MAX {
@@ -460,6 +466,8 @@ impl Bucket {
             return Err(StorageError::Unusable { reason });
         }
         let mut entries: Vec<ObjectEntry> = found.into_iter().map(|meta| self.entry(meta)).collect();
+        // Not every store honours the offset.
+        entries.retain(|entry| after.is_none_or(|after| entry.key.as_str() > after));
         entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         Ok(entries)
     }

@@ -11,20 +11,21 @@ use crate::{Bucket, StorageError};
 const PAGE_ALLOWANCE_BYTES: u64 = 64 << 20;
 
 impl Bucket {
-    /// Lists the objects below the folder, and stops once it has at least `objects_max`.
+    /// Lists the objects below the folder that follow `offset`, and stops once it has at least `objects_max`.
     pub(crate) async fn list_pages(
         &self,
         pages: &dyn PaginatedListStore,
         key: &str,
         folder: &Path,
+        offset: Option<&Path>,
         objects_max: usize,
     ) -> Result<Vec<ObjectMeta>, StorageError> {
         let prefix = Some(folder.as_ref()).filter(|folder| !folder.is_empty()).map(|folder| format!("{folder}/"));
         let (mut found, mut token) = (Vec::new(), None);
         loop {
             let page = || {
-                let options =
-                    PaginatedListOptions { page_token: Option::clone(&token), ..PaginatedListOptions::default() };
+                let (page_token, offset) = (Option::clone(&token), offset.map(Path::to_string));
+                let options = PaginatedListOptions { page_token, offset, ..PaginatedListOptions::default() };
                 pages.list_paginated(prefix.as_deref(), options)
             };
             let page = self.request("list", key, PAGE_ALLOWANCE_BYTES, page).await?;
@@ -64,7 +65,8 @@ mod tests {
             options: PaginatedListOptions,
         ) -> object_store::Result<PaginatedListResult> {
             assert_eq!(prefix, Some("deep/log/"));
-            let page: usize = options.page_token.map_or(0, |token| token.parse().unwrap());
+            let first = options.offset.map_or(0, |offset| offset["deep/log/".len()..].parse().unwrap());
+            let page: usize = options.page_token.map_or(first, |token| token.parse().unwrap());
             let hangs = self.asked.fetch_add(1, Ordering::Relaxed) == 3;
             tokio::time::sleep(Duration::from_secs(if hangs { 1_000_000 } else { 60 })).await;
             let objects = page.is_multiple_of(2).then(|| ObjectMeta {
@@ -90,5 +92,8 @@ mod tests {
         let keys: Vec<String> = bucket.list("log/").await.unwrap().into_iter().map(|entry| entry.key).collect();
         assert_eq!(keys, ["log/0", "log/2", "log/4", "log/6", "log/8"]);
         assert_eq!(pages.asked.load(Ordering::Relaxed), 11, "ten pages, one of them twice");
+        let rest = bucket.list_after("log/", Some("log/6")).await.unwrap();
+        assert_eq!(rest.into_iter().map(|entry| entry.key).collect::<Vec<_>>(), ["log/8"]);
+        assert_eq!(pages.asked.load(Ordering::Relaxed), 11 + 4, "only the pages from the offset on");
     }
 }
