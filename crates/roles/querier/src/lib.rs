@@ -20,6 +20,7 @@ mod admission;
 mod plan;
 mod fan_out;
 mod members;
+mod gateways;
 mod failover;
 mod merge;
 mod budget;
@@ -39,5 +40,5 @@ mod metrics;
 
 pub use config::QuerierConfig;
 pub use error::QuerierError;
-pub use members::ShardedGateways;
+pub use gateways::ShardedGateways;
 pub use service::{Querier, QuerierDeps};

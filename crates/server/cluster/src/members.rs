@@ -243,6 +243,17 @@ impl StoreGateways for RingMembers {
     async fn until_readable(&self) {
         self.until_any(Role::StoreGateway, MemberStatus::is_usable).await;
     }
+
+    async fn ping(&self, name: &str) {
+        let snapshot = self.ring.snapshot();
+        match MemberId::parse(name).ok().and_then(|id| snapshot.get(&id)) {
+            Some(seen) if seen.member.id == self.own => {}
+            // Every member has reached epoch 0, so it answers at once. The query itself reports a broken connection.
+            Some(seen) => drop(self.remote.wait_for_epoch(&seen.member, 0).await),
+            // A process that has left the ring counts as silent.
+            None => std::future::pending().await,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,20 @@
 //! Tests which members a query reaches when some of them fail.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member};
+use async_trait::async_trait;
+use flamelake_api::roles::{
+    IngesterQuery, IngesterQueryApi, Member, StoreGatewayApi, StoreGatewayQuery, StoreGateways,
+};
 use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
+use flamelake_runtime::clock::SystemClock;
 use parking_lot::Mutex;
 
 use super::*;
+use crate::ShardedGateways;
 
 /// Returns the queued failures first. Then it answers with its name, and as a store-gateway also with the requested blocks.
 struct Fake {
@@ -100,7 +106,7 @@ async fn ask_gateways(members: Arc<dyn StoreGateways>, blocks: &[&str]) -> Resul
     let blocks = blocks.iter().map(|block| (*block).to_owned()).collect();
     let request =
         StoreGatewayQuery { tenant: TenantId::parse("t").unwrap(), blocks, query: query(), set_missing_aside: false };
-    ShardedGateways::new(members, false).query(request).await.map(found)
+    ShardedGateways::new(members, false, SystemClock::shared()).query(request).await.map(found)
 }
 
 const DOWN: ErrorCode = ErrorCode::Unavailable;
@@ -154,7 +160,8 @@ async fn partial_results_name_who_was_not_reached() {
         query: query(),
         set_missing_aside: false,
     };
-    let asked = ShardedGateways::new(members([("a", &[DOWN; 3])]), true).query(request).await.unwrap();
+    let gateways = ShardedGateways::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
+    let asked = gateways.query(request).await.unwrap();
     assert_eq!(asked.stats.set_aside, ["no store-gateway answers for block 0, 1: down"]);
 }
 

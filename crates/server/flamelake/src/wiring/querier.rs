@@ -43,7 +43,7 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     let config = deps.settings.querier.clone();
     let gateways: Arc<dyn StoreGatewayApi> = match &local.gateway {
         Some(gateway) if deps.cluster.is_alone() => Arc::clone(gateway),
-        _ => Arc::new(ShardedGateways::new(deps.cluster.members(), config.partial_results)),
+        _ => Arc::new(ShardedGateways::new(deps.cluster.members(), config.partial_results, Arc::clone(deps.clock))),
     };
     Querier::new(
         config,

@@ -1,0 +1,266 @@
+//! Sends a query to the store-gateways of its blocks, and to the next ones if those fail or do not answer
+//! (docs/design/queries.md#choosing-store-gateways).
+//!
+//! The blocks of one call are answered either by that call or by the calls that replace it, never by both. So each block counts once.
+
+mod traffic;
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_api::roles::{Member, StoreGatewayApi, StoreGatewayQuery, StoreGateways};
+use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::query_memory::Charge;
+use futures::future::{BoxFuture, try_join_all};
+use parking_lot::Mutex;
+use tracing::{debug, warn};
+
+use self::traffic::Traffic;
+use crate::members::excluded_part;
+use crate::merge::{charged, merge};
+
+/// The maximum number of store-gateways that are tried for one block.
+const GATEWAYS_MAX: usize = 3;
+/// A store-gateway is pinged after this time without an answer, and has the same time again to answer the ping.
+const PING_AFTER: Duration = Duration::from_millis(500);
+
+/// Sends the query for each block to a store-gateway, usually its owner. If that one is unreachable or silent, it tries the next one.
+pub struct ShardedGateways {
+    members: Arc<dyn StoreGateways>,
+    partial: bool,
+    clock: SharedClock,
+    traffic: Mutex<Traffic>,
+}
+
+/// What all calls of one query share.
+struct Request {
+    tenant: TenantId,
+    query: PartialQuery,
+    set_missing_aside: bool,
+}
+
+/// The blocks that are requested from one store-gateway.
+struct Group {
+    member: Member<dyn StoreGatewayApi>,
+    blocks: Vec<String>,
+    /// The work that the traffic has counted for these blocks in advance.
+    expected_work: u64,
+}
+
+/// The store-gateways that were already tried for some blocks.
+#[derive(Clone, Default)]
+struct Attempts {
+    names: Vec<String>,
+    /// Why the last one was passed over.
+    why: Option<String>,
+    /// Whether one of them is only slow and still works on the blocks.
+    is_repeating: bool,
+}
+
+impl Attempts {
+    fn after(&self, name: &str, why: String) -> Self {
+        let names = self.names.iter().cloned().chain([name.to_owned()]).collect();
+        Self { names, why: Some(why), is_repeating: self.is_repeating }
+    }
+}
+
+/// The outcome for some blocks. Each block is in exactly one part, or is unanswered.
+#[derive(Default)]
+struct Answers {
+    parts: Vec<(PartialAnswer, Charge)>,
+    /// One note for each set of blocks that no store-gateway has served.
+    unanswered: Vec<String>,
+}
+
+/// Why the next store-gateway is queried before the first one has answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Delay {
+    /// The store-gateway does not even answer a ping.
+    Silent,
+    /// It answers pings. Either the query is heavy, or the store-gateway has trouble of its own, for example with the bucket.
+    Slow,
+}
+
+impl ShardedGateways {
+    /// Routes over the store-gateways of a ring. If `partial` is true, unreachable blocks are reported in the answer instead of failing the
+    /// query.
+    pub fn new(members: Arc<dyn StoreGateways>, partial: bool, clock: SharedClock) -> Self {
+        let traffic = Mutex::new(Traffic::new(clock.monotonic()));
+        Self { members, partial, clock, traffic }
+    }
+
+    /// Returns the store-gateways that are left to try for a block, in the order of the ring.
+    fn candidates(&self, block: &str, attempts: &Attempts) -> Vec<Member<dyn StoreGatewayApi>> {
+        let untried = self.members.for_block(block).into_iter().filter(|member| !attempts.names.contains(&member.name));
+        untried.take(GATEWAYS_MAX.saturating_sub(attempts.names.len())).collect()
+    }
+
+    /// Groups blocks by the store-gateway to try next. Also returns the blocks that have no store-gateway left.
+    fn groups(&self, blocks: &[String], attempts: &Attempts) -> (Vec<Group>, Vec<String>) {
+        let mut groups: BTreeMap<String, Group> = BTreeMap::new();
+        let (mut left, now) = (Vec::new(), self.clock.monotonic());
+        for block in blocks {
+            let candidates = self.candidates(block, attempts);
+            let Some((member, work)) = self.traffic.lock().assign(block, candidates, now) else {
+                left.push(block.clone());
+                continue;
+            };
+            let group = groups.entry(member.name.clone());
+            let group = group.or_insert_with(|| Group { member, blocks: Vec::new(), expected_work: 0 });
+            group.blocks.push(block.clone());
+            group.expected_work += work;
+        }
+        (groups.into_values().collect(), left)
+    }
+
+    /// Queries the store-gateways that are next for these blocks. The future is boxed, because it is recursive.
+    fn query_blocks<'a>(
+        &'a self,
+        request: &'a Request,
+        blocks: &'a [String],
+        attempts: Attempts,
+    ) -> BoxFuture<'a, Result<Answers, StatusError>> {
+        Box::pin(async move {
+            let (groups, left) = self.groups(blocks, &attempts);
+            let mut all = Answers::default();
+            if !left.is_empty() {
+                let why = attempts.why.as_deref().unwrap_or("none is a member");
+                all.unanswered.push(format!("no store-gateway answers for block {}: {why}", left.join(", ")));
+            }
+            for answers in try_join_all(groups.iter().map(|group| self.query_group(request, group, &attempts))).await? {
+                all.parts.extend(answers.parts);
+                all.unanswered.extend(answers.unanswered);
+            }
+            Ok(all)
+        })
+    }
+
+    /// Returns either the answer of the group's store-gateway, or the answers of the next ones. The calls that lose are cancelled.
+    async fn query_group(&self, request: &Request, group: &Group, attempts: &Attempts) -> Result<Answers, StatusError> {
+        let name = &group.member.name;
+        let mut own = pin!(self.call(request, group));
+        let delay = tokio::select! {
+            biased;
+            answer = own.as_mut() => return match answer {
+                Err(error) if is_unavailable(&error) => {
+                    self.query_blocks(request, &group.blocks, attempts.after(name, error.message)).await
+                }
+                answer => answer,
+            },
+            delay = self.until_delayed(group, attempts) => delay,
+        };
+        debug!(gateway = name, ?delay, "the next store-gateway is queried too");
+        let mut attempts = attempts.after(name, format!("store-gateway {name} does not answer"));
+        attempts.is_repeating |= delay == Delay::Slow;
+        let mut next = self.query_blocks(request, &group.blocks, attempts);
+        let failed = tokio::select! {
+            biased;
+            answer = own.as_mut() => return match answer {
+                Err(error) if is_unavailable(&error) => next.await,
+                answer => answer,
+            },
+            answers = next.as_mut() => match answers {
+                Ok(answers) if answers.unanswered.is_empty() => {
+                    if delay == Delay::Slow {
+                        self.traffic.lock().refund_repeat();
+                    }
+                    return Ok(answers);
+                }
+                // Every store-gateway would miss the block, so the querier must plan again.
+                Err(error) if error.code == ErrorCode::NotFound => return Err(error),
+                failed => failed,
+            },
+        };
+        match own.await {
+            Err(error) if is_unavailable(&error) => failed,
+            answer => answer,
+        }
+    }
+
+    /// Makes one call. If it fails, it contributes no rows.
+    async fn call(&self, request: &Request, group: &Group) -> Result<Answers, StatusError> {
+        let Group { member, blocks, expected_work } = group;
+        let query = StoreGatewayQuery {
+            tenant: request.tenant.clone(),
+            blocks: blocks.clone(),
+            query: request.query.clone(),
+            set_missing_aside: request.set_missing_aside,
+        };
+        let part = charged(member.api.query(query)).await.inspect_err(|error| {
+            if is_unavailable(error) {
+                warn!(gateway = member.name, %error, "a store-gateway is passed over");
+            }
+        })?;
+        self.traffic.lock().record_answer(&member.name, blocks, *expected_work, &part.0.stats);
+        Ok(Answers { parts: vec![part], unanswered: Vec::new() })
+    }
+
+    /// Checks once a second whether the next store-gateways should be queried too, and returns when they should.
+    async fn until_delayed(&self, group: &Group, attempts: &Attempts) -> Delay {
+        let name = &group.member.name;
+        let attempts = attempts.after(name, String::new());
+        loop {
+            self.clock.sleep(PING_AFTER).await;
+            if group.blocks.iter().any(|block| self.candidates(block, &attempts).is_empty()) {
+                continue;
+            }
+            let mut deadline = self.clock.sleep(PING_AFTER);
+            tokio::select! {
+                biased;
+                () = self.members.ping(name) => {}
+                () = deadline.as_mut() => {
+                    if self.traffic.lock().record_silence(name, self.clock.monotonic()) {
+                        warn!(gateway = name, "a store-gateway does not answer, so the next ones read its blocks");
+                    }
+                    return Delay::Silent;
+                }
+            }
+            deadline.await;
+            if !attempts.is_repeating && self.traffic.lock().try_repeat(self.clock.monotonic()) {
+                return Delay::Slow;
+            }
+        }
+    }
+}
+
+fn is_unavailable(error: &StatusError) -> bool {
+    error.code == ErrorCode::Unavailable
+}
+
+impl std::fmt::Debug for ShardedGateways {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ShardedGateways")
+    }
+}
+
+#[async_trait]
+impl StoreGatewayApi for ShardedGateways {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+        let StoreGatewayQuery { tenant, mut blocks, query, set_missing_aside } = request;
+        // With partial results, a query waits for no member.
+        if !self.partial {
+            self.members.until_readable().await;
+        }
+        // A block that is named twice could go to two store-gateways, and would then count twice.
+        blocks.sort_unstable();
+        blocks.dedup();
+        let request = Request { tenant, query, set_missing_aside };
+        let Answers { parts, unanswered } = self.query_blocks(&request, &blocks, Attempts::default()).await?;
+        let mut parts: Vec<_> = parts.into_iter().map(|(part, _)| part).collect();
+        for note in unanswered {
+            if !self.partial {
+                return Err(StatusError::unavailable(note));
+            }
+            parts.push(excluded_part(&request.query, note));
+        }
+        merge(&request.query, parts).await
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,155 @@
+//! Remembers the recent calls of one querier, and chooses a store-gateway for each block from them. Any store-gateway can read any block,
+//! so the choice affects only speed and the use of caches.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flamelake_api::roles::Member;
+use flamelake_model::query::QueryStats;
+
+/// All counts are halved at this interval.
+const HALF_LIFE: Duration = Duration::from_secs(60);
+/// A block with a higher count of queries is popular. It is more than one page of a user needs, because each copy of a block takes memory
+/// and requests to the bucket.
+const POPULAR_ABOVE: u32 = 16;
+/// A popular block leaves its owner only if the owner has this many times the work of another candidate.
+const IMBALANCE: u64 = 2;
+/// The work of a block apart from its rows, in rows.
+const BLOCK_WORK: u64 = 1000;
+/// The maximum number of blocks that are remembered. At this number, the counts are halved early.
+const BLOCKS_MAX: usize = 32_768;
+/// How long a silent store-gateway is the last choice, so that not every query waits for it.
+const AVOID_FOR: Duration = Duration::from_secs(5);
+/// A slow call may be repeated elsewhere once in this time, and [`REPEATS_SAVED_MAX`] unused repeats can accumulate.
+const REPEAT_EVERY: Duration = Duration::from_secs(15);
+const REPEATS_SAVED_MAX: u32 = 4;
+
+/// The recent use of one block.
+#[derive(Debug)]
+struct BlockUse {
+    queries: u32,
+    /// The work of its last query.
+    work: u64,
+}
+
+/// What one querier has recently requested. Times are on the monotonic clock, and work is counted in rows that were read.
+#[derive(Debug, Default)]
+pub(super) struct Traffic {
+    blocks: BTreeMap<String, BlockUse>,
+    work_by_gateway: BTreeMap<String, u64>,
+    silent_until: BTreeMap<String, Duration>,
+    halved_at: Duration,
+    /// The time at which all repeats are available again.
+    repeats_restored_at: Duration,
+}
+
+impl Traffic {
+    pub(super) fn new(now: Duration) -> Self {
+        Self { halved_at: now, ..Self::default() }
+    }
+
+    /// Chooses one of the candidates, whose first is the owner. Counts the expected work at once, so that concurrent queries choose
+    /// differently, and returns it too.
+    pub(super) fn assign<T: ?Sized>(
+        &mut self,
+        block: &str,
+        mut candidates: Vec<Member<T>>,
+        now: Duration,
+    ) -> Option<(Member<T>, u64)> {
+        self.age(now);
+        let is_responsive = |member: &Member<T>| self.silent_until.get(&member.name).is_none_or(|until| now >= *until);
+        if candidates.iter().any(is_responsive) {
+            candidates.retain(is_responsive);
+        }
+        let work_of = |member: &&Member<T>| self.work_by_gateway.get(&member.name).copied().unwrap_or(0);
+        let (owner, idlest) = (candidates.first()?, candidates.iter().min_by_key(work_of)?);
+        let used = self.blocks.entry(block.to_owned()).or_insert(BlockUse { queries: 0, work: BLOCK_WORK });
+        used.queries = used.queries.saturating_add(1);
+        let is_uneven = work_of(&owner) / IMBALANCE >= work_of(&idlest).saturating_add(used.work);
+        let chosen = if used.queries > POPULAR_ABOVE && is_uneven { idlest } else { owner };
+        let total = self.work_by_gateway.entry(chosen.name.clone()).or_default();
+        *total = total.saturating_add(used.work);
+        Some((chosen.clone(), used.work))
+    }
+
+    /// Replaces the expected work of a call with the work that its answer reports.
+    pub(super) fn record_answer(&mut self, gateway: &str, blocks: &[String], expected_work: u64, stats: &QueryStats) {
+        let count = blocks.len().max(1) as u64;
+        let work = stats.samples.saturating_add(stats.profiles).saturating_add(count * BLOCK_WORK);
+        let total = self.work_by_gateway.entry(gateway.to_owned()).or_default();
+        *total = total.saturating_add(work).saturating_sub(expected_work);
+        for block in blocks {
+            if let Some(used) = self.blocks.get_mut(block) {
+                used.work = work / count;
+            }
+        }
+    }
+
+    /// Makes a store-gateway the last choice for a while. Returns false if it already was.
+    pub(super) fn record_silence(&mut self, gateway: &str, now: Duration) -> bool {
+        self.silent_until.insert(gateway.to_owned(), now + AVOID_FOR).is_none_or(|until| now >= until)
+    }
+
+    /// Takes the permission to repeat a slow call elsewhere, if one is left.
+    pub(super) fn try_repeat(&mut self, now: Duration) -> bool {
+        let restored_at = self.repeats_restored_at.max(now) + REPEAT_EVERY;
+        let is_allowed = restored_at <= now + REPEAT_EVERY * REPEATS_SAVED_MAX;
+        if is_allowed {
+            self.repeats_restored_at = restored_at;
+        }
+        is_allowed
+    }
+
+    /// Returns the permission of a repeat that was faster than the first call, because its work was not wasted.
+    pub(super) fn refund_repeat(&mut self) {
+        self.repeats_restored_at = self.repeats_restored_at.saturating_sub(REPEAT_EVERY);
+    }
+
+    /// Halves the counts as often as is due, and forgets what has reached 0.
+    fn age(&mut self, now: Duration) {
+        let due = now.saturating_sub(self.halved_at).as_secs() / HALF_LIFE.as_secs();
+        let halvings = due.max(u64::from(self.blocks.len() >= BLOCKS_MAX)).min(31);
+        if halvings == 0 {
+            return;
+        }
+        self.halved_at = now;
+        self.blocks.retain(|_, used| {
+            used.queries >>= halvings;
+            used.queries > 0
+        });
+        self.work_by_gateway.retain(|_, work| {
+            *work >>= halvings;
+            *work > 0
+        });
+        self.silent_until.retain(|_, until| now < *until);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    fn assign(traffic: &mut Traffic, block: &str, now: Duration) -> String {
+        let candidates = ["a", "b"].map(|name| Member { name: name.to_owned(), api: Arc::new(()) });
+        traffic.assign(block, candidates.into(), now).unwrap().0.name
+    }
+
+    #[test]
+    fn a_block_returns_to_its_owner_when_it_is_no_longer_popular() {
+        let mut traffic = Traffic::new(Duration::ZERO);
+        let chosen: String = (0..18).map(|_| assign(&mut traffic, "0", Duration::ZERO)).collect();
+        assert_eq!(chosen, "aaaaaaaaaaaaaaaabb");
+        assert_eq!(assign(&mut traffic, "0", HALF_LIFE), "a");
+    }
+
+    #[test]
+    fn the_number_of_remembered_blocks_is_limited() {
+        let mut traffic = Traffic::new(Duration::ZERO);
+        for block in 0..BLOCKS_MAX + 100 {
+            assign(&mut traffic, &block.to_string(), Duration::ZERO);
+            assert!(traffic.blocks.len() <= BLOCKS_MAX);
+        }
+    }
+}
