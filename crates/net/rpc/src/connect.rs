@@ -29,7 +29,7 @@ use crate::codec::Codec;
 use crate::content_encoding::{ContentEncoding, EncodingError};
 use crate::metrics::ServerMetrics;
 use crate::router::{HeaderCheck, Route, RpcRouter};
-use crate::{HttpError, RequestContext, RequestMemory, Tenancy, Tenants, small_gzip};
+use crate::{HttpError, RequestContext, RequestMemory, Tenancy, Tenants, large_answers, small_gzip};
 
 const DIAGNOSTICS_HEADER: HeaderName = HeaderName::from_static("x-pyroscope-collect-diagnostics");
 
@@ -85,9 +85,11 @@ impl Engine {
 
     /// Serves a request to one of the router's paths.
     pub(crate) async fn call(&self, request: Request<Body>) -> Response<Body> {
-        match ConnectRpcService::clone(&self.service).call(request).await {
-            Ok(response) => response.map(into_axum),
-            Err(never) => match never {},
+        let call = ConnectRpcService::clone(&self.service).call(request);
+        match large_answers::drive(call).await {
+            Ok(Ok(response)) => response.map(into_axum),
+            Ok(Err(never)) => match never {},
+            Err(error) => error_response(&error, &HeaderMap::new()),
         }
     }
 }

@@ -18,6 +18,7 @@ pub mod content_encoding;
 mod connect;
 mod service;
 mod small_gzip;
+pub mod large_answers;
 mod http_error;
 mod health;
 mod reflection;

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::Codec;
+use crate::large_answers::{INLINE_BYTES_MAX, leave_async_thread};
 use crate::{Reply, RequestContext};
 
 /// Whether a method is free of side effects. Only such methods may be called with Connect GET.
@@ -84,10 +85,8 @@ impl RpcRouter {
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Reply<Resp>, StatusError>> + Send + 'static,
     {
-        self.add(
-            path,
-            Route { handler: Some(erase(handler)), idempotent: idempotent == Idempotent::Yes, wants_tenant: true },
-        )
+        let idempotent = idempotent == Idempotent::Yes;
+        self.add(path, Route { handler: Some(erase(idempotent, handler)), idempotent, wants_tenant: true })
     }
 
     /// Adds a method that needs no tenant, such as health checks and versions. The tenant header is ignored.
@@ -98,7 +97,7 @@ impl RpcRouter {
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, StatusError>> + Send + 'static,
     {
-        let handler = erase(move |context, request| handler(context, request).map_ok(Reply::from));
+        let handler = erase(false, move |context, request| handler(context, request).map_ok(Reply::from));
         self.add(path, Route { handler: Some(handler), idempotent: idempotent == Idempotent::Yes, wants_tenant: false })
     }
 
@@ -146,7 +145,9 @@ impl RpcRouter {
     }
 }
 
-fn erase<Req, Resp, F, Fut>(handler: F) -> Handler
+/// `is_query` marks a method that reads a tenant's data. Its answers always leave the async thread, because even measuring a large one takes
+/// too long there.
+fn erase<Req, Resp, F, Fut>(is_query: bool, handler: F) -> Handler
 where
     Req: prost::Message + Default + DeserializeOwned + 'static,
     Resp: prost::Message + Serialize + 'static,
@@ -155,7 +156,12 @@ where
 {
     Arc::new(move |context, body, codec| match codec.decode(body) {
         Ok(request) => handler(context, request)
-            .map(move |reply| reply.and_then(|reply| Ok((codec.encode(&reply.message)?, reply.headers))))
+            .and_then(move |reply| async move {
+                if is_query || reply.message.encoded_len() > INLINE_BYTES_MAX {
+                    leave_async_thread().await;
+                }
+                Ok((codec.encode(&reply.message)?, reply.headers))
+            })
             .boxed(),
         Err(error) => std::future::ready(Err(error)).boxed(),
     })

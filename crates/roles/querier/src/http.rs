@@ -62,6 +62,7 @@ impl Querier {
             .route("/api/v1/readings", get(readings::readings).post(readings::readings))
             .route("/api/v1/readings/types", get(readings::types).post(readings::types))
             .route("/api/v1/tenant_limits", get(tenant_limits))
+            .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(routes)
             .merge(packed)

@@ -175,7 +175,7 @@ async fn series_labels(
     request: v1::SeriesRequest,
 ) -> Result<Answer<v1::SeriesResponse>, StatusError> {
     let sets = querier.series_labels(caller, request).await?;
-    Ok(sets.map(|sets| v1::SeriesResponse { labels_set: sets.iter().map(Into::into).collect() }))
+    Ok(sets.map(|labels_set| v1::SeriesResponse { labels_set }))
 }
 
 async fn merge_stacktraces(

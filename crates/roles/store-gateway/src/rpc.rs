@@ -15,6 +15,7 @@ use flamelake_api::{AnswerAssembler, answer_chunks};
 use flamelake_model::StatusError;
 use flamelake_model::query::PartialAnswer;
 use flamelake_rpc::code::to_grpc_status;
+use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, Peers};
 use flamelake_runtime::query_memory::Charge;
 use futures::{Stream, stream};
@@ -47,7 +48,8 @@ impl StoreGatewayService for StoreGatewayRpc {
         let (request, timeout) = peer::accept(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
-        Ok(Response::new(Box::pin(stream::iter(answer_chunks(answer).map(Ok)))))
+        let chunks = large_answers::run(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+        Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 }
 
@@ -84,6 +86,6 @@ impl StoreGatewayApi for RemoteStoreGateway {
             assembler.push(piece)?;
             charge.set(assembler.decoded_bytes_estimate()).await;
         }
-        assembler.finish()
+        large_answers::run(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
     }
 }

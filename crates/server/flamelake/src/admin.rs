@@ -127,6 +127,11 @@ async fn metrics(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let visible = visible.map(|Extension(visible)| visible).unwrap_or_default();
+    // With thousands of tenants, the text has megabytes.
+    flamelake_rpc::large_answers::run_blocking(move || encode_metrics(&admin, &visible, &headers)).await?
+}
+
+fn encode_metrics(admin: &Admin, visible: &VisibleTenants, headers: &HeaderMap) -> Result<Response, HttpError> {
     let text = flamelake_telemetry::encode_for(&admin.registry, &|tenant| visible.has(tenant))
         .map_err(|error| StatusError::internal(error.to_string()))?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();

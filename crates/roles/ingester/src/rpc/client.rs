@@ -9,6 +9,7 @@ use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, I
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::from_grpc_number;
+use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, Peers};
 use flamelake_runtime::query_memory::Charge;
 use tonic::transport::Channel;
@@ -42,7 +43,7 @@ impl RemoteIngester {
             assembler.push(piece)?;
             charge.set(assembler.decoded_bytes_estimate()).await;
         }
-        assembler.finish()
+        large_answers::run(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
     }
 
     fn error(&self, status: &tonic::Status) -> StatusError {

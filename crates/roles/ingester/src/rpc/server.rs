@@ -10,6 +10,7 @@ use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
 use flamelake_api::{answer_chunks, tenant};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::code::to_grpc_status;
+use flamelake_rpc::large_answers;
 use flamelake_rpc::peer;
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
@@ -56,7 +57,8 @@ impl IngesterService for IngesterRpc {
         let (request, timeout) = peer::accept(request)?;
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
-        Ok(Response::new(Box::pin(stream::iter(answer_chunks(answer).map(Ok)))))
+        let chunks = large_answers::run(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+        Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
     type QueryForStream = Self::QueryStream;
@@ -65,7 +67,8 @@ impl IngesterService for IngesterRpc {
         let (v1::QueryForRequest { ingester, query }, timeout) = peer::accept(request)?;
         let request = IngesterQuery::try_from(query.unwrap_or_default()).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
-        Ok(Response::new(Box::pin(stream::iter(answer_chunks(answer).map(Ok)))))
+        let chunks = large_answers::run(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+        Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
     async fn flush(&self, request: Request<v1::FlushRequest>) -> Result<Response<v1::FlushResponse>, Status> {

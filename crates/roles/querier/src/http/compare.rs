@@ -106,14 +106,13 @@ pub(super) async fn compare(
     let candidate = request.candidate.inputs(&request.profile_type, "candidate", now)?;
     let work = querier.compare(&caller, [&baseline, &candidate], options);
     let found = Box::pin(querier.run(&caller, "compare", work)).await?;
-    let text = |kind: &'static str, text: fn(&Comparison) -> String| {
-        answer(found.clone(), |found| ([(header::CONTENT_TYPE, kind)], text(&found)).into_response())
+    let (kind, write): (&'static str, fn(&Comparison) -> String) = match form {
+        OutputFormat::Json => return json(found.map(|found| move || Ok(found))).await,
+        OutputFormat::Markdown => ("text/markdown; charset=utf-8", Comparison::markdown),
+        OutputFormat::Svg => ("image/svg+xml", Comparison::svg),
     };
-    match form {
-        OutputFormat::Json => json(found.map(|found| move || Ok(found))).await,
-        OutputFormat::Markdown => Ok(text("text/markdown; charset=utf-8", Comparison::markdown)),
-        OutputFormat::Svg => Ok(text("image/svg+xml", Comparison::svg)),
-    }
+    let text = crate::merge::off_reactor(move || found.map(|found| write(&found))).await?;
+    Ok(answer(text, |text| ([(header::CONTENT_TYPE, kind)], text).into_response()))
 }
 
 /// Parses the request body. Malformed input gives an error with an example of a valid request.

@@ -17,6 +17,7 @@ use http::{HeaderMap, header};
 use super::call::{ApiError, Prometheus};
 use super::params::invalid;
 use super::source::ProfileSource;
+use crate::merge::off_reactor;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 
 /// The value of a sample, and its timestamp if it has one.
@@ -44,7 +45,11 @@ pub(super) async fn federate(
             let query = request.query.clone();
             let part = promql::samples(&source, request).await?;
             set_aside.extend(part.set_aside);
-            samples.extend(named(&query, part.value)?);
+            let add = move || {
+                samples.extend(named(&query, part.value)?);
+                Ok::<_, StatusError>(samples)
+            };
+            samples = off_reactor(add).await??;
         }
         set_aside.sort();
         set_aside.dedup();
@@ -58,7 +63,7 @@ pub(super) async fn federate(
     } else {
         "text/plain; version=0.0.4; charset=utf-8"
     };
-    let text = text(&samples, utf8).unwrap_or_default();
+    let text = off_reactor(move || text(&samples, utf8).unwrap_or_default()).await?;
     let mut response = ([(header::CONTENT_TYPE, kind)], text).into_response();
     if let Some(value) = partial_header(&set_aside) {
         response.headers_mut().insert(PARTIAL_HEADER, value);

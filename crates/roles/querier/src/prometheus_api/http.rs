@@ -21,6 +21,7 @@ use super::metrics::Metric;
 use super::params::invalid;
 use super::source::ProfileSource;
 use crate::Querier;
+use crate::merge::off_reactor;
 use crate::range_cut::RangeCut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::Answer;
@@ -48,6 +49,7 @@ impl Querier {
             .route("/prometheus/api/v1/status/buildinfo", get(async || document(&build_info())))
             .route("/prometheus/federate", get(federate::federate))
             .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
+            .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(state)
     }
@@ -136,7 +138,7 @@ async fn label_names(
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let names = labels::names(&state.querier, &call.caller, &request);
     let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
-    strings(&call, names)
+    list_response(&call, names, json_text).await
 }
 
 async fn label_values(
@@ -153,7 +155,7 @@ async fn label_values(
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let values = labels::values(&state.querier, &call.caller, &request, &name);
     let values = state.run(&call, "promql-label-values", Box::pin(values)).await?;
-    strings(&call, values)
+    list_response(&call, values, json_text).await
 }
 
 async fn series(
@@ -169,21 +171,22 @@ async fn series(
     }
     let sets = labels::series(&state.querier, &call.caller, &request);
     let sets = state.run(&call, "promql-series", Box::pin(sets)).await?;
-    list_response(&call, sets, |set| set.to_owned())
+    list_response(&call, sets, str::to_owned).await
 }
 
-fn strings(call: &Call, answer: Answer<Vec<String>>) -> Result<Response, ApiError> {
-    list_response(call, answer, json_text)
-}
-
-fn list_response(
+async fn list_response(
     call: &Call,
     strings: Answer<Vec<String>>,
-    write: impl Fn(&str) -> String,
+    write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let entries: Vec<String> = strings.value.iter().take(limit).map(|text| write(text)).collect();
-    Ok(answer(&format!("[{}]", entries.join(",")), &strings.set_aside, strings.value.len() > limit, Vec::new()))
+    let Answer { value: strings, set_aside } = strings;
+    let is_cut = strings.len() > limit;
+    let encode = move || {
+        let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();
+        format!("[{}]", entries.join(","))
+    };
+    Ok(answer(&off_reactor(encode).await?, &set_aside, is_cut, Vec::new()))
 }
 
 async fn metadata(

@@ -11,6 +11,7 @@ use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
 use super::source::{ProfileSource, selection_of};
 use crate::Querier;
+use crate::merge::off_reactor;
 use crate::service::{Answer, Caller};
 
 /// The number of buckets into which the range is divided when searching for functions.
@@ -103,7 +104,7 @@ pub(crate) async fn values(
         let found = querier.strings(caller, query).await?;
         set_aside.extend(found.set_aside);
         if name != label_name::NAME {
-            values.extend(found.value);
+            values = extended(values, found.value.into_iter()).await?;
         } else if !found.value.is_empty() {
             let all = request.selectors.is_empty();
             values.extend(Metric::ALL.into_iter().filter(|one| all || *one == metric).map(|one| one.name().to_owned()));
@@ -118,22 +119,36 @@ pub(crate) async fn series(
     caller: &Caller,
     request: &MetadataQuery,
 ) -> Result<Answer<Vec<String>>, StatusError> {
-    let (mut sets, mut set_aside): (BTreeSet<(&str, Labels)>, _) = (BTreeSet::new(), Vec::new());
+    let (mut sets, mut set_aside): (BTreeSet<(&'static str, Labels)>, _) = (BTreeSet::new(), Vec::new());
     for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() {
             let found = load_function_series(querier, caller, selected, selection.range, LabelProjection::All).await?;
             set_aside.extend(found.set_aside);
-            sets.extend(found.value.into_iter().map(|series| (metric.name(), series.labels)));
+            sets = extended(sets, found.value.into_iter().map(move |series| (metric.name(), series.labels))).await?;
             continue;
         }
         let query = PartialQuery::Series { selection, label_names: Vec::new() };
         let found: Answer<BTreeSet<Labels>> = querier.execute(caller, query).await?;
         set_aside.extend(found.set_aside);
-        sets.extend(found.value.iter().map(|stored| (metric.name(), metric.exposed_labels(stored))));
+        let exposed = found.value.into_iter().map(move |stored| (metric.name(), metric.exposed_labels(&stored)));
+        sets = extended(sets, exposed).await?;
     }
-    let texts = sets.iter().map(|(name, labels)| document::metric(Some(name), labels)).collect();
+    let texts =
+        off_reactor(move || sets.iter().map(|(name, labels)| document::metric(Some(name), labels)).collect()).await?;
     Ok(Answer { value: texts, set_aside: sorted_unique(set_aside) })
+}
+
+/// Adds items to a set on a blocking thread, because a tenant can have millions of them.
+async fn extended<T: Ord + Send + 'static>(
+    mut set: BTreeSet<T>,
+    items: impl Iterator<Item = T> + Send + 'static,
+) -> Result<BTreeSet<T>, StatusError> {
+    off_reactor(move || {
+        set.extend(items);
+        set
+    })
+    .await
 }
 
 /// Loads the series of the selected functions that have samples in the range.

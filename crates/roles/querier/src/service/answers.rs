@@ -107,7 +107,7 @@ impl Querier {
         let selection = self.check(caller, |checker| checker.labels(start, end, matchers, named))?;
         let Some(selection) = selection else { return Ok(Answer::default()) };
         let values = self.strings(caller, PartialQuery::LabelValues { selection, name }).await?;
-        Ok(values.map(|values| values.into_iter().collect()))
+        truncate_and_render(values, |values| Ok(values.into_iter().collect())).await
     }
 
     /// Lists the label sets of the matching series.
@@ -115,14 +115,15 @@ impl Querier {
         &self,
         caller: &Caller,
         request: v1::SeriesRequest,
-    ) -> Result<Answer<BTreeSet<Labels>>, StatusError> {
+    ) -> Result<Answer<Vec<types::Labels>>, StatusError> {
         let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = request;
         let selection = self.check(caller, |checker| checker.labels(start, end, matchers, || Ok(())))?;
         let Some(selection) = selection else { return Ok(Answer::default()) };
         let utf8 = caller.utf8_label_names || !label_names.is_empty();
         let sets: Answer<BTreeSet<Labels>> =
             self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
-        Ok(sets.map(|sets| labels::sets_for_client(sets, utf8)))
+        truncate_and_render(sets, move |sets| Ok(labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()))
+            .await
     }
 
     /// Returns a flame graph. The tree is truncated only once, after all parts are merged.

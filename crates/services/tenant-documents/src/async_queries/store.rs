@@ -136,7 +136,7 @@ impl Store {
             Outcome::Success(answer) => {
                 let Answer { value, set_aside } = *answer;
                 let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), set_aside };
-                (head, value.encode_to_vec())
+                (head, flamelake_rpc::large_answers::run_blocking(move || value.encode_to_vec()).await?)
             }
             Outcome::Failure { error } => {
                 (OutcomeHeader { format: FORMAT, status: Status::Failure, error, set_aside: Vec::new() }, Vec::new())
@@ -153,7 +153,7 @@ impl Store {
     pub(super) async fn outcome(&self, tenant: &TenantId, id: &Id) -> Result<Option<Outcome>, StatusError> {
         let key = key(tenant, id, END);
         let Some(bytes) = self.get(&key).await? else { return Ok(None) };
-        parse_end(&key, &bytes).map(Some)
+        flamelake_rpc::large_answers::run(bytes.len(), move || parse_end(&key, &bytes)).await?.map(Some)
     }
 
     /// Lists a tenant's queries, oldest first.

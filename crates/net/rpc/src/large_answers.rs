@@ -1,0 +1,193 @@
+//! Keeps the encoding and compression of large answers off the async threads, which serve the connections of all tenants.
+//!
+//! Small answers stay where they are, because a handover to another thread and back costs more than their encoding.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::io::Write as _;
+use std::task::Poll;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
+use flamelake_model::StatusError;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures::FutureExt as _;
+use http::{HeaderValue, header};
+use http_body::Body as _;
+
+use crate::service::accepts_gzip;
+use crate::{HttpError, RequestMemory};
+
+/// Answers up to this size are handled on the calling thread.
+pub(crate) const INLINE_BYTES_MAX: usize = 32 << 10;
+
+tokio::task_local! {
+    /// Whether the call that [`drive`] is polling wants to continue on a blocking thread.
+    static WANTS_THREAD: Cell<bool>;
+}
+
+/// Runs `work`, which encodes or decodes about `bytes` bytes. Large work runs on a blocking thread.
+///
+/// # Errors
+/// `internal` if the work panics on that thread, or if the process stops.
+pub async fn run<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
+    if bytes <= INLINE_BYTES_MAX { Ok(work()) } else { run_blocking(work).await }
+}
+
+/// Like [`run`], for work whose size is not known beforehand. It always uses a blocking thread.
+///
+/// # Errors
+/// `internal` if the work panics, or if the process stops.
+pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
+    // The request's memory stays reserved until the work ends, even if the client has gone.
+    let memory = RequestMemory::current();
+    flamelake_runtime::spawn_blocking(move || memory.within(work))
+        .await
+        .map_err(|error| StatusError::internal(format!("an answer could not be encoded: {error}")))
+}
+
+/// Awaits a call of the protocol engine. After [`leave_async_thread`], its next step runs on a blocking thread.
+///
+/// The engine compresses an answer in the same step in which the handler returns it, and has no hook in between. Moving that whole step
+/// covers encoding and compression in every protocol.
+pub(crate) async fn drive<F>(mut call: F) -> Result<F::Output, StatusError>
+where
+    F: Future<Output: Send> + Send + Unpin + 'static,
+{
+    let early = poll_fn(|context| {
+        WANTS_THREAD.sync_scope(Cell::new(false), || match call.poll_unpin(context) {
+            Poll::Pending if WANTS_THREAD.with(Cell::get) => Poll::Ready(None),
+            polled => polled.map(Some),
+        })
+    });
+    if let Some(output) = early.await {
+        return Ok(output);
+    }
+    Ok(match run_blocking(move || (&mut call).now_or_never().ok_or(call)).await? {
+        Ok(output) => output,
+        Err(call) => call.await,
+    })
+}
+
+/// Makes [`drive`] run the code that follows, up to the next wait, on a blocking thread. Outside of `drive`, it does nothing.
+pub(crate) async fn leave_async_thread() {
+    let mut is_waiting = WANTS_THREAD.try_with(|wants| wants.set(true)).is_ok();
+    poll_fn(|context| {
+        if !std::mem::take(&mut is_waiting) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+/// A middleware that compresses large responses of plain routes with gzip on a blocking thread. It leaves all others as they are.
+pub async fn compress(request: Request, next: Next) -> Response {
+    let wants_gzip = accepts_gzip(request.headers());
+    let response = next.run(request).await;
+    let is_large = response.body().size_hint().exact().is_some_and(|bytes| bytes > INLINE_BYTES_MAX as u64);
+    if !wants_gzip || !is_large || response.headers().contains_key(header::CONTENT_ENCODING) {
+        return response;
+    }
+    gzip(response).await.unwrap_or_else(|error| HttpError::from(error).into_response())
+}
+
+async fn gzip(response: Response) -> Result<Response, StatusError> {
+    let failed =
+        |error: &dyn std::error::Error| StatusError::internal(format!("an answer could not be compressed: {error}"));
+    let (mut parts, body) = response.into_parts();
+    let plain = axum::body::to_bytes(body, usize::MAX).await.map_err(|error| failed(&error))?;
+    let pack = move || {
+        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
+        packed.write_all(&plain).and_then(|()| packed.finish())
+    };
+    let packed = run_blocking(pack).await?.map_err(|error| failed(&error))?;
+    parts.headers.remove(header::CONTENT_LENGTH);
+    parts.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    parts.headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
+    Ok(Response::from_parts(parts, Body::from(packed)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use axum::Router;
+    use axum::routing::get;
+    use flamelake_testkit::FakeClock;
+    use tower::Service as _;
+
+    use super::*;
+    use crate::connect::Engine;
+    use crate::content_encoding::unpack;
+    use crate::{Idempotent, RpcRouter, ServerMetrics, Tenancy};
+
+    /// A message whose JSON is the id of the thread that wrote it.
+    #[derive(Clone, prost::Message, serde::Deserialize)]
+    struct Probe {
+        #[prost(string, tag = "1")]
+        padding: String,
+    }
+
+    impl serde::Serialize for Probe {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            serializer.serialize_str(&format!("{:?}", thread::current().id()))
+        }
+    }
+
+    async fn body(response: Response) -> bytes::Bytes {
+        let (parts, body) = response.into_parts();
+        unpack(&parts.headers, axum::body::to_bytes(body, usize::MAX).await.unwrap(), usize::MAX).unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn only_small_answers_of_writes_are_encoded_on_the_calling_thread() {
+        let echo = |_, probe: Probe| async { Ok(probe) };
+        let router =
+            RpcRouter::new().unary("/t.T/Write", Idempotent::No, echo).unary("/t.T/Read", Idempotent::Yes, echo);
+        let metrics = ServerMetrics::register(&prometheus::Registry::new(), FakeClock::default().shared()).unwrap();
+        let engine = Engine::new(router, Tenancy::Single, 1 << 20, metrics);
+        let here = format!("\"{:?}\"", thread::current().id());
+        for (path, bytes, stays) in [("/t.T/Write", 1, true), ("/t.T/Write", 1 << 16, false), ("/t.T/Read", 1, false)] {
+            let request = http::Request::post(path)
+                .header(header::CONTENT_TYPE, "application/json")
+                .header(header::ACCEPT_ENCODING, "gzip")
+                .body(Body::from(format!(r#"{{"padding":"{}"}}"#, "x".repeat(bytes))));
+            let writer = body(engine.call(request.unwrap()).await).await;
+            assert!(writer.starts_with(b"\"ThreadId"), "{writer:?}");
+            assert_eq!(writer == here, stays, "{path} with {bytes} bytes");
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_call_may_wait_again_after_it_has_left_the_async_thread() {
+        let call = async {
+            leave_async_thread().await;
+            let between = thread::current().id();
+            tokio::task::yield_now().await;
+            [between, thread::current().id()]
+        };
+        let here = thread::current().id();
+        assert_eq!(drive(Box::pin(call)).await.unwrap().map(|id| id == here), [false, true]);
+        assert_eq!(run(INLINE_BYTES_MAX, || thread::current().id()).await.unwrap(), here);
+        assert_ne!(run(INLINE_BYTES_MAX + 1, || thread::current().id()).await.unwrap(), here);
+    }
+
+    #[tokio::test]
+    async fn large_plain_answers_are_compressed_if_the_client_accepts_it() {
+        for (bytes, accepted, is_packed) in
+            [(1 << 16, "br, gzip", true), (1 << 16, "gzip;q=0", false), (9, "gzip", false)]
+        {
+            let route = get(move || async move { "x".repeat(bytes) });
+            let mut router = Router::new().route("/", route).layer(axum::middleware::from_fn(compress));
+            let request = http::Request::get("/").header(header::ACCEPT_ENCODING, accepted).body(Body::empty());
+            let response = router.call(request.unwrap()).await.unwrap();
+            assert_eq!(response.headers().contains_key(header::CONTENT_ENCODING), is_packed);
+            assert_eq!(body(response).await, "x".repeat(bytes));
+        }
+    }
+}
