@@ -1,9 +1,10 @@
-//! Preloads the indexes of the newest blocks that this store-gateway owns, at startup and whenever a ring change may have moved blocks.
+//! Preloads the indexes of the newest blocks that this store-gateway owns, at startup and whenever it takes over blocks of another one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_catalog::CatalogStore;
-use flamelake_ring::{MemberId, RingHandle};
+use flamelake_ring::{MemberId, RingHandle, Role, Snapshot};
 use flamelake_store_gateway::StoreGateway;
 use tracing::{info, warn};
 
@@ -20,18 +21,91 @@ pub(crate) struct WarmUp {
 
 impl WarmUp {
     pub(crate) async fn run(self) {
+        let (mut ring, mut before) = (self.ring.snapshot(), None);
         loop {
-            let ring = self.ring.snapshot();
-            // If the ring has no store-gateway, this process is alone and owns every block.
-            let is_own = |block| ring.gateways_for(block, 1).first().is_none_or(|owner| owner.id == self.own);
-            match self.catalog.newest_blocks(BLOCKS_MAX, is_own).await {
-                Ok(blocks) => {
-                    let loaded = self.gateway.warm_up(blocks).await;
-                    info!(blocks = loaded, "indexes of the newest blocks are loaded");
-                }
-                Err(error) => warn!(error = &error as &dyn std::error::Error, "no indexes of blocks are loaded ahead"),
+            let owners = Owners::of(&ring);
+            if owners.give_more_to(&self.own, before.as_ref()) {
+                self.load_indexes(&ring).await;
             }
-            self.ring.until(|newer| newer.epoch() > ring.epoch()).await;
+            ring = self.ring.until(|newer| Owners::of(newer) != owners).await;
+            before = Some(owners);
         }
+    }
+
+    async fn load_indexes(&self, ring: &Snapshot) {
+        let is_own = |block| ring.gateways_for(block, 1).first().is_none_or(|owner| owner.id == self.own);
+        match self.catalog.newest_blocks(BLOCKS_MAX, is_own).await {
+            Ok(blocks) => {
+                let loaded = self.gateway.warm_up(blocks).await;
+                info!(blocks = loaded, "indexes of the newest blocks are loaded");
+            }
+            Err(error) => warn!(error = &error as &dyn std::error::Error, "no indexes of blocks are loaded ahead"),
+        }
+    }
+}
+
+/// The tokens of each store-gateway that is at work. Nothing else in the ring decides who owns a block.
+#[derive(Debug, PartialEq, Eq)]
+struct Owners(BTreeMap<MemberId, Vec<u32>>);
+
+impl Owners {
+    fn of(ring: &Snapshot) -> Self {
+        let usable = ring.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
+        Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
+    }
+
+    /// If the ring has no store-gateway, this process is alone and owns every block.
+    fn include(&self, own: &MemberId) -> bool {
+        self.0.is_empty() || self.0.contains_key(own)
+    }
+
+    /// Whether `own` may own blocks that it did not own `before`. A store-gateway that joins only takes blocks away from the others.
+    fn give_more_to(&self, own: &MemberId, before: Option<&Self>) -> bool {
+        let has_left = |(id, tokens): (&MemberId, &Vec<u32>)| id != own && self.0.get(id) != Some(tokens);
+        self.include(own) && before.is_none_or(|before| !before.include(own) || before.0.iter().any(has_left))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_ring::{FORMAT, Member, MemberStatus, State};
+
+    use super::*;
+
+    /// The first letter of a name gives the member's role, and a name that ends in `-down` has no lease.
+    fn owners(names: &[&str]) -> Owners {
+        let status = |name: &&str| {
+            let member = Member {
+                format: FORMAT,
+                id: MemberId::parse(name.trim_end_matches("-down")).unwrap(),
+                incarnation: Default::default(),
+                roles: vec![if name.starts_with('g') { Role::StoreGateway } else { Role::Ingester }],
+                address: String::new(),
+                zone: String::new(),
+                state: State::Active,
+                log_url: None,
+                registered_at_ms: 0,
+                read_only_since_ms: None,
+                tokens: vec![u32::from(name.as_bytes()[1])],
+            };
+            MemberStatus { member: Arc::new(member), healthy: !name.ends_with("-down"), forget: false }
+        };
+        Owners::of(&Snapshot::new(names.len() as u64, names.iter().map(status).collect()))
+    }
+
+    #[test]
+    fn only_a_store_gateway_that_gains_blocks_warms_up() {
+        let own = MemberId::parse("g1").unwrap();
+        assert!(owners(&[]).give_more_to(&own, None), "a single server starts");
+        assert!(owners(&["g1", "g2"]).give_more_to(&own, None));
+        assert!(!owners(&["g2"]).give_more_to(&own, None), "it has not joined yet");
+        let warms_up = |before: &[&str], now: &[&str]| owners(now).give_more_to(&own, Some(&owners(before)));
+        assert!(warms_up(&["g2"], &["g1", "g2"]));
+        assert!(warms_up(&["g1", "g2"], &["g1"]));
+        assert!(warms_up(&["g1", "g2"], &["g1", "g2-down"]));
+        assert!(!warms_up(&[], &["g1"]));
+        assert!(!warms_up(&["g1"], &["g1", "g2"]));
+        assert!(!warms_up(&["g1", "g2"], &["g2"]));
+        assert_eq!(owners(&["g1", "i1"]), owners(&["g1", "i2", "i3"]), "other roles do not matter");
     }
 }
