@@ -93,6 +93,12 @@ impl Share {
     }
 }
 
+/// The share of `catalog.cache-bytes-max`. Every role reads catalogs, so they get part of the shares of the roles that run elsewhere.
+fn catalog_share(runs: impl Fn(Role) -> bool) -> Share {
+    let elsewhere = [Role::Compactor, Role::StoreGateway].into_iter().filter(|role| !runs(*role)).count() as u64;
+    Share::Bytes([2 + 6 * elsewhere; 2], 2 << 30)
+}
+
 /// Rounds down to whole mebibytes, which are easier to read. Smaller sizes stay unchanged.
 fn round_down_to_mib(bytes: u64) -> u64 {
     const MIB: u64 = 1 << 20;
@@ -109,7 +115,12 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     // Query results have no key of their own, so their limit follows the memory budget.
     flamelake_model::merge::set_memory_limit(limit);
     // Without an ingester's recent rows, there is more memory for the rest. An invalid target is refused elsewhere.
-    let has_ingester = Roles::parse(&settings.target, true).is_ok_and(|roles| roles.has(Role::Ingester));
+    let roles = Roles::parse(&settings.target, true);
+    let runs = |role: Role| roles.as_ref().is_ok_and(|roles| roles.has(role));
+    let has_ingester = runs(Role::Ingester);
+    if !values.is_given("catalog.cache-bytes-max") {
+        settings.catalog.cache_bytes_max = ByteSize(catalog_share(runs).of(limit, has_ingester));
+    }
     for bound in SHARES.iter().chain(&WITHIN_OTHERS) {
         // For compatibility, an explicit 0 for the head also selects its share.
         let is_head = bound.key == "ingester.head-bytes-max" && settings.ingester.head_bytes_max.0 == 0;
@@ -179,6 +190,13 @@ mod tests {
     }
 
     #[test]
+    fn catalogs_get_more_where_fewer_roles_run() {
+        let mib = |flag: &str| derived(&["memory.limit=1GiB", flag]).catalog.cache_bytes_max.0 >> 20;
+        assert_eq!(["target=all", "target=compactor", "target=querier"].map(mib), [32, 128, 224]);
+        assert_eq!(mib("catalog.cache-bytes-max=5MiB"), 5);
+    }
+
+    #[test]
     fn without_a_limit_that_of_the_machine_is_found() {
         let limit = derived(&[]).memory_limit.0;
         assert!(limit > 0 && limit < available_bytes().unwrap());
@@ -190,6 +208,7 @@ mod tests {
         let (large, defaults) = (derived(&["memory.limit=64GiB"]), ServerSettings::default());
         assert_eq!(large.distributor, defaults.distributor);
         assert_eq!(large.compactor, defaults.compactor);
+        assert_eq!(large.catalog, defaults.catalog);
         assert_eq!(large.store_gateway, defaults.store_gateway);
         assert_eq!(large.symbolizer, defaults.symbolizer);
         assert_eq!(large.journal, defaults.journal);

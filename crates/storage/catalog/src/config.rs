@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use flamelake_config::ByteSize;
+
 flamelake_config::section! {
     /// The catalog: lists of the blocks of each tenant.
     pub struct CatalogConfig {
@@ -13,6 +15,9 @@ flamelake_config::section! {
         "catalog.orphan-grace" => pub orphan_grace: Duration = Duration::from_secs(24 * 3600),
         /// Number of commits between two checkpoints of a catalog. More commits make a cold start slower.
         "catalog.checkpoint-every" => pub checkpoint_every: u64 = 64,
+        /// Maximum size of the catalogs that are kept in memory. Other catalogs are read from the bucket when they are needed. One catalog
+        /// that is larger than this is kept too.
+        "catalog.cache-bytes-max" => pub cache_bytes_max: ByteSize = ByteSize(2 << 30),
         /// Maximum number of tenants whose catalog is kept in memory.
         "catalog.cached-tenants-max" => pub cached_tenants_max: usize = 10_000,
         /// Maximum number of blocks in all catalogs that are kept in memory.

@@ -24,6 +24,8 @@ pub(crate) enum ListingPolicy {
     /// Only if the last listing is older than [`LIST_EVERY`].
     IfDue,
     Now,
+    /// Only if the cached state cannot be continued.
+    IfNeeded,
 }
 
 impl CatalogStore {
@@ -38,6 +40,12 @@ impl CatalogStore {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
+    /// Like [`load`](Self::load), but continues a cached state without the periodic listing, and so does not notice a lost catalog. It is
+    /// for polling, where the listings would cause most of the cost.
+    pub async fn load_unlisted(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+        Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
+    }
+
     /// Returns a boxed future, so that its code is not compiled again into each caller.
     pub(crate) fn load_confirmed<'a>(
         &'a self,
@@ -50,6 +58,9 @@ impl CatalogStore {
             let started = clock.monotonic();
             let cached = self.inner.cache.lock().get(tenant);
             let caught_up = match cached {
+                Some(known) if listing == ListingPolicy::IfNeeded && known.unstored.is_none() => {
+                    self.catch_up(tenant, known, commit_ids).await?
+                }
                 Some(known) if listing == ListingPolicy::Now || self.is_listing_due(&known) => {
                     self.catch_up_and_compare(tenant, known, commit_ids).await?
                 }
@@ -142,8 +153,7 @@ impl CatalogStore {
         repairing: &mut RepairContext,
     ) -> Result<ConfirmedState, CatalogError> {
         // Read this before the listing, so that the listing must contain this version unless it was lost.
-        let known = self.inner.cache.lock().get(tenant).filter(|known| known.unstored.is_none());
-        repairing.known = known.map(|known| known.state);
+        repairing.known = self.inner.cache.lock().last_seen(tenant);
         let mut has_read_twice = false;
         for _ in 0..LOAD_ATTEMPTS_MAX {
             let mut chain = self.read_chain(tenant, commit_ids).await?;

@@ -34,9 +34,14 @@ impl CatalogStore {
             };
             let wanted = state.blocks.iter().filter(|(block, _)| is_wanted(**block));
             newest.extend(wanted.map(|(block, meta)| (Reverse(meta.max_time_ns), tenant.clone(), *block)));
-            newest.sort_unstable();
-            newest.truncate(blocks_max);
+            // Sorting after each tenant would take too long with many tenants.
+            if newest.len() / 2 > blocks_max {
+                newest.sort_unstable();
+                newest.truncate(blocks_max);
+            }
         }
+        newest.sort_unstable();
+        newest.truncate(blocks_max);
         Ok(newest.into_iter().map(|(_, tenant, block)| (tenant, block)).collect())
     }
 }

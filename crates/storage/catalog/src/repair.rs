@@ -30,7 +30,7 @@ const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 /// The inputs of a repair that do not come from the catalog's objects, and its result.
 #[derive(Debug, Default)]
 pub(crate) struct RepairContext {
-    /// The state that this process had before.
+    /// The state that this process had before. Only its version and watermarks are reliable, because the cache may have evicted the rest.
     pub(crate) known: Option<Arc<CatalogState>>,
     /// Set if the caller wants a repair although the chain is readable. A repair by any process clears it.
     pub(crate) wanted: Option<RepairCause>,

@@ -35,7 +35,7 @@ pub(crate) struct Inner {
 impl CatalogStore {
     /// Uses `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
-        let cache = Mutex::new(Cache::new(config.cached_tenants_max, config.cached_blocks_max));
+        let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
         let store_time = StoreTime::new(Arc::clone(&clock));
         Self {

@@ -230,6 +230,22 @@ async fn a_running_process_notices_within_a_minute_and_all_agree_afterwards() {
 }
 
 #[tokio::test]
+async fn a_process_notices_a_lost_commit_although_its_cache_has_evicted_the_catalog() {
+    let mut old = Installation::new();
+    let config = CatalogConfig { cached_tenants_max: 1, ..CatalogConfig::default() };
+    old.catalog = CatalogStore::new(old.bucket.clone(), old.clock.shared(), config, &Registry::new());
+    for _ in 0..3 {
+        old.flush().await;
+    }
+    old.catalog.load(&TenantId::parse("other").unwrap()).await.unwrap();
+    assert_eq!(old.catalog.cached(&tenant()), None);
+    assert_eq!(old.lose("tenants/t/catalog/", |key| key.ends_with("003.json")).await.len(), 1);
+    assert_eq!(old.rows().await, up_to(2), "a new process cannot notice the loss");
+    assert_eq!(old.state().await.watermark(LOG), 3);
+    assert_eq!(old.rows().await, up_to(3));
+}
+
+#[tokio::test]
 async fn a_restore_may_copy_in_any_order_beside_a_running_server() {
     let mut rng = seeded_rng("a_restore_may_copy_in_any_order_beside_a_running_server");
     for round in 0..60 {

@@ -1,0 +1,73 @@
+//! Remembers the version and the watermarks of evicted catalogs.
+//!
+//! A catalog that ends below a version that this process has seen has lost commits, and its repair must not lower a watermark. Traces keep
+//! that evidence when memory is too short for the list of blocks.
+
+use std::collections::{BTreeMap, HashMap};
+
+use flamelake_model::TenantId;
+
+use crate::CatalogState;
+use crate::footprint::text_bytes;
+
+/// The bytes of a trace without its watermarks, including the tenant's name and the entries of both maps.
+const TRACE_BYTES: usize = 192;
+
+/// What is left of an evicted state.
+#[derive(Debug)]
+pub(super) struct Trace {
+    pub(super) version: u64,
+    /// The tick of the last use.
+    pub(super) used: u64,
+    covered: Vec<(String, u64)>,
+}
+
+impl Trace {
+    /// Returns a state without blocks, which is only good as evidence for a repair.
+    pub(super) fn to_state(&self) -> CatalogState {
+        CatalogState { version: self.version, covered: self.covered.iter().cloned().collect(), ..Default::default() }
+    }
+
+    fn bytes(&self) -> usize {
+        TRACE_BYTES + self.covered.iter().map(|mark| size_of_val(mark) + text_bytes(&mark.0)).sum::<usize>()
+    }
+}
+
+/// The traces of the most recently used tenants, up to a number of bytes.
+#[derive(Debug, Default)]
+pub(super) struct Traces {
+    traces: HashMap<TenantId, Trace>,
+    by_use: BTreeMap<u64, TenantId>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Traces {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, ..Self::default() }
+    }
+
+    pub(super) fn get(&self, tenant: &TenantId) -> Option<&Trace> {
+        self.traces.get(tenant)
+    }
+
+    /// Adds the trace of a tenant that has none.
+    pub(super) fn insert(&mut self, tenant: &TenantId, state: &CatalogState, used: u64) {
+        let trace = Trace { version: state.version, used, covered: state.covered.clone().into_iter().collect() };
+        self.bytes += trace.bytes();
+        self.by_use.insert(used, tenant.clone());
+        self.traces.insert(tenant.clone(), trace);
+        while self.bytes > self.bytes_max
+            && let Some((_, oldest)) = self.by_use.pop_first()
+        {
+            self.remove(&oldest);
+        }
+    }
+
+    pub(super) fn remove(&mut self, tenant: &TenantId) -> Option<Trace> {
+        let trace = self.traces.remove(tenant)?;
+        self.by_use.remove(&trace.used);
+        self.bytes -= trace.bytes();
+        Some(trace)
+    }
+}

@@ -1,0 +1,56 @@
+//! Estimates how much memory the state of a catalog uses.
+
+use flamelake_block::meta::{BlockMeta, LogRange};
+
+use crate::CatalogState;
+
+/// What the allocator adds to an allocation, on average.
+const ALLOCATION_BYTES: usize = 8;
+/// One entry of a B-tree with small keys and values, whose nodes are about half full.
+const MAP_ENTRY_BYTES: usize = 64;
+/// The state itself, the first nodes of its maps, and its entry in the cache.
+const STATE_BYTES: usize = 1024;
+
+/// Returns the bytes of a state.
+pub(crate) fn state_bytes(state: &CatalogState) -> usize {
+    bytes_without_blocks(state) + state.blocks.values().map(|meta| block_bytes(meta)).sum::<usize>()
+}
+
+/// Returns the bytes of `state`, given those of an `earlier` state. It visits only the services of blocks that were added or removed.
+pub(crate) fn state_bytes_after(state: &CatalogState, earlier: &CatalogState, earlier_bytes: usize) -> usize {
+    let only_in = |one: &CatalogState, other: &CatalogState| {
+        let blocks = one.blocks.values().filter(|meta| !other.blocks.contains_key(&meta.ulid));
+        bytes_without_blocks(one) + blocks.map(|meta| block_bytes(meta)).sum::<usize>()
+    };
+    (earlier_bytes + only_in(state, earlier)).saturating_sub(only_in(earlier, state))
+}
+
+/// Returns the bytes that a string has allocated.
+pub(crate) fn text_bytes(text: &str) -> usize {
+    text.len() + ALLOCATION_BYTES
+}
+
+fn bytes_without_blocks(state: &CatalogState) -> usize {
+    let entries = state.covered.len() + state.removed.len() + state.reasons.len() + state.unexplained.len();
+    let logs: usize = state.covered.keys().map(|log| text_bytes(log)).sum();
+    STATE_BYTES + entries * MAP_ENTRY_BYTES + logs + ranges_bytes(&state.lost)
+}
+
+fn block_bytes(meta: &BlockMeta) -> usize {
+    let texts = |texts: &Vec<String>| list_bytes(texts, |text| text_bytes(text));
+    let partitions = list_bytes(&meta.partitions, |partition| {
+        text_bytes(&partition.service_name) + texts(&partition.profile_types) + texts(&partition.native_build_ids)
+    });
+    let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
+    let origin = text_bytes(&meta.tenant) + ranges_bytes(&meta.log_ranges) + list_bytes(&meta.sources, |_| 0);
+    MAP_ENTRY_BYTES + size_of::<BlockMeta>() + partitions + files + origin
+}
+
+fn ranges_bytes(ranges: &Vec<LogRange>) -> usize {
+    list_bytes(ranges, |range| text_bytes(&range.log))
+}
+
+/// Counts the capacity, because the lists of a parsed block have room for up to four times their items.
+fn list_bytes<T>(list: &Vec<T>, allocated: impl Fn(&T) -> usize) -> usize {
+    list.capacity() * size_of::<T>() + list.iter().map(allocated).sum::<usize>()
+}
