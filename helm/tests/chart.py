@@ -125,7 +125,7 @@ def config_keys_exist(shipped, values=None):
 
 
 # Of the one who takes pushes, though it is no push: each process tells what it itself refused, and what that cost.
-OF_DISTRIBUTORS = ["/api/v1/discarded", "/api/v1/costs", "/debuginfo.v1alpha1.DebuginfoService/ListDebuginfo", "/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo"]
+OF_DISTRIBUTORS = ["/api/v1/discarded", "/api/v1/costs", "/api/v1/cardinality", "/debuginfo.v1alpha1.DebuginfoService/ListDebuginfo", "/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo"]
 
 
 def of_distributors():

@@ -28,6 +28,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /pyroscope/label-names", "query"),
     ("GET /prometheus/api/v1/labels", "query"),
     ("GET /api/v1/discarded", "query"),
+    ("GET /api/v1/cardinality", "query"),
     ("GET /api/v1/tenant_limits", "query"),
     ("GET /api/v1/readings", "query"),
     ("POST /api/v1/readings", "query"),

@@ -10,7 +10,7 @@ use serde_json::json;
 /// Every string that the other tenant pushes contains this word.
 const SECRET: &str = "bravo";
 /// The plain HTTP routes that a tenant can call.
-const ROUTES: [&str; 15] = [
+const ROUTES: [&str; 17] = [
     "/",
     "/ready",
     "/healthz",
@@ -20,6 +20,8 @@ const ROUTES: [&str; 15] = [
     "/api/v1/status/config",
     "/api/v1/status/buildinfo",
     "/api/v1/discarded",
+    "/api/v1/costs",
+    "/api/v1/cardinality",
     "/pyroscope/render?query=process_cpu:cpu:nanoseconds:cpu:nanoseconds{}&from=now-1h&until=now",
     "/pyroscope/render-diff?leftQuery=process_cpu:cpu:nanoseconds:cpu:nanoseconds{}&leftFrom=now-1h&rightQuery=process_cpu:cpu:nanoseconds:cpu:nanoseconds{}",
     "/pyroscope/label-names",

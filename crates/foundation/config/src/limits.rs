@@ -52,8 +52,14 @@ crate::section! {
         /// Maximum length of a function or file name in bytes. Longer names lose their beginning. 0 = no limit.
         "validation.max-profile-symbol-value-length" => pub max_profile_symbol_value_length: usize = 65_535,
         /// Maximum number of active series per tenant. A series is active if it was pushed within the last ten minutes. Profiles that would
-        /// add more series are refused. 0 = no limit. Set it to protect the server from labels with too many values.
-        "ingester.max-global-series-per-tenant" => pub max_global_series_per_tenant: usize = 0,
+        /// add more series are refused. Near the limit, the sample labels `thread.id` and `cpu.logical_number` are left out. 0 = no limit.
+        "ingester.max-global-series-per-tenant" => pub max_global_series_per_tenant: usize = 2_000_000,
+        /// Maximum number of active services per tenant. A service is active if it was pushed within the last ten minutes. Profiles of
+        /// further services are refused. 0 = no limit.
+        "distributor.max-services-per-tenant" => pub max_services_per_tenant: usize = 50_000,
+        /// If true, the sample labels `thread.id` and `cpu.logical_number` are always left out. OTLP profilers put them on every sample,
+        /// which makes hundreds of series per process. If false, they are left out only near `ingester.max-global-series-per-tenant`.
+        "distributor.drop-thread-labels" => pub drop_thread_labels: bool = false,
         /// Prometheus relabelling rules for the labels of each series. A series that a rule drops is counted, but is not an error for the
         /// client.
         "distributor.ingestion-relabeling-rules" => pub ingestion_relabeling_rules: RelabelRules = RelabelRules::default(),

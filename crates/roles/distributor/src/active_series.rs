@@ -1,110 +1,315 @@
-//! Limits the active series of a tenant (`max_global_series_per_tenant`, docs/compatibility/ingest.md#active-series). This stops labels
-//! with unbounded values, which cost memory and planning time in every later component.
+//! Limits the active series and services of a tenant (docs/compatibility/ingest.md#active-series). This stops labels with unbounded values,
+//! which cost memory and planning time in every later component.
 //!
 //! A tenant's agents reach every distributor in turn, so each distributor counts all series by itself. A series stays active for five to
-//! ten minutes after its last push.
+//! ten minutes after its last push. The time of a check depends only on the size of the profile, and it holds only the tenant's own lock.
+//!
+//! Series count against the limit without their thread labels. Those labels only use spare room, so they never cause a refusal.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_model::TenantId;
+use flamelake_model::{TenantId, label_name};
 use flamelake_runtime::clock::SharedClock;
-use parking_lot::Mutex;
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::error::{PushError, Reason};
+use crate::label_values::{LabelCount, LabelValues};
+use crate::labels;
+use crate::per_tenant::PerTenant;
+use crate::thread_labels::ThreadLabels;
 
 /// The length of one counting period. A series is active if it was pushed in the current or the previous period.
 const PERIOD: Duration = Duration::from_secs(300);
+/// Maximum number of series or services that are remembered if their limit is off.
+const UNLIMITED_COUNT_MAX: usize = 2_000_000;
+/// Thread labels are kept while all series together stay within this percentage of the limit.
+pub(crate) const THREAD_ROOM_PERCENT: usize = 80;
 
-/// The active series of all tenants that have a limit.
+/// The limits of one tenant. 0 = no limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SeriesLimits {
+    pub(crate) series_max: usize,
+    pub(crate) services_max: usize,
+}
+
+/// The series of one profile. They are hashed before the tenant is locked.
+#[derive(Debug)]
+pub(crate) struct ProfileSeries<'a> {
+    /// Each series once, with the hash of its labels except the thread labels.
+    series: Vec<(u64, &'a [(String, String)])>,
+    /// Each series that has thread labels once, with the hash of all its labels.
+    threads: Vec<(u64, &'a [(String, String)])>,
+    services: Vec<u64>,
+    thread_labels: ThreadLabels,
+}
+
+impl<'a> ProfileSeries<'a> {
+    pub(crate) fn new(groups: impl Iterator<Item = &'a [(String, String)]>, thread_labels: ThreadLabels) -> Self {
+        let (mut series, mut threads, mut services) = (Vec::new(), Vec::new(), Vec::new());
+        for group in groups {
+            series.push((labels::hash_each(group.iter().filter(|(name, _)| !thread_labels.contains(name))), group));
+            if group.iter().any(|(name, _)| thread_labels.contains(name)) {
+                threads.push((labels::hash(group), group));
+            }
+            services.push(xxh3_64(labels::get(group, label_name::SERVICE_NAME).as_bytes()));
+        }
+        for list in [&mut series, &mut threads] {
+            list.sort_unstable_by_key(|(hash, _)| *hash);
+            list.dedup_by_key(|(hash, _)| *hash);
+        }
+        services.sort_unstable();
+        services.dedup();
+        Self { series, threads, services, thread_labels }
+    }
+
+    fn hashes(&self) -> impl Iterator<Item = u64> {
+        self.series.iter().map(|(hash, _)| *hash)
+    }
+}
+
+/// How an admitted profile is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Whole,
+    WithoutThreadLabels,
+}
+
+/// What a tenant pushes at present, as `/api/v1/cardinality` returns it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Cardinality {
+    services: Usage,
+    series: Usage,
+    thread_series: usize,
+    empty_series: usize,
+    /// Sorted by the number of values, in descending order.
+    labels: Vec<LabelCount>,
+}
+
+#[derive(Debug, Serialize)]
+struct Usage {
+    active: usize,
+    limit: usize,
+}
+
+/// The active series of all tenants.
 #[derive(Debug)]
 pub(crate) struct ActiveSeries {
     clock: SharedClock,
-    tenants: Mutex<HashMap<TenantId, RecentSeries>>,
-}
-
-/// The label hashes of a tenant's series in the current and the previous period. Neither set exceeds the limit.
-#[derive(Debug)]
-struct RecentSeries {
-    since: Duration,
-    current: HashSet<u64>,
-    previous: HashSet<u64>,
-}
-
-impl RecentSeries {
-    fn rotate(&mut self, now: Duration) {
-        let passed = now.saturating_sub(self.since);
-        if passed >= PERIOD {
-            self.previous = std::mem::take(&mut self.current);
-            self.since = now;
-        }
-        if passed >= 2 * PERIOD {
-            self.previous.clear();
-        }
-    }
-
-    fn is_active(&self, series: u64) -> bool {
-        self.current.contains(&series) || self.previous.contains(&series)
-    }
-
-    fn count(&self) -> usize {
-        self.current.len() + self.previous.difference(&self.current).count()
-    }
+    tenants: PerTenant<TenantSeries>,
+    /// The number of the period in which idle tenants were last removed.
+    swept: AtomicU64,
 }
 
 impl ActiveSeries {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        Self { clock, tenants: Mutex::default() }
+        Self { clock, tenants: PerTenant::default(), swept: AtomicU64::new(0) }
     }
 
-    /// Admits all series of a profile. If its new series would exceed `max`, admits none and returns the number of active series. 0 = no
-    /// limit.
-    pub(crate) fn admit(&self, tenant: &TenantId, max: usize, series: &[u64]) -> Result<(), usize> {
-        if max == 0 {
-            return Ok(());
+    /// Admits all series of a profile with samples, or none of them.
+    pub(crate) fn admit(
+        &self,
+        tenant: &TenantId,
+        limits: SeriesLimits,
+        profile: &ProfileSeries<'_>,
+    ) -> Result<Admission, PushError> {
+        self.with_tenant(tenant, |state| state.admit(limits, profile))
+    }
+
+    /// Returns whether the series of an empty profile are admitted.
+    pub(crate) fn admit_empty(&self, tenant: &TenantId, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> bool {
+        self.with_tenant(tenant, |state| state.admit_empty(limits, profile))
+    }
+
+    pub(crate) fn cardinality(&self, tenant: &TenantId, limits: SeriesLimits) -> Cardinality {
+        let state = self.tenants.get(tenant).unwrap_or_default();
+        let mut state = state.lock();
+        state.advance(self.clock.monotonic());
+        let mut labels: Vec<LabelCount> = state.labels.counts().chain(state.thread_labels.counts()).collect();
+        labels.sort_by(|a, b| b.values.cmp(&a.values).then_with(|| a.name.cmp(&b.name)));
+        // One name can be a thread label in some profiles and a label of the push in others.
+        let mut names = HashSet::new();
+        labels.retain(|label| names.insert(label.name.clone()));
+        Cardinality {
+            services: Usage { active: state.sampled.services.len(), limit: limits.services_max },
+            series: Usage { active: state.sampled.series.len(), limit: limits.series_max },
+            thread_series: state.threads.len(),
+            empty_series: state.empty.series.len(),
+            labels,
         }
+    }
+
+    fn with_tenant<T>(&self, tenant: &TenantId, work: impl FnOnce(&mut TenantSeries) -> T) -> T {
         let now = self.clock.monotonic();
-        let mut tenants = self.tenants.lock();
-        let recent = tenants.entry(tenant.clone()).or_insert_with(|| RecentSeries {
-            since: now,
-            current: HashSet::new(),
-            previous: HashSet::new(),
-        });
-        recent.rotate(now);
-        let new = series.iter().filter(|series| !recent.is_active(**series)).count();
-        // Counting is expensive, so skip it in the common case that all series are known.
-        if new > 0 {
-            let active = recent.count();
-            if active + new > max {
-                return Err(active);
+        // One push in each period frees the memory of the tenants that have stopped.
+        let period = now.as_secs() / PERIOD.as_secs();
+        if self.swept.fetch_max(period, Ordering::Relaxed) < period {
+            self.tenants.retain(|state| now.saturating_sub(state.since) < 2 * PERIOD);
+        }
+        let state = self.tenants.get_or_create(tenant, || TenantSeries { since: now, ..TenantSeries::default() });
+        let mut state = state.lock();
+        state.advance(now);
+        work(&mut state)
+    }
+}
+
+#[derive(Debug, Default)]
+struct TenantSeries {
+    /// The start of the current period.
+    since: Duration,
+    sampled: Population,
+    /// Series with only empty profiles are limited apart, so that they never take the place of one with samples.
+    empty: Population,
+    /// The series that were stored with their thread labels.
+    threads: RecentHashes,
+    labels: LabelValues,
+    /// Thread labels are counted apart, because a refusal must not name them as its cause.
+    thread_labels: LabelValues,
+}
+
+impl TenantSeries {
+    fn advance(&mut self, now: Duration) {
+        let passed = now.saturating_sub(self.since);
+        if passed >= 2 * PERIOD {
+            *self = Self { since: now, ..Self::default() };
+        } else if passed >= PERIOD {
+            self.since += PERIOD;
+            for Population { series, services } in [&mut self.sampled, &mut self.empty] {
+                series.rotate();
+                services.rotate();
+            }
+            self.threads.rotate();
+            self.labels.rotate();
+            self.thread_labels.rotate();
+        }
+    }
+
+    fn admit(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> Result<Admission, PushError> {
+        // Refused series count here too, because a single profile can be the cause of its own refusal.
+        self.count_values(profile);
+        if let Some(excess) = self.sampled.excess(limits, profile) {
+            return Err(excess.into_error(self.labels.largest()));
+        }
+        self.sampled.insert(limits, profile);
+        let threads = || profile.threads.iter().map(|(hash, _)| *hash);
+        let all = self.sampled.series.len() + self.threads.len() + self.threads.count_new(threads());
+        let room = limits.series_max.saturating_mul(THREAD_ROOM_PERCENT) / 100;
+        if limits.series_max > 0 && all > room && !profile.threads.is_empty() {
+            return Ok(Admission::WithoutThreadLabels);
+        }
+        self.threads.extend(threads(), limits.series_max);
+        Ok(Admission::Whole)
+    }
+
+    fn admit_empty(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> bool {
+        // An active series keeps its place while its process is idle, or it could be refused when the process has work again.
+        if self.sampled.series.count_new(profile.hashes()) == 0 {
+            return self.admit(limits, profile).is_ok();
+        }
+        let has_room = self.empty.excess(limits, profile).is_none();
+        if has_room {
+            self.empty.insert(limits, profile);
+        }
+        has_room
+    }
+
+    /// Counts the label values of the series that were not yet admitted in this period.
+    fn count_values(&mut self, profile: &ProfileSeries<'_>) {
+        let is_of_thread = |name: &str| profile.thread_labels.contains(name);
+        for (_, labels) in profile.series.iter().filter(|(hash, _)| !self.sampled.series.current.contains(hash)) {
+            for (name, value) in labels.iter().filter(|(name, _)| !is_of_thread(name)) {
+                self.labels.insert(name, value);
             }
         }
-        recent.current.extend(series);
-        Ok(())
+        for (_, labels) in profile.threads.iter().filter(|(hash, _)| !self.threads.current.contains(hash)) {
+            for (name, value) in labels.iter().filter(|(name, _)| is_of_thread(name)) {
+                self.thread_labels.insert(name, value);
+            }
+        }
+    }
+}
+
+/// Series and their services, which the two limits apply to.
+#[derive(Debug, Default)]
+struct Population {
+    series: RecentHashes,
+    services: RecentHashes,
+}
+
+impl Population {
+    /// Returns the limit that the profile would exceed. A profile that adds nothing passes, even if a limit has been lowered.
+    fn excess(&self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> Option<Excess> {
+        let check = |reason, known: &RecentHashes, new: usize, max: usize| {
+            (max > 0 && new > 0 && known.len() + new > max).then_some(Excess { reason, active: known.len(), new, max })
+        };
+        let services = self.services.count_new(profile.services.iter().copied());
+        check(Reason::ServiceLimit, &self.services, services, limits.services_max).or_else(|| {
+            check(Reason::SeriesLimit, &self.series, self.series.count_new(profile.hashes()), limits.series_max)
+        })
+    }
+
+    fn insert(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) {
+        self.series.extend(profile.hashes(), limits.series_max);
+        self.services.extend(profile.services.iter().copied(), limits.services_max);
+    }
+}
+
+/// A limit that a profile would exceed.
+#[derive(Clone, Copy, Debug)]
+struct Excess {
+    reason: Reason,
+    active: usize,
+    new: usize,
+    max: usize,
+}
+
+impl Excess {
+    fn into_error(self, largest: Option<LabelCount>) -> PushError {
+        let Self { reason, active, new, max } = self;
+        let (what, key, advice) = match reason {
+            Reason::ServiceLimit => ("services", "max_services_per_tenant", "keep ids out of service_name"),
+            _ => ("series", "max_global_series_per_tenant", "give labels fewer values"),
+        };
+        let cause = largest.map_or_else(String::new, |LabelCount { name, values, is_estimate }| {
+            let about = if is_estimate { "about " } else { "" };
+            format!("; the label with the most values is {name} ({about}{values})")
+        });
+        let message = format!("{active} {what} are active and {new} more would pass {max} ({key}): {advice}{cause}");
+        PushError::Rejected { reason, message }
+    }
+}
+
+/// The hashes that were seen in the current or the previous period. Each is in only one of the sets, so their sizes add up.
+#[derive(Debug, Default)]
+struct RecentHashes {
+    current: HashSet<u64>,
+    previous: HashSet<u64>,
+}
+
+impl RecentHashes {
+    fn len(&self) -> usize {
+        self.current.len() + self.previous.len()
+    }
+
+    fn count_new(&self, hashes: impl Iterator<Item = u64>) -> usize {
+        hashes.filter(|hash| !self.current.contains(hash) && !self.previous.contains(hash)).count()
+    }
+
+    /// Marks hashes as seen in this period. The caller has checked `limit`, so it only matters here whether the limit is off.
+    fn extend(&mut self, hashes: impl Iterator<Item = u64>, limit: usize) {
+        for hash in hashes {
+            if self.previous.remove(&hash) || limit > 0 || self.len() < UNLIMITED_COUNT_MAX {
+                self.current.insert(hash);
+            }
+        }
+    }
+
+    fn rotate(&mut self) {
+        self.previous = std::mem::take(&mut self.current);
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use flamelake_testkit::FakeClock;
-
-    use super::*;
-
-    #[test]
-    fn new_series_are_refused_at_the_limit_and_old_ones_make_room() {
-        let clock = FakeClock::default();
-        let active = ActiveSeries::new(Arc::new(clock.clone()));
-        let tenant = TenantId::anonymous();
-        assert_eq!(active.admit(&tenant, 3, &[1, 2]), Ok(()));
-        assert_eq!(active.admit(&tenant, 3, &[3, 4]), Err(2), "all of a profile or nothing");
-        assert_eq!(active.admit(&tenant, 3, &[3]), Ok(()));
-        clock.advance(PERIOD);
-        assert_eq!(active.admit(&tenant, 3, &[1, 2]), Ok(()), "known series pass");
-        assert_eq!(active.admit(&tenant, 3, &[5]), Err(3));
-        clock.advance(PERIOD);
-        assert_eq!(active.admit(&tenant, 3, &[5]), Ok(()), "3 was not pushed for ten minutes");
-        clock.advance(3 * PERIOD);
-        assert_eq!(active.admit(&tenant, 3, &[6, 7, 8]), Ok(()));
-        assert_eq!(active.admit(&tenant, 0, &[9, 10, 11]), Ok(()), "0 = no limit");
-    }
-}
+mod tests;

@@ -4,10 +4,11 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use parking_lot::Mutex;
 use serde::Serialize;
 
-/// Maximum number of tracked services over all tenants. Further services are counted as `other`.
+use crate::per_tenant::PerTenant;
+
+/// Maximum number of tracked services per tenant. Further services are counted as `other`.
 const SERVICES_MAX: usize = 10_000;
 const OTHER: &str = "other";
 
@@ -28,29 +29,19 @@ pub(crate) struct Cost {
 /// The costs of all services, by tenant.
 #[derive(Debug, Default)]
 pub(crate) struct Costs {
-    services: Mutex<Services>,
-}
-
-#[derive(Debug, Default)]
-struct Services {
-    tenants: HashMap<TenantId, HashMap<String, Cost>>,
-    count: usize,
+    /// The totals by service name. Their own `service_name` is filled in only when they are listed.
+    tenants: PerTenant<HashMap<String, Cost>>,
 }
 
 impl Costs {
     pub(crate) fn add(&self, tenant: &TenantId, service: &str, bytes: u64, samples: u64, took: Duration) {
-        let mut services = self.services.lock();
-        let Services { tenants, count } = &mut *services;
-        if !tenants.contains_key(tenant) {
-            tenants.insert(tenant.clone(), HashMap::new());
+        let services = self.tenants.get_or_create(tenant, HashMap::new);
+        let mut services = services.lock();
+        let name = if services.len() < SERVICES_MAX || services.contains_key(service) { service } else { OTHER };
+        if !services.contains_key(name) {
+            services.insert(name.to_owned(), Cost::default());
         }
-        let Some(of_tenant) = tenants.get_mut(tenant) else { return };
-        let name = if *count < SERVICES_MAX || of_tenant.contains_key(service) { service } else { OTHER };
-        if !of_tenant.contains_key(name) {
-            of_tenant.insert(name.to_owned(), Cost { service_name: name.to_owned(), ..Cost::default() });
-            *count += 1;
-        }
-        let Some(cost) = of_tenant.get_mut(name) else { return };
+        let Some(cost) = services.get_mut(name) else { return };
         cost.profiles += 1;
         cost.bytes += bytes;
         cost.samples += samples;
@@ -59,9 +50,9 @@ impl Costs {
 
     /// The costs of a tenant's services, sorted by bytes in descending order.
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Cost> {
-        let services = self.services.lock();
-        let mut costs: Vec<Cost> =
-            services.tenants.get(tenant).into_iter().flat_map(|own| own.values().cloned()).collect();
+        let Some(services) = self.tenants.get(tenant) else { return Vec::new() };
+        let named = |(name, cost): (&String, &Cost)| Cost { service_name: name.clone(), ..*cost };
+        let mut costs: Vec<Cost> = services.lock().iter().map(named).collect();
         costs.sort_by(|a, b| b.bytes.cmp(&a.bytes).then_with(|| a.service_name.cmp(&b.service_name)));
         costs
     }
@@ -86,5 +77,8 @@ mod tests {
         }
         let listed = costs.for_tenant(&tenant);
         assert_eq!((listed.len(), &listed[0].service_name[..], listed[0].profiles), (SERVICES_MAX + 1, OTHER, 12));
+        let later = TenantId::parse("later").unwrap();
+        costs.add(&later, "shop", 1, 1, Duration::ZERO);
+        assert_eq!(costs.for_tenant(&later)[0].service_name, "shop", "each tenant has its own bound");
     }
 }

@@ -45,6 +45,10 @@ pub enum Reason {
     Cumulative,
     /// The tenant has too many active series.
     SeriesLimit,
+    /// The tenant has too many active services.
+    ServiceLimit,
+    /// Thread labels were left out, because the tenant is near its limit of series. The push succeeds, and only a message is recorded.
+    ThreadLabels,
     /// This process has reached `distributor.inflight-bytes-max`.
     InflightBytes,
 }
@@ -72,13 +76,17 @@ impl Reason {
             Self::NegativeValues => "negative_values",
             Self::Cumulative => "cumulative",
             Self::SeriesLimit => "series_limit",
+            Self::ServiceLimit => "service_limit",
+            Self::ThreadLabels => "thread_labels",
             Self::InflightBytes => "inflight_bytes",
         }
     }
 
     fn code(self) -> ErrorCode {
         match self {
-            Self::RateLimited | Self::SeriesLimit | Self::InflightBytes => ErrorCode::ResourceExhausted,
+            Self::RateLimited | Self::SeriesLimit | Self::ServiceLimit | Self::InflightBytes => {
+                ErrorCode::ResourceExhausted
+            }
             _ => ErrorCode::InvalidArgument,
         }
     }

@@ -1,6 +1,7 @@
 //! `POST /ingest` (docs/compatibility/ingest.md#post-ingest). The body is converted to a batch, which then takes the same path as that of
 //! `Push`.
 
+mod cardinality;
 mod costs;
 mod discarded;
 pub(crate) mod query;
@@ -29,10 +30,11 @@ use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::{Distributor, PushBatch};
 
-/// The routes of `/ingest`, `/api/v1/discarded` and `/api/v1/costs` for the public port.
+/// The routes of `/ingest`, `/api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality` for the public port.
 pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
-    let reports =
-        discarded::route(Arc::clone(&distributor), tenancy).merge(costs::route(Arc::clone(&distributor), tenancy));
+    let reports = discarded::route(Arc::clone(&distributor), tenancy)
+        .merge(costs::route(Arc::clone(&distributor), tenancy))
+        .merge(cardinality::route(Arc::clone(&distributor), tenancy));
     let handler = any(move |request: Request| {
         let distributor = Arc::clone(&distributor);
         async move {

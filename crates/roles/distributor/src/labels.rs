@@ -81,6 +81,11 @@ pub(crate) fn bytes(labels: &[(String, String)]) -> usize {
 
 /// A hash of the series that is the same on every distributor.
 pub(crate) fn hash(labels: &[(String, String)]) -> u64 {
+    hash_each(labels.iter())
+}
+
+/// Like [`hash`], for a selection of labels.
+pub(crate) fn hash_each<'a>(labels: impl Iterator<Item = &'a (String, String)>) -> u64 {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
     for (name, value) in labels {
         for text in [name, value] {

@@ -6,6 +6,7 @@ use flamelake_config::Limits;
 use flamelake_formats::DecodeLimits;
 use flamelake_pprof::ProfileLimits;
 
+use crate::active_series::SeriesLimits;
 use crate::labels::LabelLimits;
 use crate::rate_limit::Rate;
 
@@ -20,8 +21,8 @@ pub(crate) struct PushLimits {
     /// The current time is not set here. [`at`](Self::at) adds it.
     profile: ProfileLimits,
     pub(crate) labels: LabelLimits,
-    /// Maximum number of active series.
-    pub(crate) series_max: usize,
+    pub(crate) series: SeriesLimits,
+    pub(crate) drops_thread_labels: bool,
     /// How long profiles are kept.
     pub(crate) retention: Duration,
 }
@@ -67,7 +68,11 @@ impl From<&Limits> for PushLimits {
                 value_bytes_max: limits.max_label_value_length,
                 sanitizes: !limits.disable_label_sanitization,
             },
-            series_max: limits.max_global_series_per_tenant,
+            series: SeriesLimits {
+                series_max: limits.max_global_series_per_tenant,
+                services_max: limits.max_services_per_tenant,
+            },
+            drops_thread_labels: limits.drop_thread_labels,
             retention: limits.retention_period,
         }
     }

@@ -19,7 +19,7 @@ use flamelake_pprof::{DecodeError, Decoder, Language, Split, sanitise_type_part}
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
-use crate::active_series::ActiveSeries;
+use crate::active_series::{ActiveSeries, Admission, ProfileSeries, THREAD_ROOM_PERCENT};
 use crate::declarations::declared_states;
 use crate::error::{PushError, Reason};
 use crate::labels;
@@ -29,6 +29,7 @@ use crate::profile_id::ProfileIdentity;
 use crate::rate_limit::{RateLimiter, binary_units};
 use crate::request::{Job, Recording, Request};
 use crate::service_version::ServiceVersion;
+use crate::thread_labels::ThreadLabels;
 use crate::usage::SamplingDecision;
 
 /// A profile ready for the ingester.
@@ -46,18 +47,14 @@ pub(crate) struct Preparer {
     /// A pool of decoders, which keep their buffers. It never has more entries than there are threads.
     decoders: Mutex<Vec<Decoder>>,
     limiter: RateLimiter,
-    series: ActiveSeries,
-    /// The series of empty profiles are limited apart, so that they never take the place of one with samples.
-    empty_series: ActiveSeries,
+    series: Arc<ActiveSeries>,
     clock: SharedClock,
     metrics: Metrics,
 }
 
 impl Preparer {
-    pub(crate) fn new(limiter: RateLimiter, clock: SharedClock, metrics: Metrics) -> Self {
-        let series = ActiveSeries::new(SharedClock::clone(&clock));
-        let empty_series = ActiveSeries::new(SharedClock::clone(&clock));
-        Self { decoders: Mutex::default(), limiter, series, empty_series, clock, metrics }
+    pub(crate) fn new(limiter: RateLimiter, series: Arc<ActiveSeries>, clock: SharedClock, metrics: Metrics) -> Self {
+        Self { decoders: Mutex::default(), limiter, series, clock, metrics }
     }
 
     /// Runs all steps and counts the outcome. Returns `None` if the profile is dropped, which is not an error.
@@ -116,8 +113,9 @@ impl Passage<'_> {
     ) -> Result<PreparedProfile, NotStored> {
         let mut split = self.split();
         self.relabel(&mut split)?;
+        self.drop_thread_labels(&mut split);
         self.check_labels(&mut split, decision)?;
-        self.limit_series(&split, samples)?;
+        self.limit_series(&mut split, samples)?;
         let id = self.identify(time_ns);
         self.encode(&split, id, samples)
     }
@@ -296,20 +294,32 @@ impl Passage<'_> {
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }
 
-    fn limit_series(&self, split: &Split, samples: usize) -> Result<(), NotStored> {
-        let max = self.request.limits.series_max;
-        if max == 0 {
-            return Ok(());
+    /// Applies `drop_thread_labels`. It runs before the labels are checked, so that these labels do not count against their limits.
+    fn drop_thread_labels(&self, split: &mut Split) {
+        if self.request.limits.drops_thread_labels {
+            let thread_labels = ThreadLabels::new(&self.job.labels, false);
+            split.groups.iter_mut().for_each(|group| thread_labels.remove_from(&mut group.labels));
         }
-        let series: Vec<u64> = split.groups.iter().map(|group| labels::hash(&group.labels)).collect();
-        let active = if samples == 0 { &self.tools.empty_series } else { &self.tools.series };
-        active.admit(&self.request.tenant, max, &series).map_err(|active| {
+    }
+
+    /// Checks the numbers of active series and services. Groups that become equal without their thread labels are merged in the frame.
+    fn limit_series(&mut self, split: &mut Split, samples: usize) -> Result<(), NotStored> {
+        let (tenant, limits) = (&self.request.tenant, self.request.limits.series);
+        let thread_labels = ThreadLabels::new(&self.job.labels, self.request.limits.labels.sanitizes);
+        let series = ProfileSeries::new(split.groups.iter().map(|group| group.labels.as_slice()), thread_labels);
+        if samples == 0 {
+            return self.tools.series.admit_empty(tenant, limits, &series).then_some(()).ok_or(NotStored::Empty);
+        }
+        if self.tools.series.admit(tenant, limits, &series)? == Admission::WithoutThreadLabels {
+            split.groups.iter_mut().for_each(|group| thread_labels.remove_from(&mut group.labels));
             let message = format!(
-                "{active} series are active and {} more would pass {max} (max_global_series_per_tenant): give labels fewer values",
-                series.len()
+                "the labels thread.id and cpu.logical_number were left out, because with them the active series would pass \
+                 {THREAD_ROOM_PERCENT} % of {} (max_global_series_per_tenant); all samples are stored",
+                limits.series_max
             );
-            PushError::Rejected { reason: Reason::SeriesLimit, message }.into()
-        })
+            self.tally.dropped_parts.push(DroppedData::new(Reason::ThreadLabels, 0, message));
+        }
+        Ok(())
     }
 
     /// Derives the id from what the client sent, so that an ingester recognises a retry.

@@ -75,7 +75,11 @@ impl Refusals {
             });
         }
         if kept.len() >= KEPT_MAX {
-            kept.pop_front();
+            // The notes of a large fleet must not displace all refusals.
+            let is_note = |one: &Refusal| one.profiles == 0;
+            let has_many_notes = kept.iter().filter(|one| is_note(one)).count() >= KEPT_MAX / 2;
+            let oldest = if has_many_notes { kept.iter().position(is_note) } else { None };
+            kept.remove(oldest.unwrap_or(0));
         }
         kept.push_back(refusal);
     }
@@ -142,6 +146,21 @@ mod tests {
             refusals.for_tenant(&tenant).into_iter().map(|one| (one.service_name, one.profiles)).collect();
         let kept: Vec<_> = kept.iter().map(|(service, profiles)| (service.as_str(), *profiles)).collect();
         assert_eq!(kept, [("shop", 1), ("shop", 0), ("cart", 0), ("shop", 1)]);
+    }
+
+    #[test]
+    fn many_notes_leave_room_for_refusals() {
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared());
+        let tenant = TenantId::parse("a").unwrap();
+        refusals.add(&tenant, refused("shop", "whole"));
+        for service in 0..2 * KEPT_MAX {
+            refusals.add(&tenant, DiscardReport { profiles: 0, ..refused(&service.to_string(), "part") });
+        }
+        let kept = refusals.for_tenant(&tenant);
+        assert_eq!(
+            (kept.len(), &kept[0].service_name[..], &kept[KEPT_MAX - 1].message[..]),
+            (KEPT_MAX, "199", "whole")
+        );
     }
 
     #[test]

@@ -9,6 +9,7 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
 use crate::DistributorConfig;
+use crate::active_series::ActiveSeries;
 use crate::distributors::Distributors;
 use crate::inflight::InflightBytes;
 use crate::metrics::Metrics;
@@ -47,6 +48,7 @@ pub struct Distributor {
     pub(crate) ingester: Arc<dyn IngesterAppendApi>,
     pub(crate) metrics: Metrics,
     pub(crate) workers: Workers,
+    pub(crate) series: Arc<ActiveSeries>,
     pub(crate) inflight: InflightBytes,
     pub(crate) default_rules: RelabelRules,
 }
@@ -57,12 +59,13 @@ impl Distributor {
         let DistributorDeps { clock, limits, ingester, distributors, registry } = deps;
         let metrics = Metrics::register(&registry, Refusals::new(Arc::clone(&clock)), config.tenant_metrics_max)?;
         let limiter = RateLimiter::new(Arc::clone(&clock), distributors);
-        let preparer = Preparer::new(limiter, Arc::clone(&clock), metrics.clone());
+        let series = Arc::new(ActiveSeries::new(Arc::clone(&clock)));
+        let preparer = Preparer::new(limiter, Arc::clone(&series), Arc::clone(&clock), metrics.clone());
         let workers = Workers::new(config.decode_threads, preparer);
         metrics.inflight_bytes_max.set(i64::try_from(config.inflight_bytes_max.0).unwrap_or(i64::MAX));
         let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.inflight_bytes.clone());
         let default_rules = relabel::default_rules().expect("literals that a test compiles");
-        Ok(Arc::new(Self { config, clock, limits, ingester, metrics, workers, inflight, default_rules }))
+        Ok(Arc::new(Self { config, clock, limits, ingester, metrics, workers, series, inflight, default_rules }))
     }
 }
 

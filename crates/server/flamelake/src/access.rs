@@ -46,6 +46,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/push.v1.PusherService/", PUSH),
     ("/pyroscope/ingest", PUSH),
     ("/v1development/profiles", PUSH),
+    ("/api/v1/cardinality", QUERY),
     ("/api/v1/costs", QUERY),
     ("/api/v1/discarded", QUERY),
     ("/adhocprofiles.v1.AdHocProfileService/", QUERY),

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use axum::extract::State;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_rpc::{HttpError, Tenancy, large_answers};
 use http::HeaderMap;
 use serde::Serialize;
 
@@ -24,7 +25,9 @@ pub(super) fn route(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
 async fn list(
     State((distributor, tenancy)): State<(Arc<Distributor>, Tenancy)>,
     headers: HeaderMap,
-) -> Result<Json<CostsResponse>, HttpError> {
-    let tenants = tenancy.tenants(&headers)?;
-    Ok(Json(CostsResponse { services: distributor.metrics.costs.for_tenant(tenants.single()?) }))
+) -> Result<Response, HttpError> {
+    let tenant = tenancy.tenants(&headers)?.single()?.clone();
+    let encode =
+        move || Json(CostsResponse { services: distributor.metrics.costs.for_tenant(&tenant) }).into_response();
+    Ok(large_answers::run_blocking(encode).await?)
 }

@@ -1,0 +1,132 @@
+//! Counts the different values of each label of a tenant in bounded memory, to show which label makes its series.
+//!
+//! A label keeps the hashes of its values. When they become too many, it keeps only every second hash, and each then stands for two values.
+//! Small counts are therefore exact, and large ones are typically within 2 %.
+
+use std::collections::{BTreeMap, HashSet};
+
+use flamelake_model::empty_profile::is_marker;
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Maximum number of hashes per label and period. Counts up to it are exact.
+const EXACT_MAX: usize = 10_000;
+/// Maximum number of label names per tenant. The values of further names are not counted.
+const NAMES_MAX: usize = 256;
+
+/// The number of values of one label.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct LabelCount {
+    pub(crate) name: String,
+    pub(crate) values: u64,
+    pub(crate) is_estimate: bool,
+}
+
+/// The values of a tenant's labels in the current and the previous period.
+#[derive(Debug, Default)]
+pub(crate) struct LabelValues(BTreeMap<String, RecentValues>);
+
+#[derive(Debug, Default)]
+struct RecentValues {
+    current: ValueSample,
+    /// The values of both periods. Keeping them together makes counting take constant time.
+    both: ValueSample,
+}
+
+/// The hashes that end in at least `zeros` zero bits.
+#[derive(Debug, Default)]
+struct ValueSample {
+    zeros: u32,
+    hashes: HashSet<u64>,
+}
+
+impl ValueSample {
+    fn insert(&mut self, hash: u64) {
+        if hash.trailing_zeros() < self.zeros {
+            return;
+        }
+        self.hashes.insert(hash);
+        while self.hashes.len() > EXACT_MAX {
+            self.zeros += 1;
+            self.hashes.retain(|hash| hash.trailing_zeros() >= self.zeros);
+        }
+    }
+
+    fn count(&self) -> u64 {
+        (self.hashes.len() as u64) << self.zeros
+    }
+}
+
+impl RecentValues {
+    fn insert(&mut self, value: &str) {
+        let hash = xxh3_64(value.as_bytes());
+        self.current.insert(hash);
+        self.both.insert(hash);
+    }
+
+    fn count(&self, name: &str) -> LabelCount {
+        LabelCount { name: name.to_owned(), values: self.both.count(), is_estimate: self.both.zeros > 0 }
+    }
+}
+
+impl LabelValues {
+    pub(crate) fn insert(&mut self, name: &str, value: &str) {
+        if let Some(values) = self.0.get_mut(name) {
+            values.insert(value);
+        } else if self.0.len() < NAMES_MAX && !is_marker(name) {
+            self.0.entry(name.to_owned()).or_default().insert(value);
+        }
+    }
+
+    /// Starts a new period, and forgets the values that were seen only in the previous one.
+    pub(crate) fn rotate(&mut self) {
+        self.0.retain(|_, values| {
+            values.both = std::mem::take(&mut values.current);
+            values.both.count() > 0
+        });
+    }
+
+    /// Returns the label with the most values.
+    pub(crate) fn largest(&self) -> Option<LabelCount> {
+        self.0.iter().max_by_key(|(_, values)| values.both.count()).map(|(name, values)| values.count(name))
+    }
+
+    pub(crate) fn counts(&self) -> impl Iterator<Item = LabelCount> {
+        self.0.iter().map(|(name, values)| values.count(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(labels: &mut LabelValues, values: std::ops::Range<usize>) -> (u64, bool) {
+        values.for_each(|value| labels.insert("id", &value.to_string()));
+        labels.largest().map_or((0, false), |count| (count.values, count.is_estimate))
+    }
+
+    #[test]
+    fn small_counts_are_exact_and_large_ones_are_close() {
+        let mut labels = LabelValues::default();
+        assert_eq!(add(&mut labels, 0..EXACT_MAX), (10_000, false));
+        let (values, is_estimate) = add(&mut labels, 0..100_000);
+        assert!(is_estimate && values.abs_diff(100_000) < 4000, "{values}");
+        assert!(labels.0["id"].both.hashes.len() <= EXACT_MAX);
+        labels.rotate();
+        assert!(add(&mut labels, 0..3).1, "the previous period still counts");
+        labels.rotate();
+        assert_eq!(add(&mut labels, 2..5), (5, false));
+        labels.rotate();
+        labels.rotate();
+        assert_eq!(labels.largest(), None);
+    }
+
+    #[test]
+    fn names_are_bounded_and_markers_stay_hidden() {
+        let mut labels = LabelValues::default();
+        labels.insert(flamelake_model::label_name::STATES, "space");
+        assert_eq!(labels.counts().count(), 0);
+        (0..2 * NAMES_MAX).for_each(|name| labels.insert(&name.to_string(), "value"));
+        assert_eq!(labels.counts().count(), NAMES_MAX);
+    }
+}
