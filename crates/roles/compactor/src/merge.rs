@@ -43,6 +43,8 @@ const SAMPLE_BYTES: u64 = 24;
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
 /// Prefetched data may use `1 / AHEAD_SHARE` of the limit for rows.
 const AHEAD_SHARE: u64 = 4;
+/// Maximum number of sources that are opened at the same time.
+const OPENS_AT_ONCE: usize = 16;
 /// The memory per buffered profile.
 const PROFILE_BYTES: u64 = 80;
 
@@ -140,10 +142,12 @@ async fn encode(
     uploads: &mut Uploads,
 ) -> Result<(FinishedBlock, Counts), MergeError> {
     let MergeJob { ulid, level, sources, rows_bytes_max, predicate } = job;
+    let open = |block: Ulid| async move {
+        BlockReader::open(bucket.clone(), tenant, block).await.map_err(|source| MergeError::Read { block, source })
+    };
     let mut readers = Vec::with_capacity(sources.len());
-    for block in sources {
-        let reader = BlockReader::open(bucket.clone(), tenant, *block).await;
-        readers.push(reader.map_err(|source| MergeError::Read { block: *block, source })?);
+    for some in sources.chunks(OPENS_AT_ONCE) {
+        readers.extend(futures::future::try_join_all(some.iter().copied().map(open)).await?);
     }
     let log_ranges = log_ranges(readers.iter().flat_map(|reader| reader.meta().log_ranges.iter()));
     let mut writer = BlockWriter::new(ulid)?.with_rollups()?;
