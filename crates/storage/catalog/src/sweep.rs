@@ -19,6 +19,8 @@ use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, GraceCondit
 
 /// Number of checkpoints that are kept regardless of their age.
 const CHECKPOINTS_KEPT: usize = 2;
+/// Maximum number of blocks that are destroyed together. Their files usually fit into one request.
+const BLOCKS_PER_BATCH: usize = 100;
 
 /// What one sweep did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,7 +59,7 @@ impl CatalogStore {
                 // no files until the next round.
                 Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
                     Some(block) => {
-                        self.destroy(tenant, &inventory, *block, reason_name(RemovalReason::Expired)).await?
+                        self.destroy(tenant, &inventory, &[(*block, reason_name(RemovalReason::Expired))]).await?
                     }
                     None => return Err(error),
                 },
@@ -67,9 +69,9 @@ impl CatalogStore {
         let destroyed = &expired[..expired.len() - intact.len()];
         let forget: Vec<Ulid> =
             state.removed.keys().copied().filter(|block| state.reason_of(*block) == RemovalReason::Expired).collect();
-        for block in forget.iter().filter(|block| !destroyed.contains(block)) {
-            self.destroy(tenant, &inventory, *block, reason_name(RemovalReason::Expired)).await?;
-        }
+        let left = forget.iter().filter(|block| !destroyed.contains(block));
+        let left: Vec<_> = left.map(|block| (*block, reason_name(RemovalReason::Expired))).collect();
+        self.destroy(tenant, &inventory, &left).await?;
         self.inner.metrics.swept.with_label_values(&["removed"]).inc_by(forget.len() as u64);
         self.commit(tenant, Commit { forget, ..Commit::default() }).await?;
         Ok(expired.iter().filter(|block| !state.blocks.contains_key(block)).count())
@@ -96,19 +98,18 @@ impl CatalogStore {
         let orphans: BTreeMap<Ulid, GarbageReason> =
             survey.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
         let forget = self.removed_long_ago(&state, &survey, &waits);
-        for block in &forget {
-            self.destroy(tenant, &survey.inventory, *block, reason_name(state.reason_of(*block))).await?;
-        }
+        let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.reason_of(*block)))).collect();
+        self.destroy(tenant, &survey.inventory, &removed).await?;
         let mut report = SweepReport { removed: forget.len(), kept: survey.kept.len(), ..SweepReport::default() };
         // Commit the floor before destroying orphans, so that a late commit cannot make one of them live.
         let floor = orphans.keys().last().map(|last| state.floor.max(*last));
         if let CommitOutcome::Committed(newest) =
             self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
         {
-            for (block, garbage) in orphans.iter().filter(|(block, _)| !newest.lists(**block)) {
-                self.destroy(tenant, &survey.inventory, *block, garbage_name(*garbage)).await?;
-                report.orphans += 1;
-            }
+            let unlisted = orphans.iter().filter(|(block, _)| !newest.lists(**block));
+            let unlisted: Vec<_> = unlisted.map(|(block, garbage)| (*block, garbage_name(*garbage))).collect();
+            self.destroy(tenant, &survey.inventory, &unlisted).await?;
+            report.orphans = unlisted.len();
         }
         Ok(report)
     }
@@ -157,23 +158,39 @@ impl CatalogStore {
         due.map(|(block, _)| *block).filter(|block| !is_needed(block)).collect()
     }
 
-    /// Deletes a block's files. `block.json` goes first, so that the remaining files are not mistaken for a block.
+    /// Deletes the files of blocks, each for its reason. Every `block.json` of a batch is gone before any other file of it is deleted, so
+    /// that the remaining files are not mistaken for a block.
     async fn destroy(
         &self,
         tenant: &TenantId,
         inventory: &Inventory,
-        block: Ulid,
-        reason: &'static str,
+        blocks: &[(Ulid, &'static str)],
     ) -> Result<(), CatalogError> {
-        let folder = format!("{}{block}/", keys::blocks_folder(tenant));
-        let files: Vec<String> = inventory.files(block).map(|name| format!("{folder}{name}")).collect();
-        if files.is_empty() {
-            return Ok(());
+        let (bucket, folder) = (&self.inner.bucket, keys::blocks_folder(tenant));
+        let stored: Vec<_> =
+            blocks.iter().copied().filter(|(block, _)| inventory.files(*block).next().is_some()).collect();
+        for batch in stored.chunks(BLOCKS_PER_BATCH) {
+            let (mut metas, mut files) = (Vec::new(), Vec::new());
+            for (block, _) in batch {
+                metas.push(format!("{folder}{block}/{META_FILE}"));
+                let others = inventory.files(*block).filter(|name| *name != META_FILE);
+                files.extend(others.map(|name| format!("{folder}{block}/{name}")));
+            }
+            let deleted = match bucket.delete_all(&metas).await {
+                Ok(()) => bucket.delete_all(&files).await,
+                failed => failed,
+            };
+            if let Err(error) = deleted {
+                // The next sweep cannot name the blocks that have no files left.
+                let blocks: Vec<String> = batch.iter().map(|(block, reason)| format!("{block} ({reason})")).collect();
+                warn!(%tenant, blocks = blocks.join(", "), "deleting the files of these blocks failed; some may be gone");
+                return Err(error.into());
+            }
+            for &(block, reason) in batch {
+                self.inner.metrics.destroyed_blocks.with_label_values(&[reason]).inc();
+                info!(%tenant, %block, reason, bytes = inventory.bytes(block), "block destroyed");
+            }
         }
-        self.inner.bucket.delete(&format!("{folder}{META_FILE}")).await?;
-        self.inner.bucket.delete_all(&files).await?;
-        self.inner.metrics.destroyed_blocks.with_label_values(&[reason]).inc();
-        info!(%tenant, %block, reason, bytes = inventory.bytes(block), "block destroyed");
         Ok(())
     }
 
