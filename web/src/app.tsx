@@ -28,6 +28,7 @@ import { Progress } from './ui/progress';
 import { useTheme } from './ui/theme';
 import { TimePicker } from './ui/time-picker';
 import { useShortcuts } from './ui/shortcuts';
+import { Cardinality } from './views/cardinality';
 import { Compare } from './views/compare';
 import { Explore, lastDay } from './views/explore';
 import { Files } from './views/files';
@@ -47,6 +48,7 @@ export const VIEWS: { value: View; text: string }[] = [
   { value: 'spans', text: 'Spans' },
   { value: 'functions', text: 'Functions' },
   { value: 'files', text: 'Files' },
+  { value: 'cardinality', text: 'Cardinality' },
 ];
 const TOAST_MS = 2500;
 const LETTER_MS = 25;
@@ -94,15 +96,17 @@ export function App() {
   const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
   const span = `${state.tenant}|${range.start}|${range.end}`;
   const isFiles = state.view === 'files';
+  // These views depend on neither a service nor a time range.
+  const isStandalone = isFiles || state.view === 'cardinality';
   const obstacle = findObstacle(state, now);
   const isUnread = obstacle !== null;
   // Without a service the other views have nothing to show: all are listed, and the chosen one opens in the view.
-  const isList = state.view === 'services' || (!state.service && state.view !== 'functions' && !isFiles);
-  const known = useQuery('services', isFiles || isUnread ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
+  const isList = state.view === 'services' || (!state.service && state.view !== 'functions' && !isStandalone);
+  const known = useQuery('services', isStandalone || isUnread ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
   const serviceOptions = useMemo(() => (known.data && known.data.length > 1 ? [ALL, ...known.data] : (known.data ?? NO_NAMES)), [known.data]);
   const isFleet = isList || state.view === 'functions';
   const kindsSelector = selector(isFleet ? ALL : state.service, '');
-  const types = useQuery('profile types', isFiles || isUnread ? null : `kinds|${span}|${kindsSelector}`, async (signal) => {
+  const types = useQuery('profile types', isStandalone || isUnread ? null : `kinds|${span}|${kindsSelector}`, async (signal) => {
     const kinds = await kindsOf(kindsSelector, range, { tenant: state.tenant, signal });
     return { selector: kindsSelector, kinds, ids: kinds.flatMap((kind) => kind.types) };
   });
@@ -126,7 +130,7 @@ export function App() {
 
   const share = useCallback(() => {
     const link = `${location.origin}${location.pathname}${fixedLink(state, now)}`;
-    void copy(link).then(() => notify(isFiles || isUnread ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
+    void copy(link).then(() => notify(isStandalone || isUnread ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
   }, [notify, state, now, range, isFiles, isUnread]);
   useShortcuts({ update, refresh, share, toggleTheme, help: () => setDialog('help'), upload: () => setDialog('upload'), cancel: cancelAll });
   const dropping = useDrop((files) => {
@@ -178,6 +182,12 @@ export function App() {
       <IgnoredNotice />
       {isFiles ? (
         <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
+      ) : isStandalone ? (
+        <main id="content" aria-busy={busy} tabIndex={-1}>
+          <Cardinality>
+            <Refresh now={now} refresh={refresh} isLive />
+          </Cardinality>
+        </main>
       ) : (
         <>
           <div className="query" role="search" aria-label="Query">

@@ -6,6 +6,7 @@ import './styles/views.css';
 import './styles/readings.css';
 import './styles/charts.css';
 import './styles/compare.css';
+import './styles/cardinality.css';
 import { applyStoredTheme } from './ui/theme';
 
 applyStoredTheme();

@@ -5,7 +5,7 @@ import type { SortKey } from '../flame/functions';
 import type { Orientation } from '../flame/layout';
 import type { Range } from './time';
 
-export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files';
+export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality';
 export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
@@ -139,7 +139,7 @@ export const DEFAULTS: State = {
 };
 
 const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
-  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files'],
+  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality'],
   pane: ['both', 'flame', 'table', 'sandwich', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],
   color: ['package', 'function'],

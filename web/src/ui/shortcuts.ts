@@ -35,6 +35,7 @@ export function useShortcuts(actions: Actions): void {
       '4': () => latest.current.update({ view: 'spans', focus: '' }),
       '5': () => latest.current.update({ view: 'functions', focus: '' }),
       '6': () => latest.current.update({ view: 'files', focus: '' }),
+      '7': () => latest.current.update({ view: 'cardinality', focus: '' }),
       y: () => latest.current.share(),
       u: () => latest.current.upload(),
       d: () => latest.current.toggleTheme(),
