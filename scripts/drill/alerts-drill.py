@@ -594,7 +594,7 @@ def compactors_are_gone(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: [(cluster.role(name), cluster.ready(name)) for name in COMPACTORS]
 
 
-@Cause({"FlamelakeCompactionBehind": r"flamelake_compactor_blocks\{level=\"0\"\} [1-9]\d{3}"}, where="compactor-0", patience=1500)
+@Cause({"FlamelakeCompactionBehind": r"flamelake_compactor_blocks\{level=\"0\"\} [1-9]\d{3}"}, where="all compactors", patience=1500)
 def blocks_come_faster_than_merges(cluster: Cluster, _: drills.Users) -> Undo:
     all_again(cluster, COMPACTORS, "--compactor.compaction-interval=24h")
     over = threading.Event()
@@ -631,7 +631,8 @@ class Drill:
         count = 0
         faults: list[str] = []
         for alert, shows in cause.alerts.items():
-            where = {"busiest": [users.busiest], "all ingesters": INGESTERS, "all fronts": FRONTS}.get(cause.where, [cause.where])
+            where = {"busiest": [users.busiest], "all ingesters": INGESTERS, "all fronts": FRONTS,
+                     "all compactors": COMPACTORS}.get(cause.where, [cause.where])
             told = ""
             for name in where:
                 # Where nobody says which process it is, one of them shows it.

@@ -169,7 +169,7 @@ BOARDS = {
     }),
     "compactor": ("Compactor: merges and retention", {
         "Blocks": [
-            panel("Blocks by level", "none", (f"max by (level) (flamelake_compactor_blocks{N}}})", "level {{level}}"), stack=True),
+            panel("Blocks by level", "none", (f"sum by (level) (flamelake_compactor_blocks{N}}})", "level {{level}}"), stack=True),
             panel("Blocks that cannot be merged", "none", (f"max(flamelake_compactor_blocks_aside{N}}})", "blocks")),
             panel("Deleted", "short", (rate("flamelake_catalog_swept_total", by="kind"), "{{kind}}"), (rate("flamelake_compactor_blocks_expired_total"), "expired")),
         ],

@@ -5,39 +5,81 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::meta::Ulid;
 use flamelake_catalog::{CatalogState, Commit, CommitOutcome, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpace;
+use futures::stream::{self, StreamExt};
 use tracing::{error, info, warn};
 
-use crate::Compactor;
 use crate::error::MergeError;
 use crate::merge::{MergeJob, MergeOutput, merge};
-use crate::plan::{Job, PlanLimits, plan};
+use crate::plan::{Job, PlanLimits, next_completion_ns, plan};
+use crate::tenants::TENANTS_AT_ONCE;
+use crate::{Compactor, CompactorConfig};
 
 /// After this many commit conflicts in a row, the tenant waits for the next round.
 const LOST_RACES_MAX: usize = 3;
+/// The number of small merges that can run in the place of one other. They mostly wait for the object store.
+const SMALL_MERGES: u32 = 4;
+/// A merge is small if its sources have at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
+const SMALL_SHARE: u64 = 1024;
+
+/// The shares that running merges divide between them. A small merge takes one.
+pub(crate) fn merge_shares(config: &CompactorConfig) -> usize {
+    config.compaction_concurrency.max(1).saturating_mul(SMALL_MERGES as usize).min(tokio::sync::Semaphore::MAX_PERMITS)
+}
+
+/// The result of a tenant's turn at merging.
+#[derive(Clone, Copy, Debug, Default)]
+struct Turn {
+    merges: usize,
+    /// Whether the time ran out, so that the tenant may have more to merge.
+    is_cut_short: bool,
+}
 
 impl Compactor {
     /// Merges a tenant's blocks until the plan is empty, and returns the number of committed merges.
     ///
     /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
     pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
+        Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
+    }
+
+    /// Merges until the plan is empty, or until a merge ends after `length` has passed.
+    async fn take_turn(&self, tenant: &TenantId, length: Duration) -> Result<Turn, MergeError> {
         let limits = PlanLimits::from(&self.config);
-        let (mut done, mut lost) = (0, 0);
+        let started = self.deps.clock.monotonic();
+        let (mut turn, mut lost, mut shares_min) = (Turn::default(), 0, 1);
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
         while lost < LOST_RACES_MAX
             && self.deps.ownership.owns(tenant)
             && self.deps.bucket.free_space() == FreeSpace::Enough
         {
-            let state = self.deps.catalog.load(tenant).await?;
+            let state = self.deps.catalog.load_unlisted(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let plan =
                 |excluded: &BTreeSet<Ulid>| plan(state.blocks.values().map(Arc::as_ref), excluded, &limits, now_ns);
-            if plan(&excluded).is_empty() {
+            let Some(first) = plan(&excluded).into_iter().next() else {
+                let until_ns = next_completion_ns(state.blocks.values().map(Arc::as_ref), &limits, now_ns);
+                self.agenda.merged(tenant, state.version, until_ns);
+                if self.agenda.outline(tenant).is_none_or(|known| known.version != state.version) {
+                    self.note(tenant, &state);
+                }
+                break;
+            };
+            if turn.merges > 0 && self.deps.clock.monotonic().saturating_sub(started) >= length {
+                turn.is_cut_short = true;
+                break;
+            }
+            // Wait before the deletes are read. A delete expects that a merge which did not see it has already chosen the id of its result.
+            let shares = self.shares_of(&state, &first).max(shares_min);
+            let _shares = self.merge_shares.acquire_many(shares).await;
+            if !self.deps.ownership.owns(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
                 break;
             }
             // Read the deletes after the catalog state, not before. This order guarantees that blocks from the two sides of a delete's
@@ -46,13 +88,23 @@ impl Compactor {
             excluded.extend(apart);
             let jobs = plan(&excluded);
             let Some(job) = jobs.first() else { break };
+            // Without the blocks that deletes hold, the job may have become a larger one.
+            if self.shares_of(&state, job) > shares {
+                shares_min = SMALL_MERGES;
+                continue;
+            }
             match self.run_job(tenant, &state, job).await {
-                Ok(true) => (done, lost) = (done + 1, 0),
+                Ok(true) => (turn.merges, lost) = (turn.merges + 1, 0),
                 Ok(false) => lost += 1,
                 Err(failed) => self.handle_failure(tenant, job, failed).await?,
             }
         }
-        Ok(done)
+        Ok(turn)
+    }
+
+    fn shares_of(&self, state: &CatalogState, job: &Job) -> u32 {
+        let bytes: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
+        if bytes <= self.config.memory_bytes_max.0 / SMALL_SHARE { 1 } else { SMALL_MERGES }
     }
 
     /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of
@@ -130,9 +182,14 @@ impl Compactor {
 
     /// Runs one round of merges for all owned tenants. A tenant that fails is retried in the next round.
     pub async fn compact_all(&self) {
-        use futures::StreamExt;
+        self.merge_round().await;
+    }
+
+    /// Gives a turn to each owned tenant that may have something to merge. A turn is limited, so that a tenant with a backlog does not keep
+    /// the round from ending and the others from being checked again. Returns whether the next round should begin at once.
+    pub(crate) async fn merge_round(&self) -> bool {
         let failures = self.metrics.merge_failures_total.get();
-        let tenants = match self.deps.catalog.tenants().await {
+        let tenants = match self.owned_tenants().await {
             Ok(tenants) => tenants,
             Err(error) => {
                 self.metrics.merge_failures_total.inc();
@@ -140,32 +197,42 @@ impl Compactor {
                     error = &error as &dyn std::error::Error,
                     "tenants cannot be listed; merging is tried again later"
                 );
-                return;
+                return false;
             }
         };
-        let owned = tenants.iter().filter(|tenant| self.deps.ownership.owns(tenant));
-        futures::stream::iter(owned)
-            .for_each_concurrent(self.config.compaction_concurrency.max(1), |tenant| async move {
-                if let Err(error) = self.compact_tenant(tenant).await {
-                    self.metrics.merge_failures_total.inc();
-                    warn!(%tenant, error = &error as &dyn std::error::Error, "merge failed; it is tried again later");
+        let has_backlog = &AtomicBool::new(false);
+        stream::iter(tenants)
+            .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
+                match self.take_turn_if_due(&tenant).await {
+                    Ok(turn) if turn.is_cut_short => has_backlog.store(true, Ordering::Relaxed),
+                    Ok(_) => {}
+                    Err(error) => {
+                        self.metrics.merge_failures_total.inc();
+                        warn!(%tenant, error = &error as &dyn std::error::Error, "merge failed; it is tried again later");
+                    }
                 }
             })
             .await;
-        self.count_blocks(&tenants);
+        self.count_blocks();
         let now_ns = self.deps.clock.unix_nanos();
         self.metrics.round_ended("merge", failures, &self.metrics.merge_failures_total, now_ns);
+        has_backlog.load(Ordering::Relaxed)
     }
 
-    /// Updates the block gauges from the cached catalogs.
-    pub(crate) fn count_blocks(&self, tenants: &[TenantId]) {
-        let mut levels = [0_i64; 3];
-        for state in tenants.iter().filter_map(|tenant| self.deps.catalog.cached(tenant)) {
-            let level = |meta: &BlockMeta| (meta.level as usize).min(levels.len() - 1);
-            let at: Vec<usize> = state.blocks.values().map(|meta| level(meta)).collect();
-            at.into_iter().for_each(|at| levels[at] += 1);
+    async fn take_turn_if_due(&self, tenant: &TenantId) -> Result<Turn, MergeError> {
+        if !self.deps.ownership.owns(tenant) {
+            return Ok(Turn::default());
         }
-        for (level, count) in levels.into_iter().enumerate() {
+        let outline = self.outline(tenant).await?;
+        if !self.agenda.is_merge_due(tenant, outline.version, self.deps.clock.unix_nanos()) {
+            return Ok(Turn::default());
+        }
+        self.take_turn(tenant, self.config.compaction_interval).await
+    }
+
+    /// Updates the block gauges, which count the owned tenants.
+    pub(crate) fn count_blocks(&self) {
+        for (level, count) in self.agenda.levels().into_iter().enumerate() {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }
         let excluded: usize = self.excluded.lock().values().map(BTreeSet::len).sum();

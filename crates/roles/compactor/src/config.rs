@@ -7,15 +7,16 @@ use flamelake_config::ByteSize;
 flamelake_config::section! {
     /// Compactor: merges blocks, deletes data past its retention, and removes unused files.
     pub struct CompactorConfig {
-        /// How often the compactor looks for data past its retention, unused files and unfinished deletes.
+        /// How often the compactor looks for data past its retention, unused files and unfinished deletes. The files of a tenant that has
+        /// not changed are listed less often.
         "compactor.cleanup-interval" => pub cleanup_interval: Duration = Duration::from_secs(15 * 60),
         /// How long a block stays on the storage after it has passed the retention. Queries do not show it. If you raise the retention within
         /// this time, its profiles return. Only time during which a compactor runs counts. 0 = remove the block at once.
         "compactor.retention-grace" => pub retention_grace: Duration = Duration::from_secs(48 * 3600),
-        /// How often the compactor looks for blocks to merge.
+        /// How often the compactor looks for blocks to merge. A tenant that has not changed is checked less often.
         "compactor.compaction-interval" => pub compaction_interval: Duration = Duration::from_secs(60),
         /// Number of tenants whose blocks are merged at the same time. Raise it if merging falls behind and CPU and memory are free: each
-        /// merge can use `compactor.memory-bytes-max`.
+        /// merge can use `compactor.memory-bytes-max`. Four very small merges count as one.
         "compactor.compaction-concurrency" => pub compaction_concurrency: usize = 1,
         /// Maximum number of blocks in one merge. As soon as a window has this many new blocks, they are merged without waiting for its
         /// end.

@@ -8,12 +8,14 @@ mod objects;
 mod fence;
 mod rewrite;
 mod purge;
+mod notices;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
+use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
 pub use self::http::delete_routes;
@@ -22,6 +24,7 @@ use self::objects::{Folder, Request};
 use crate::Compactor;
 use crate::error::DeleteError;
 use crate::predicate::DeleteRequest;
+use crate::tenants::TENANTS_AT_ONCE;
 
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. It also sets the fence if all ingesters respond.
@@ -35,6 +38,9 @@ impl Compactor {
         folder.put_new(&Request::new(id, self.now_ms(), request)).await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
+        if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the notice of the delete was not stored; it may be completed later than usual");
+        }
         if let Err(error) = self.fence(tenant, &folder).await {
             warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete waits for the ingesters");
         }
@@ -106,6 +112,7 @@ impl Compactor {
             if files.contains("receipt.json") {
                 continue;
             }
+            self.agenda.found_pending_delete(tenant);
             let folder = Folder::new(&self.deps.bucket, tenant, id);
             let Some(fence) = folder.fence().await? else { return Ok(None) };
             let rewritten = if files.contains("rewritten.json") { folder.rewritten().await? } else { None };
@@ -117,21 +124,31 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// Works on the tenants for which this process has accepted deletes. With `all`, it also covers every tenant that this process owns.
-    pub(crate) async fn delete_round(&self, all: bool) {
+    /// Works on the tenants for which this process has accepted deletes. With `all`, it also covers the owned tenants that have any.
+    pub async fn delete_round(&self, all: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
+        let mut notices = BTreeMap::new();
         if all {
-            match self.deps.catalog.tenants().await {
-                Ok(known) => tenants.extend(known.into_iter().filter(|tenant| self.deps.ownership.owns(tenant))),
-                Err(error) => {
-                    self.metrics.delete_failures_total.inc();
-                    warn!(error = &error as &dyn std::error::Error, "tenants cannot be listed; deletes go on later");
-                }
-            }
+            notices = notices::list(&self.deps.bucket).await.unwrap_or_else(|error| {
+                self.metrics.delete_failures_total.inc();
+                warn!(error = &error as &dyn std::error::Error, "pending deletes cannot be listed; they go on later");
+                BTreeMap::new()
+            });
+            tenants.extend(notices.keys().filter(|tenant| self.deps.ownership.owns(tenant)).cloned());
+            tenants.extend(self.tenants_with_deletes().await);
         }
         let mut pending = 0;
+        // One tenant at a time, because a rewrite needs as much memory as a merge.
         for tenant in &tenants {
+            self.agenda.found_pending_delete(tenant);
             match self.work_on_deletes(tenant).await {
+                Ok(0) => {
+                    self.agenda.found_no_pending_delete(tenant, self.deps.clock.monotonic());
+                    // These notices were listed before the deletes were, so all of them belong to deletes that are done.
+                    if let Err(error) = self.deps.bucket.delete_all(&notices.remove(tenant).unwrap_or_default()).await {
+                        info!(%tenant, error = &error as &dyn std::error::Error, "notices of finished deletes are removed later");
+                    }
+                }
                 Ok(left) => pending += left,
                 // `work_on_deletes` has already logged each failure.
                 Err(_) => {
@@ -143,6 +160,27 @@ impl Compactor {
         if all {
             self.metrics.deletes_pending.set(i64::try_from(pending).unwrap_or(i64::MAX));
         }
+    }
+
+    /// Finds the owned tenants with unfinished deletes among those whose check is due. This also finds deletes that have no notice.
+    async fn tenants_with_deletes(&self) -> Vec<TenantId> {
+        let mut owned = self.owned_tenants().await.unwrap_or_else(|error| {
+            self.metrics.delete_failures_total.inc();
+            warn!(error = &error as &dyn std::error::Error, "tenants cannot be listed; deletes go on later");
+            Vec::new()
+        });
+        let now = self.deps.clock.monotonic();
+        owned.retain(|tenant| self.agenda.is_delete_check_due(tenant, now));
+        let check = |tenant: TenantId| async move {
+            // After an error, the tenant is included, so that the failure is counted and the check is repeated.
+            if !self.pending_deletes(&tenant).await.is_ok_and(|pending| pending.is_empty()) {
+                return Some(tenant);
+            }
+            self.agenda.found_no_pending_delete(&tenant, now);
+            None
+        };
+        let found: Vec<Option<TenantId>> = stream::iter(owned).map(check).buffered(TENANTS_AT_ONCE).collect().await;
+        found.into_iter().flatten().collect()
     }
 
     pub(crate) fn now_ms(&self) -> i64 {

@@ -6,6 +6,8 @@
 
 mod config;
 mod ownership;
+mod agenda;
+mod tenants;
 mod service;
 mod plan;
 mod compact;

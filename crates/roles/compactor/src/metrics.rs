@@ -41,7 +41,10 @@ impl Metrics {
             "Duration of a merge, including upload and commit.",
         )
         .buckets(prometheus::exponential_buckets(0.01, 3.0, 12)?);
-        let blocks = Opts::new("flamelake_compactor_blocks", "Live blocks, by level (2 includes all higher ones).");
+        let blocks = Opts::new(
+            "flamelake_compactor_blocks",
+            "Live blocks of the tenants of this compactor, by level (2 includes all higher ones).",
+        );
         let last_round = Opts::new(
             "flamelake_compactor_last_round_timestamp_seconds",
             "When a round over all tenants (merge, cleanup) last ended without a failure, in Unix seconds.",

@@ -8,6 +8,11 @@ use flamelake_model::TenantId;
 pub trait Ownership: Debug + Send + Sync {
     /// Whether this process owns the tenant now. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
+
+    /// Whether this process can own tenants yet. The first rounds wait for that, because the next ones may be much later.
+    fn is_ready(&self) -> bool {
+        true
+    }
 }
 
 /// The ownership for a single process, which owns all tenants.

@@ -86,6 +86,23 @@ pub fn plan<'a>(
     jobs
 }
 
+/// Returns the Unix time in nanoseconds after `now_ns` at which the next window with one of the blocks becomes complete. Until then, the
+/// plan for these blocks stays the same.
+pub(crate) fn next_completion_ns<'a>(
+    blocks: impl IntoIterator<Item = &'a BlockMeta>,
+    limits: &PlanLimits,
+    now_ns: i64,
+) -> i64 {
+    let completions = |block: &'a BlockMeta| {
+        let windows = limits.windows_ns.into_iter().skip(block.level as usize);
+        windows.map(move |window_ns| {
+            let end_ns = block.max_time_ns.div_euclid(window_ns).saturating_add(1).saturating_mul(window_ns);
+            end_ns.saturating_add(limits.grace_ns)
+        })
+    };
+    blocks.into_iter().flat_map(completions).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
+}
+
 /// Groups blocks that are adjacent in time, within the limits on blocks, bytes and partitions.
 fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
     // Allow at most half of what a block can have, because a partition that does not fit into memory is written as several.

@@ -15,6 +15,7 @@ use flamelake_object_storage::FreeSpace;
 use tracing::{info, warn};
 
 use crate::Compactor;
+use crate::agenda::Outline;
 
 /// Operators are alerted if more than `1 / SUDDEN_SHARE` of a tenant's bytes expires at once.
 const SUDDEN_SHARE: u64 = 10;
@@ -29,6 +30,12 @@ pub(crate) struct Expiry {
 }
 
 impl Compactor {
+    /// Whether any block is past the current retention. This needs no request, so every round notices a changed retention.
+    pub(crate) fn has_expired_block(&self, tenant: &TenantId, outline: &Outline) -> bool {
+        let retention = self.deps.limits.for_tenant(tenant).retention_period;
+        outline.oldest_ns.is_some_and(|time_ns| overdue(time_ns, retention, self.deps.clock.unix_nanos()).is_some())
+    }
+
     pub(crate) async fn apply_retention(
         &self,
         tenant: &TenantId,
@@ -38,7 +45,7 @@ impl Compactor {
         let now_ns = self.deps.clock.unix_nanos();
         // A block that ages normally is noticed within a round. A retention of minutes is suspicious however the blocks got there.
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
-        let expired = |meta: &BlockMeta| Some((meta.ulid, is_sudden(overdue(meta, retention, now_ns)?)));
+        let expired = |meta: &BlockMeta| Some((meta.ulid, is_sudden(overdue(meta.max_time_ns, retention, now_ns)?)));
         let expired = state.blocks.values().filter_map(|meta| expired(meta)).collect();
         let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
         let grace = if is_disk_full { Duration::ZERO } else { self.config.retention_grace };
@@ -74,9 +81,9 @@ impl Compactor {
 }
 
 /// How long ago the block's newest row passed the retention, or `None` if it has not. A retention of 0 means that data is kept for ever.
-fn overdue(meta: &BlockMeta, retention: Duration, now_ns: i64) -> Option<Duration> {
+fn overdue(newest_ns: i64, retention: Duration, now_ns: i64) -> Option<Duration> {
     let retention_ns = i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0)?;
-    let overdue_ns = now_ns.saturating_sub(retention_ns).saturating_sub(meta.max_time_ns);
+    let overdue_ns = now_ns.saturating_sub(retention_ns).saturating_sub(newest_ns);
     u64::try_from(overdue_ns).ok().filter(|ns| *ns > 0).map(Duration::from_nanos)
 }
 

@@ -1,25 +1,33 @@
-//! The compactor's main loops. Cleanup, merging and deletes each run in periodic rounds over all tenants.
+//! The compactor's main loops. Cleanup, merging and deletes each run in periodic rounds over the owned tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_api::roles::AdminTargets;
-use flamelake_catalog::{CatalogError, CatalogStore, Ulid};
+use flamelake_catalog::{CatalogError, CatalogStore, GraceCondition, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
-use flamelake_object_storage::Bucket;
+use flamelake_object_storage::{Bucket, FreeSpace};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
+use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::active_merges::ActiveMerges;
+use crate::agenda::{Agenda, Outline};
+use crate::compact::merge_shares;
 use crate::config::CompactorConfig;
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
+use crate::tenants::TENANTS_AT_ONCE;
+
+/// How often a starting compactor checks whether it can own tenants.
+const READY_POLL: Duration = Duration::from_millis(100);
 
 /// The dependencies of a [`Compactor`].
 #[derive(Clone)]
@@ -58,6 +66,9 @@ pub struct Compactor {
     pub(crate) new_delete_tenants: Mutex<BTreeSet<TenantId>>,
     pub(crate) delete_accepted: Notify,
     pub(crate) active_merges: ActiveMerges,
+    pub(crate) agenda: Agenda,
+    /// Limits the merges that run at the same time. It is fair, so tenants take turns.
+    pub(crate) merge_shares: Semaphore,
 }
 
 impl Compactor {
@@ -65,6 +76,8 @@ impl Compactor {
     pub fn new(config: CompactorConfig, deps: CompactorDeps) -> Result<Self, prometheus::Error> {
         let metrics = Metrics::new(&deps.registry)?;
         Ok(Self {
+            agenda: Agenda::new(&config),
+            merge_shares: Semaphore::new(merge_shares(&config)),
             config,
             deps,
             metrics,
@@ -82,6 +95,11 @@ impl Compactor {
     }
 
     async fn work_until(&self, stop: CancellationToken) {
+        while !self.deps.ownership.is_ready() {
+            if stop.run_until_cancelled(self.deps.clock.sleep(READY_POLL)).await.is_none() {
+                return;
+            }
+        }
         let cleaning = async {
             loop {
                 self.clean_all().await;
@@ -90,8 +108,9 @@ impl Compactor {
         };
         let merging = async {
             loop {
-                self.compact_all().await;
-                self.deps.clock.sleep(self.config.compaction_interval).await;
+                if !self.merge_round().await {
+                    self.deps.clock.sleep(self.config.compaction_interval).await;
+                }
             }
         };
         let deleting = async {
@@ -101,6 +120,7 @@ impl Compactor {
                 let mut next = std::pin::pin!(next);
                 loop {
                     tokio::select! {
+                        biased;
                         () = &mut next => break,
                         () = self.delete_accepted.notified() => self.delete_round(false).await,
                     }
@@ -116,10 +136,10 @@ impl Compactor {
         }
     }
 
-    /// Runs one round of retention and sweeping for all tenants. A tenant that fails is retried in the next round.
+    /// Runs one round of retention and sweeping for the owned tenants. A tenant that fails is retried in the next round.
     pub async fn clean_all(&self) {
         let failures = self.metrics.cleanup_failures_total.get();
-        let tenants = match self.deps.catalog.tenants().await {
+        let tenants = match self.owned_tenants().await {
             Ok(tenants) => tenants,
             Err(error) => {
                 self.metrics.cleanup_failures_total.inc();
@@ -130,36 +150,81 @@ impl Compactor {
                 return;
             }
         };
-        let mut findings = Findings::default();
-        for tenant in &tenants {
-            if let Err(error) = self.clean(tenant, &mut findings).await {
-                self.metrics.cleanup_failures_total.inc();
-                warn!(%tenant, error = &error as &dyn std::error::Error, "cleanup failed; it is tried again later");
-            }
-        }
+        let findings = Mutex::new(Findings::default());
+        let sums = &findings;
+        stream::iter(tenants)
+            .for_each_concurrent(TENANTS_AT_ONCE, |tenant| async move {
+                if let Err(error) = self.clean(&tenant, sums).await {
+                    self.metrics.cleanup_failures_total.inc();
+                    warn!(%tenant, error = &error as &dyn std::error::Error, "cleanup failed; it is tried again later");
+                }
+            })
+            .await;
+        let findings = findings.into_inner();
         self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
         self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
         self.metrics.sudden_expiries.set(findings.sudden_expiries);
         // Update the gauges here too. If merging falls behind, its round ends late, just when the gauges matter most.
-        self.count_blocks(&tenants);
+        self.count_blocks();
         let now_ns = self.deps.clock.unix_nanos();
         self.metrics.round_ended("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
     }
 
-    async fn clean(&self, tenant: &TenantId, findings: &mut Findings) -> Result<(), CatalogError> {
-        // Load the catalog even if another process owns the tenant, because the block gauges count all tenants.
-        let state = self.deps.catalog.load(tenant).await?;
+    /// Does the cleanup that is due. While a block is in a grace period, its condition is checked in every round, so the agenda never
+    /// makes a grace period count time in which the block was not observed.
+    async fn clean(&self, tenant: &TenantId, findings: &Mutex<Findings>) -> Result<(), CatalogError> {
         // Only the owner cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
             self.deps.catalog.stop_observing(tenant);
             return Ok(());
         }
+        let outline = self.outline(tenant).await?;
         self.metrics.cleanups_total.inc();
-        let expiry = self.apply_retention(tenant, &state).await?;
-        findings.expired_bytes += expiry.waiting_bytes;
-        findings.sudden_expiries += i64::from(expiry.is_sudden);
-        findings.blocks_kept += self.deps.catalog.sweep(tenant).await?.kept;
+        if !self.agenda.is_retained(tenant) || self.has_expired_block(tenant, &outline) {
+            self.agenda.set_retained(tenant, false);
+            // An older state is good enough: whether a block has expired depends on that block alone, and its removal is a commit.
+            let state = self.state_from(tenant, outline.version).await?;
+            let expiry = self.apply_retention(tenant, &state).await?;
+            self.agenda.set_retained(tenant, !self.deps.catalog.is_observing(tenant, GraceCondition::Expired));
+            let mut findings = findings.lock();
+            findings.expired_bytes += expiry.waiting_bytes;
+            findings.sudden_expiries += i64::from(expiry.is_sudden);
+        }
+        if self.needs_sweep(tenant, &outline).await? {
+            let kept = self.sweep(tenant, &outline).await?;
+            findings.lock().blocks_kept += kept;
+        }
         Ok(())
+    }
+
+    async fn needs_sweep(&self, tenant: &TenantId, outline: &Outline) -> Result<bool, CatalogError> {
+        let now = self.deps.clock.monotonic();
+        if self.agenda.is_sweep_due(tenant, now, self.now_ms())
+            || self.deps.catalog.is_observing(tenant, GraceCondition::Unlisted)
+            || self.deps.bucket.free_space() != FreeSpace::Enough
+        {
+            return Ok(true);
+        }
+        if !self.agenda.is_existence_check_due(tenant, now) {
+            return Ok(false);
+        }
+        if !self.deps.catalog.has_version(tenant, outline.version).await? {
+            self.agenda.require_sweep(tenant);
+            return Ok(true);
+        }
+        self.agenda.existence_checked(tenant, now);
+        Ok(false)
+    }
+
+    /// Sweeps a tenant, and returns the number of blocks that are kept for an operator.
+    async fn sweep(&self, tenant: &TenantId, before: &Outline) -> Result<usize, CatalogError> {
+        let report = self.deps.catalog.sweep(tenant).await?;
+        let state = self.state_from(tenant, before.version).await?;
+        if state.version != before.version {
+            self.note(tenant, &state);
+        }
+        self.agenda.swept(tenant, state.version, self.deps.clock.monotonic());
+        Ok(report.kept)
     }
 }
 

@@ -88,6 +88,11 @@ impl RingMembers {
         self.ring.snapshot().querier_of(tenant).is_some_and(|member| member.id == self.own)
     }
 
+    /// Whether the ring gives work to this process.
+    pub fn is_usable(&self) -> bool {
+        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.is_usable())
+    }
+
     /// Whether this process merges the tenant's blocks. While the ring changes, this may be true in two processes.
     pub fn merges_blocks_of(&self, tenant: &TenantId) -> bool {
         self.ring.snapshot().compactor_of(tenant).is_some_and(|member| member.id == self.own)

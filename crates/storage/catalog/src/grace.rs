@@ -94,6 +94,13 @@ impl CatalogStore {
         Ok(waits)
     }
 
+    /// Whether the condition must be observed again soon: a block is waiting in it, or the stored progress is outdated.
+    pub fn is_observing(&self, tenant: &TenantId, condition: GraceCondition) -> bool {
+        let countdowns = self.inner.countdowns.lock();
+        let countdown = countdowns.get(&(tenant.clone(), condition));
+        countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
+    }
+
     /// Call this when another process takes over the tenant's cleanup. The time until this process resumes must not count as observed.
     pub fn stop_observing(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();

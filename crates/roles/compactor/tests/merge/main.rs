@@ -3,6 +3,7 @@
 #![allow(missing_docs)]
 
 mod deletes;
+mod rounds;
 mod world;
 
 use std::time::Duration;

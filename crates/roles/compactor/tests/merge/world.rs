@@ -12,8 +12,8 @@ use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome};
-use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, OwnsAll};
-use flamelake_config::{ByteSize, Limits};
+use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, Ownership, OwnsAll};
+use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::{
     ExemplarKind, FunctionMatch, FunctionSeriesQuery, GoPgo, PartialQuery, PartialResult, SampleFilter, Selection,
     TimeSeriesQuery,
@@ -173,9 +173,33 @@ impl World {
         }
     }
 
+    /// A compactor in a process of its own, which shares only the bucket and the clock.
+    pub(crate) fn another_compactor(
+        &self,
+        config: CompactorConfig,
+        ownership: Arc<dyn Ownership>,
+        limits: Arc<dyn LimitsSource>,
+    ) -> Compactor {
+        let ingester = Member { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
+        let deps = CompactorDeps {
+            bucket: self.bucket.clone(),
+            catalog: Arc::new(catalog(&self.bucket, &self.clock)),
+            ownership,
+            ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ingester)),
+            limits,
+            clock: Arc::new(self.clock.clone()),
+            registry: Registry::new(),
+        };
+        Compactor::new(config, deps).unwrap()
+    }
+
+    pub(crate) fn advance(&self, time: Duration) {
+        self.clock.by.fetch_add(time.as_nanos() as i64, Ordering::Relaxed);
+    }
+
     /// Advances the clock and deletes the files that are no longer needed.
     pub(crate) async fn sweep_after(&self, time: Duration) {
-        self.clock.by.fetch_add(time.as_nanos() as i64, Ordering::Relaxed);
+        self.advance(time);
         self.catalog.sweep(&self.tenant).await.unwrap();
     }
 
@@ -240,13 +264,18 @@ impl World {
 
     /// The number of GET requests that the bucket has served.
     pub(crate) fn gets(&self) -> u64 {
+        self.requests("get")
+    }
+
+    /// The number of requests whose operation begins with `prefix`.
+    pub(crate) fn requests(&self, prefix: &str) -> u64 {
         let families = self.registry.gather();
         let requests = families.iter().find(|family| family.name() == "flamelake_object_storage_request_seconds");
-        let is_get = |metric: &&prometheus::proto::Metric| {
-            metric.get_label().iter().any(|label| label.name() == "operation" && label.value().starts_with("get"))
+        let is_wanted = |metric: &&prometheus::proto::Metric| {
+            metric.get_label().iter().any(|label| label.name() == "operation" && label.value().starts_with(prefix))
         };
         let metrics = requests.map(|family| family.get_metric()).unwrap_or_default();
-        metrics.iter().filter(is_get).map(|metric| metric.get_histogram().get_sample_count()).sum()
+        metrics.iter().filter(is_wanted).map(|metric| metric.get_histogram().get_sample_count()).sum()
     }
 
     /// Merges all blocks into one, however large they are.

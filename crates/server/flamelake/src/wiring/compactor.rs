@@ -50,4 +50,8 @@ impl Ownership for OwnedByRing {
     fn owns(&self, tenant: &TenantId) -> bool {
         self.0.merges_blocks_of(tenant)
     }
+
+    fn is_ready(&self) -> bool {
+        self.0.is_usable()
+    }
 }

@@ -1,0 +1,226 @@
+//! Remembers for each owned tenant what is known about it and when its next work is due (docs/design/catalog.md#when-work-is-due).
+//!
+//! The agenda only postpones work. A tenant that it does not know gets all work at once, so losing it is harmless.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flamelake_catalog::{CatalogState, CatalogStore, RemovalReason};
+use flamelake_model::TenantId;
+use parking_lot::Mutex;
+
+use crate::CompactorConfig;
+
+/// Pauses are multiples of a step. A step is the configured interval, but at most this long, so that long intervals do not multiply.
+const POLL_STEP_MAX: Duration = Duration::from_secs(60);
+const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
+/// The first pause after work that found nothing, in steps. Each further one is twice as long.
+const PAUSE_FIRST: u32 = 8;
+const POLL_PAUSE_MAX: u32 = 16;
+/// This is below half of the default `catalog.delete-delay`, after which a cached catalog must be read from its checkpoint.
+const EMPTY_POLL_PAUSE_MAX: u32 = 56;
+/// A day, with the default interval.
+const CLEANUP_PAUSE_MAX: u32 = 96;
+const EMPTY_CLEANUP_PAUSE_MAX: u32 = 7 * CLEANUP_PAUSE_MAX;
+/// The pause between two checks that a catalog still exists.
+const EXISTENCE_PAUSE: u32 = 4;
+
+/// The facts of a catalog state that decide when work is due. The state itself stays in the catalog's bounded cache.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Outline {
+    pub(crate) version: u64,
+    /// The number of live blocks of levels 0, 1, and 2 or higher.
+    pub(crate) levels: [i64; 3],
+    /// The time of the newest row in the block that expires first.
+    pub(crate) oldest_ns: Option<i64>,
+    /// When the files of a removed block can be destroyed, in Unix milliseconds.
+    pub(crate) destruction_ms: Option<i64>,
+    /// Whether a delete has recently replaced a block.
+    pub(crate) has_deleted: bool,
+}
+
+impl Outline {
+    pub(crate) fn of(catalog: &CatalogStore, state: &CatalogState) -> Self {
+        let mut levels = [0; 3];
+        for meta in state.blocks.values() {
+            levels[(meta.level as usize).min(2)] += 1;
+        }
+        Self {
+            version: state.version,
+            levels,
+            oldest_ns: state.blocks.values().map(|meta| meta.max_time_ns).min(),
+            destruction_ms: catalog.next_destruction_ms(state),
+            has_deleted: state.reasons.values().any(|reason| *reason == RemovalReason::Deleted),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.oldest_ns.is_none() && self.destruction_ms.is_none()
+    }
+}
+
+/// When recurring work was last done on the monotonic clock, and the pause after it. By default, the work is due.
+#[derive(Clone, Copy, Debug, Default)]
+struct Pace {
+    done_at: Duration,
+    steps: u32,
+}
+
+impl Pace {
+    fn is_due(self, now: Duration, step: Duration) -> bool {
+        now.saturating_sub(self.done_at) >= step.saturating_mul(self.steps)
+    }
+
+    fn slower(self, now: Duration, steps_max: u32) -> Self {
+        Self { done_at: now, steps: (2 * self.steps).clamp(PAUSE_FIRST, steps_max) }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Entry {
+    /// `None` until the catalog has been read.
+    outline: Option<Outline>,
+    poll: Pace,
+    /// The version that had nothing to merge, and the Unix time in nanoseconds at which a window of it becomes complete.
+    merged: Option<(u64, i64)>,
+    /// Whether the last check of the retention found no expired block.
+    is_retained: bool,
+    swept_version: u64,
+    sweep: Pace,
+    existence: Pace,
+    deletes: Pace,
+    has_pending_deletes: bool,
+}
+
+impl Entry {
+    fn cleanup_pause_max(&self) -> u32 {
+        if self.outline.is_some_and(|outline| outline.is_empty()) { EMPTY_CLEANUP_PAUSE_MAX } else { CLEANUP_PAUSE_MAX }
+    }
+}
+
+/// The schedule of all owned tenants. Every `now` is a time on the monotonic clock.
+#[derive(Debug)]
+pub(crate) struct Agenda {
+    poll_step: Duration,
+    cleanup_step: Duration,
+    entries: Mutex<BTreeMap<TenantId, Entry>>,
+}
+
+impl Agenda {
+    pub(crate) fn new(config: &CompactorConfig) -> Self {
+        Self {
+            poll_step: config.compaction_interval.min(config.cleanup_interval).min(POLL_STEP_MAX),
+            cleanup_step: config.cleanup_interval.min(CLEANUP_STEP_MAX),
+            entries: Mutex::default(),
+        }
+    }
+
+    fn get(&self, tenant: &TenantId) -> Entry {
+        self.entries.lock().get(tenant).copied().unwrap_or_default()
+    }
+
+    fn change(&self, tenant: &TenantId, change: impl FnOnce(&mut Entry)) {
+        change(self.entries.lock().entry(tenant.clone()).or_default());
+    }
+
+    /// Forgets the tenants that `is_kept` rejects, and returns them.
+    pub(crate) fn retain(&self, is_kept: impl Fn(&TenantId) -> bool) -> Vec<TenantId> {
+        self.entries.lock().extract_if(.., |tenant, _| !is_kept(tenant)).map(|(tenant, _)| tenant).collect()
+    }
+
+    pub(crate) fn outline(&self, tenant: &TenantId) -> Option<Outline> {
+        self.get(tenant).outline
+    }
+
+    /// The number of live blocks of all tenants, by level.
+    pub(crate) fn levels(&self) -> [i64; 3] {
+        let entries = self.entries.lock();
+        let outlines = entries.values().filter_map(|entry| entry.outline);
+        outlines.fold([0; 3], |sum, outline| std::array::from_fn(|level| sum[level] + outline.levels[level]))
+    }
+
+    pub(crate) fn is_poll_due(&self, tenant: &TenantId, now: Duration) -> bool {
+        self.get(tenant).poll.is_due(now, self.poll_step)
+    }
+
+    /// Records the newest known state. After a change, the next poll comes soon, which shows whether the tenant is busy.
+    pub(crate) fn polled(&self, tenant: &TenantId, outline: Outline, now: Duration) {
+        self.change(tenant, |entry| {
+            let has_changed = entry.outline.replace(outline).is_some_and(|known| known.version != outline.version);
+            let steps_max = if outline.is_empty() { EMPTY_POLL_PAUSE_MAX } else { POLL_PAUSE_MAX };
+            entry.poll = if has_changed { Pace { done_at: now, steps: 1 } } else { entry.poll.slower(now, steps_max) };
+        });
+    }
+
+    pub(crate) fn is_merge_due(&self, tenant: &TenantId, version: u64, now_ns: i64) -> bool {
+        self.get(tenant).merged.is_none_or(|(merged, until_ns)| merged != version || now_ns >= until_ns)
+    }
+
+    /// Records that `version` has nothing to merge before the Unix time `until_ns`.
+    pub(crate) fn merged(&self, tenant: &TenantId, version: u64, until_ns: i64) {
+        self.change(tenant, |entry| entry.merged = Some((version, until_ns)));
+    }
+
+    /// Whether it is known that no grace period of an expired block is running.
+    pub(crate) fn is_retained(&self, tenant: &TenantId) -> bool {
+        self.get(tenant).is_retained
+    }
+
+    pub(crate) fn set_retained(&self, tenant: &TenantId, is_retained: bool) {
+        self.change(tenant, |entry| entry.is_retained = is_retained);
+    }
+
+    pub(crate) fn is_sweep_due(&self, tenant: &TenantId, now: Duration, now_ms: i64) -> bool {
+        let Entry { outline: Some(outline), sweep, swept_version, has_pending_deletes, .. } = self.get(tenant) else {
+            return true;
+        };
+        let steps = if outline.version == swept_version { sweep.steps } else { sweep.steps.min(PAUSE_FIRST) };
+        has_pending_deletes
+            || outline.destruction_ms.is_some_and(|at_ms| at_ms <= now_ms)
+            || Pace { steps, ..sweep }.is_due(now, self.cleanup_step)
+    }
+
+    /// Makes a sweep due until one succeeds.
+    pub(crate) fn require_sweep(&self, tenant: &TenantId) {
+        self.change(tenant, |entry| entry.sweep = Pace::default());
+    }
+
+    /// Records a successful sweep that left the catalog at `version`.
+    pub(crate) fn swept(&self, tenant: &TenantId, version: u64, now: Duration) {
+        self.change(tenant, |entry| {
+            let is_unchanged = std::mem::replace(&mut entry.swept_version, version) == version;
+            let before = if is_unchanged { entry.sweep } else { Pace::default() };
+            entry.sweep = before.slower(now, entry.cleanup_pause_max());
+            entry.existence = Pace { done_at: now, steps: EXISTENCE_PAUSE };
+        });
+    }
+
+    /// Whether to check that the catalog still exists. An empty catalog has nothing to lose.
+    pub(crate) fn is_existence_check_due(&self, tenant: &TenantId, now: Duration) -> bool {
+        let entry = self.get(tenant);
+        entry.outline.is_some_and(|outline| !outline.is_empty()) && entry.existence.is_due(now, self.cleanup_step)
+    }
+
+    pub(crate) fn existence_checked(&self, tenant: &TenantId, now: Duration) {
+        self.change(tenant, |entry| entry.existence = Pace { done_at: now, steps: EXISTENCE_PAUSE });
+    }
+
+    pub(crate) fn is_delete_check_due(&self, tenant: &TenantId, now: Duration) -> bool {
+        let entry = self.get(tenant);
+        entry.has_pending_deletes
+            || entry.outline.is_some_and(|outline| outline.has_deleted)
+            || entry.deletes.is_due(now, self.cleanup_step)
+    }
+
+    /// Records an unfinished delete. Until it is done, every round works on it and sweeps the tenant.
+    pub(crate) fn found_pending_delete(&self, tenant: &TenantId) {
+        self.change(tenant, |entry| entry.has_pending_deletes = true);
+    }
+
+    pub(crate) fn found_no_pending_delete(&self, tenant: &TenantId, now: Duration) {
+        self.change(tenant, |entry| {
+            entry.has_pending_deletes = false;
+            entry.deletes = entry.deletes.slower(now, entry.cleanup_pause_max());
+        });
+    }
+}

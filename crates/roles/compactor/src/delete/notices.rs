@@ -1,0 +1,28 @@
+//! Notices of unfinished deletes. One listing of them shows the owner of a tenant which deletes other processes have accepted.
+//!
+//! A notice is only a hint. It is written after its request, and deleted after its receipt.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use flamelake_block::meta::Ulid;
+use flamelake_model::TenantId;
+use flamelake_object_storage::{Bucket, StorageError};
+
+const FOLDER: &str = "pending-deletes/";
+
+pub(super) async fn put(bucket: &Bucket, tenant: &TenantId, id: Ulid) -> Result<(), StorageError> {
+    bucket.put(&format!("{FOLDER}{tenant}/{id}"), Bytes::new()).await
+}
+
+/// Returns the keys of all notices, by tenant.
+pub(super) async fn list(bucket: &Bucket) -> Result<BTreeMap<TenantId, Vec<String>>, StorageError> {
+    let mut notices: BTreeMap<TenantId, Vec<String>> = BTreeMap::new();
+    for entry in bucket.list(FOLDER).await? {
+        let path = entry.key.strip_prefix(FOLDER).and_then(|path| path.split_once('/'));
+        if let Some(tenant) = path.and_then(|(tenant, _)| TenantId::parse(tenant).ok()) {
+            notices.entry(tenant).or_default().push(entry.key);
+        }
+    }
+    Ok(notices)
+}
