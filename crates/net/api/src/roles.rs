@@ -10,5 +10,5 @@ pub use self::ingester::{
     IngesterQuery, IngesterQueryApi, IngesterSet, QueryTargets, SingleIngester, Watermark,
 };
 pub use self::member::Member;
-pub use self::queries::{GroupTotal, MergeStacktraces, WindowQuery, WindowTotals};
+pub use self::queries::{GroupTotal, MergeStacktraces, SilenceQuery, WindowQuery, WindowTotals};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayQuery, StoreGateways};

@@ -17,6 +17,11 @@ pub(crate) trait Catalog: Send + Sync {
     /// Returns the tenant's newest state, as confirmed after this call began. A tenant without any data has the empty state.
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError>;
 
+    /// Like [`load`](Self::load), but cheaper, because it does not check whether the catalog was lost.
+    async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
+        self.load(tenant).await
+    }
+
     /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
     fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
 }
@@ -25,6 +30,10 @@ pub(crate) trait Catalog: Send + Sync {
 impl Catalog for CatalogStore {
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
         Self::load(self, tenant).await.map_err(|error| StatusError::from_coded(&error))
+    }
+
+    async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
+        self.load_unlisted(tenant).await.map_err(|error| StatusError::from_coded(&error))
     }
 
     fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {

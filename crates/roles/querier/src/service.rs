@@ -91,6 +91,11 @@ pub(crate) struct Caller {
 }
 
 impl Querier {
+    /// Gives access to the members and the catalog for checks that are too small to wait in the queue of queries.
+    pub(crate) fn fan_out(&self) -> &FanOut {
+        &self.shared.fan_out
+    }
+
     /// Creates a querier and registers its metrics.
     pub fn new(config: QuerierConfig, deps: QuerierDeps) -> Self {
         let QuerierDeps { ingesters, gateways, catalog, limits, clock, registry } = deps;

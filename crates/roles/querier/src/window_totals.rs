@@ -1,9 +1,10 @@
 //! Answers the queries of recording rules: the sum of all profiles in one time window, or their [average](averages).
 
 mod averages;
+mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{GroupTotal, WindowQuery, WindowTotals};
+use flamelake_api::roles::{GroupTotal, SilenceQuery, WindowQuery, WindowTotals};
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialFunctionSeries, PartialTimeSeries};
 use flamelake_model::recording_rule::RuleValue;
@@ -24,6 +25,10 @@ impl WindowTotals for Querier {
             }
         };
         Box::pin(self.run(&caller, "RecordingRule", asked)).await
+    }
+
+    async fn is_silent(&self, query: SilenceQuery) -> bool {
+        silence::is_silent(self.fan_out(), &query).await.unwrap_or(false)
     }
 }
 

@@ -1,11 +1,14 @@
 //! Schedules the evaluation of rules. Each tenant that this process owns has a task that evaluates its windows in order, and stores each
-//! window before sending it.
+//! window before sending it. Empty windows are not stored, and [`silence`] skips the windows of a tenant without profiles.
+
+mod silence;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_config::LimitsSource;
+use flamelake_model::recording_rule::is_static_id;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::StateId;
 use flamelake_runtime::Backoff;
@@ -15,12 +18,13 @@ use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::{info, warn};
 
+use self::silence::Silence;
 use crate::config::RecordingRulesConfig;
 use crate::evaluate::{Evaluator, RetryState};
 use crate::metrics::Metrics;
 use crate::remote_write::{Receiver, Request, WriteError, requests};
 use crate::rule::Rule;
-use crate::store::{RuleStore, RulesById};
+use crate::store::{KnownRules, RuleStore, RulesById};
 use crate::window::{NextStep, OpenSeries, Outcome, Schedule, Window};
 use crate::{RecordingRulesDeps, RuleOwnership};
 
@@ -30,6 +34,15 @@ const WINDOWS_AT_ONCE: usize = 8;
 const EVALUATE_WITHIN_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The list of all tenants is long, so this many searches for tenants with rules reuse it if it has not changed.
+const LISTING_REUSES: u32 = 3;
+
+/// The last listing of all tenants that have data.
+#[derive(Debug, Default)]
+struct TenantListing {
+    tenants: Vec<TenantId>,
+    reuses_left: u32,
+}
 
 /// Runs the evaluation tasks of all tenants that this process owns.
 #[derive(Debug)]
@@ -52,19 +65,27 @@ pub(crate) struct Ruler {
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
     place: StateId,
-    /// `None` if the tenant has no window yet.
+    /// `None` if the tenant has no window yet. Empty windows move it beyond the end of the stored window, which the other fields describe.
     end_ms: Option<i64>,
     start_ms: i64,
     /// The ids of the rules that have an outcome in the window.
     rules: BTreeSet<String>,
     open_series: Arc<OpenSeries>,
+    /// Whether later windows may have been evaluated without being stored, by a process that found them empty.
+    may_be_behind: bool,
 }
 
 impl DeliveredWindow {
     fn of(place: StateId, window: &Window) -> Self {
         let rules = window.rules.iter().map(|outcome| outcome.id.clone()).collect();
         let open_series = Arc::new(window.open_series());
-        Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series }
+        Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
+    }
+
+    /// Whether exactly these rules from the configuration are in the stored window.
+    fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
+        let stored = self.rules.iter().map(String::as_str).filter(|id| is_static_id(id));
+        ids.filter(|id| is_static_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
     }
 }
 
@@ -76,6 +97,9 @@ struct Progress {
     failures: u32,
     /// When this process first saw each rule from the configuration, in Unix milliseconds.
     first_seen: HashMap<String, i64>,
+    known_rules: Option<KnownRules>,
+    /// Set while the newest window was empty.
+    silence: Option<Silence>,
 }
 
 /// Why a window could not be completed.
@@ -122,6 +146,7 @@ impl Ruler {
     pub(crate) async fn run(self: &Arc<Self>) {
         let mut tasks = JoinSet::new();
         let mut running: HashMap<TenantId, AbortHandle> = HashMap::new();
+        let mut listing = TenantListing::default();
         loop {
             while let Some(ended) = tasks.try_join_next() {
                 if let Err(error) = ended {
@@ -129,7 +154,7 @@ impl Ruler {
                 }
             }
             running.retain(|_, task| !task.is_finished());
-            match self.tenants().await {
+            match self.tenants(&mut listing).await {
                 Ok(tenants) => {
                     for tenant in tenants.into_iter().filter(|tenant| self.ownership.owns(tenant)) {
                         let task = || tasks.spawn(Arc::clone(self).tenant(tenant.clone()));
@@ -144,11 +169,18 @@ impl Ruler {
     }
 
     /// The tenants that have rules or once had any.
-    async fn tenants(&self) -> Result<BTreeSet<TenantId>, StatusError> {
+    async fn tenants(&self, listing: &mut TenantListing) -> Result<BTreeSet<TenantId>, StatusError> {
         let mut tenants: BTreeSet<TenantId> = self.store.tenants().await?.into_iter().collect();
         let mut others = self.limits.named();
         if !self.limits.default_limits().recording_rules.is_empty() {
-            others.extend(self.store.tenants_with_data().await?);
+            if listing.reuses_left == 0 {
+                let tenants = self.store.tenants_with_data().await?;
+                let is_unchanged = !tenants.is_empty() && tenants == listing.tenants;
+                *listing = TenantListing { tenants, reuses_left: if is_unchanged { LISTING_REUSES } else { 0 } };
+            } else {
+                listing.reuses_left -= 1;
+            }
+            others.extend(listing.tenants.iter().cloned());
         }
         tenants.extend(others.into_iter().filter(|tenant| !self.limits.for_tenant(tenant).recording_rules.is_empty()));
         Ok(tenants)
@@ -183,26 +215,30 @@ impl Ruler {
             None => self.resend_newest(tenant, progress.failures > 0).await?,
         };
         progress.delivered = Some(delivered.clone());
-        let rules = self.rules(tenant, &delivered, &mut progress.first_seen).await?;
+        if let Some(pause) = self.skip_silence(tenant, progress).await {
+            return Ok(pause);
+        }
+        let rules = self.rules(tenant, &delivered, progress).await?;
         // After the last rule is deleted, one more window is needed to mark its series as stale.
         let to_end = delivered.end_ms.filter(|end_ms| {
             !delivered.open_series.is_empty() && self.schedule.is_within_catch_up(*end_ms, self.now_ms())
         });
         let Some(created_at_ms) = rules.values().map(|rule| rule.created_at_ms).min().or(to_end) else {
             self.unsent.lock().remove(tenant);
+            // Without rules, the windows so far are empty.
+            let end_ms = self.schedule.newest_due_ms(self.now_ms()).max(delivered.end_ms.unwrap_or(i64::MIN));
+            progress.silence = Some(Silence::since(end_ms, &[]));
             return Ok(self.interval);
         };
         let (span, skipped_ms) = match self.schedule.next(delivered.end_ms, created_at_ms, self.now_ms()) {
             NextStep::Due { span, skipped_ms } => (span, skipped_ms),
             NextStep::At { ms, end_ms } => {
                 self.unsent.lock().insert(tenant.clone(), end_ms);
-                // Wait at most one interval, so that clock jumps and new rules are noticed in time.
-                let wait = Duration::from_millis(u64::try_from(ms - self.now_ms()).unwrap_or_default());
-                return Ok(wait.clamp(Duration::from_millis(1), self.interval));
+                return Ok(self.pause_until(ms));
             }
         };
         self.unsent.lock().insert(tenant.clone(), span.end_ms);
-        if skipped_ms > 0 {
+        if skipped_ms > 0 && !delivered.may_be_behind {
             let windows = skipped_ms / self.schedule.interval_ms;
             self.metrics.skipped_windows.inc_by(u64::try_from(windows).unwrap_or_default());
             warn!(%tenant, windows, "windows of recording rules are too old to be made up for (recording-rules.catch-up)");
@@ -215,6 +251,15 @@ impl Ruler {
                 .await?
                 .end_missing_series(&delivered.open_series)
         };
+        // A rule from the configuration counts from the first stored window that names it, so that window is stored even if it is empty.
+        let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
+        if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
+            self.count(&window);
+            progress.delivered =
+                Some(DeliveredWindow { end_ms: Some(window.end_ms), may_be_behind: false, ..delivered });
+            progress.silence = silence;
+            return Ok(Duration::ZERO);
+        }
         // From here on, this or another process may have stored the window. After an error, reload the newest one from the bucket.
         progress.delivered = None;
         let Some(place) = self.store.windows.put_after(&delivered.place, tenant, &window).await? else {
@@ -224,7 +269,14 @@ impl Ruler {
         self.count(&window);
         self.send(tenant, &window).await?;
         progress.delivered = Some(DeliveredWindow::of(place, &window));
+        progress.silence = silence;
         Ok(Duration::ZERO)
+    }
+
+    /// The pause until the Unix time `ms`. It is at most one interval, so that clock jumps and new rules are noticed in time.
+    fn pause_until(&self, ms: i64) -> Duration {
+        let wait = Duration::from_millis(u64::try_from(ms - self.now_ms()).unwrap_or_default());
+        wait.clamp(Duration::from_millis(1), self.interval)
     }
 
     /// Loads the stored rules and adds those from the configuration. The latter have no creation time: they count from the newest window if
@@ -233,9 +285,10 @@ impl Ruler {
         &self,
         tenant: &TenantId,
         delivered: &DeliveredWindow,
-        first_seen: &mut HashMap<String, i64>,
+        progress: &mut Progress,
     ) -> Result<RulesById, StatusError> {
-        let mut rules = self.store.load(tenant).await?;
+        let Progress { first_seen, known_rules, .. } = progress;
+        let mut rules = self.store.reload(tenant, known_rules, self.clock.monotonic()).await?;
         let provisioned = &self.limits.for_tenant(tenant).recording_rules;
         first_seen.retain(|id, _| provisioned.iter().any(|(known, _)| known == id));
         let now_ms = self.now_ms();
@@ -250,7 +303,7 @@ impl Ruler {
     /// Loads the newest stored window and sends it again, because the process that stored it may have crashed before delivering it.
     async fn resend_newest(&self, tenant: &TenantId, is_retry: bool) -> Result<DeliveredWindow, StepError> {
         let Some((place, window)) = self.store.windows.newest(tenant).await? else {
-            return Ok(DeliveredWindow::default());
+            return Ok(DeliveredWindow { may_be_behind: true, ..DeliveredWindow::default() });
         };
         self.unsent.lock().insert(tenant.clone(), window.end_ms);
         if self.schedule.is_within_catch_up(window.end_ms, self.now_ms()) {
@@ -259,7 +312,8 @@ impl Ruler {
             self.metrics.skipped_windows.inc();
             warn!(%tenant, "a window of recording rules could not be sent while it was young enough (recording-rules.catch-up)");
         }
-        Ok(DeliveredWindow::of(place, &window))
+        let delivered = DeliveredWindow::of(place, &window);
+        Ok(DeliveredWindow { may_be_behind: delivered.open_series.is_empty(), ..delivered })
     }
 
     async fn send(&self, tenant: &TenantId, window: &Window) -> Result<(), StepError> {

@@ -1,10 +1,11 @@
 //! Stores rules and evaluated windows in the bucket, and lists the tenants that have rules.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, NumberedDocument};
+use flamelake_object_storage::{Bucket, NumberedDocument, StateId};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,15 @@ pub(crate) type RulesById = BTreeMap<String, Rule>;
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct RulesDocument {
     rules: RulesById,
+}
+
+/// A tenant's stored rules as they were last read.
+#[derive(Debug)]
+pub(crate) struct KnownRules {
+    place: StateId,
+    rules: RulesById,
+    /// When they were read, on the monotonic clock.
+    read_at: Duration,
 }
 
 /// The rules and windows of all tenants, as numbered documents in the bucket.
@@ -39,6 +49,24 @@ impl RuleStore {
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<RulesById, StatusError> {
         Ok(self.rules.newest(tenant).await?.map(|(_, all)| all.rules).unwrap_or_default())
+    }
+
+    /// Like [`load`](Self::load), but one small request is usually enough to confirm the `known` rules. `now` is the monotonic time.
+    pub(crate) async fn reload(
+        &self,
+        tenant: &TenantId,
+        known: &mut Option<KnownRules>,
+        now: Duration,
+    ) -> Result<RulesById, StatusError> {
+        if let Some(known) = known.as_ref()
+            && now.saturating_sub(known.read_at) < NumberedDocument::<RulesDocument>::RELIABLE_FOR
+            && !self.rules.has_successor(tenant, &known.place).await?
+        {
+            return Ok(known.rules.clone());
+        }
+        let (place, RulesDocument { rules }) = self.rules.newest(tenant).await?.unwrap_or_default();
+        *known = Some(KnownRules { place, rules: rules.clone(), read_at: now });
+        Ok(rules)
     }
 
     pub(crate) async fn change(

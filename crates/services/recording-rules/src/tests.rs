@@ -1,6 +1,7 @@
 //! Tests that every window yields exactly one value, even if processes crash, are suspended or run twice.
 
 mod chaos;
+mod idle;
 mod kept;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -9,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::WriteRequest;
-use flamelake_api::roles::{GroupTotal, WindowQuery};
+use flamelake_api::roles::{GroupTotal, SilenceQuery, WindowQuery};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
 use flamelake_model::recording_rule::{RuleSpec, StaticRules};
@@ -35,11 +36,17 @@ struct FakeQuerier {
     is_empty: AtomicBool,
     /// If set, queries whose selector contains `unsure` fail.
     is_unavailable: AtomicBool,
+    silence: idle::FakeSilence,
 }
 
 #[async_trait]
 impl WindowTotals for FakeQuerier {
+    async fn is_silent(&self, query: SilenceQuery) -> bool {
+        self.silence.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
+    }
+
     async fn window_totals(&self, query: WindowQuery) -> Result<flamelake_model::Answer<Vec<GroupTotal>>, StatusError> {
+        self.silence.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
         if has("broken") || (has("unsure") && self.is_unavailable.load(Ordering::Relaxed)) {

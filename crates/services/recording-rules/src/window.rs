@@ -44,6 +44,11 @@ impl Window {
         self
     }
 
+    /// Whether the window has no value, no stale marker and no failure.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ended.is_empty() && self.rules.iter().all(|outcome| outcome.series.is_empty() && outcome.failed.is_none())
+    }
+
     /// The series for which the next window must have a value or a stale marker.
     pub(crate) fn open_series(&self) -> OpenSeries {
         let of = |outcome: &Outcome| {
@@ -115,6 +120,11 @@ impl Schedule {
     /// Whether a window that ended at `end_ms` is still within the catch-up period.
     pub(crate) fn is_within_catch_up(&self, end_ms: i64, now_ms: i64) -> bool {
         end_ms >= self.floor(now_ms.saturating_sub(self.delay_ms).saturating_sub(self.catch_up_ms))
+    }
+
+    /// The end of the newest window that is due.
+    pub(crate) fn newest_due_ms(&self, now_ms: i64) -> i64 {
+        self.floor(now_ms.saturating_sub(self.delay_ms))
     }
 
     fn floor(&self, ms: i64) -> i64 {

@@ -70,6 +70,9 @@ impl<T> Clone for NumberedDocument<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
+    /// How long [`has_successor`](Self::has_successor) can replace reading the newest state.
+    pub const RELIABLE_FOR: Duration = Duration::from_secs(KEEP.as_secs() / 2);
+
     /// Stores the states in `tenants/<tenant>/<folder>/`. `what` names the document in error messages.
     pub fn new(bucket: Bucket, clock: SharedClock, folder: &'static str, what: &'static str) -> Self {
         Self { bucket, clock, folder, what, content: PhantomData }
@@ -90,6 +93,13 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
             }
         }
         Err(StatusError::unavailable(format!("the {} cannot be read: what is listed is not there", self.what)))
+    }
+
+    /// Whether a state was written after `place`. This is one small request. The answer is reliable only within [`Self::RELIABLE_FOR`]
+    /// after `place` was known to be the newest, because old states are deleted.
+    pub async fn has_successor(&self, tenant: &TenantId, place: &StateId) -> Result<bool, StatusError> {
+        let next = self.bucket.head(&self.key(tenant, place.number.saturating_add(1))).await;
+        Ok(next.map_err(|error| StatusError::from_coded(&error))?.is_some())
     }
 
     /// Applies a change to the newest state, and repeats it on a newer state if another writer was faster. The change is durable when this

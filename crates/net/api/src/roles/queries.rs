@@ -49,9 +49,27 @@ pub struct GroupTotal {
     pub total: i64,
 }
 
+/// Asks whether a tenant has no profiles at all in a time range.
+#[derive(Clone, Debug)]
+pub struct SilenceQuery {
+    /// The tenant whose profiles are looked for.
+    pub tenant: TenantId,
+    /// Start in Unix milliseconds, exclusive.
+    pub start_ms: i64,
+    /// End in Unix milliseconds, inclusive.
+    pub end_ms: i64,
+    /// If false, the answer may come from an outdated catalog and miss new blocks. It then needs no request to the bucket.
+    pub is_confirmed: bool,
+}
+
 /// Answers [`WindowQuery`].
 #[async_trait]
 pub trait WindowTotals: Send + Sync {
     /// Returns one entry for each group that has profiles in the window.
     async fn window_totals(&self, query: WindowQuery) -> Result<Answer<Vec<GroupTotal>>, StatusError>;
+
+    /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
+    async fn is_silent(&self, _query: SilenceQuery) -> bool {
+        false
+    }
 }

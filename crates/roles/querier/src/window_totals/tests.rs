@@ -110,3 +110,61 @@ async fn what_came_at_the_start_belongs_to_the_window_before() {
     check(None, "a pod", 40).await;
     check(Some("main.work"), "main.work", 42).await;
 }
+
+/// A tenant whose newest catalog has one block at second 10, which the cached catalog lacks. Its ingester has rows at second 20, and fails
+/// for ranges from second 30 on.
+struct Returned;
+
+#[async_trait]
+impl Catalog for Returned {
+    async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
+        let (ulid, time_ns) = (flamelake_catalog::Ulid::from_parts(1, 1), 10_000_000_000_i64);
+        let block = serde_json::json!({
+            "version": 1, "ulid": ulid.to_string(), "tenant": tenant.as_str(), "min_time_ns": time_ns, "max_time_ns": time_ns,
+            "bytes": 1, "level": 0, "log_ranges": [], "sources": [], "partitions": [], "files": [],
+        });
+        let mut state = CatalogState::default();
+        state.blocks.insert(ulid, Arc::new(serde_json::from_str(&block.to_string()).unwrap()));
+        Ok(Arc::new(state))
+    }
+
+    fn known(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
+        Some(Arc::default())
+    }
+}
+
+#[async_trait]
+impl IngesterQueryApi for Returned {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        if request.query.selection().range.start().0 >= 30_000 {
+            return Err(StatusError::internal("broken"));
+        }
+        let at = flamelake_model::TimestampNs(20_000_000_000);
+        let result = PartialResult::TimeSpan(Some(flamelake_model::query::TimeSpan { min: at, max: at }));
+        Ok(PartialAnswer { result, stats: QueryStats::default() })
+    }
+
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
+    }
+}
+
+#[tokio::test]
+async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in_it() {
+    let member = Member { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
+    let querier = Querier::with_catalog(
+        QuerierConfig::default(),
+        Arc::new(flamelake_api::roles::SingleIngester(member)),
+        Arc::new(Profiles),
+        Arc::new(Returned),
+        Arc::new(Arc::new(Limits::default())),
+        SystemClock::shared(),
+        &Registry::new(),
+    );
+    let cases = [(1, true, true), (9, false, true), (9, true, false), (19, false, false), (30, true, false)];
+    for (second, is_confirmed, is_silent) in cases {
+        let (tenant, start_ms) = (TenantId::parse("a").unwrap(), second * 1000);
+        let query = SilenceQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
+        assert_eq!(querier.is_silent(query).await, is_silent, "after second {second}, confirmed: {is_confirmed}");
+    }
+}
