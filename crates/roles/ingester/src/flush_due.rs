@@ -92,7 +92,9 @@ fn backlogs(shared: &Shared, now: Duration) -> Vec<Backlog> {
 
 /// Marks the small heads that may wait. If there is no room for all, the smallest wait, because they save the most requests per byte.
 fn mark_waiting(shared: &Shared, backlogs: &mut [Backlog]) {
-    let Some(mut room) = WaitingRoom::measure(shared) else { return };
+    let Ok(journal) = shared.journal() else { return };
+    let mut room =
+        WaitingRoom::measure(&journal, shared.small_flush_interval, shared.log_bytes_max, shared.head.memory.max());
     backlogs.sort_by_key(|backlog| backlog.rows_bytes);
     for backlog in backlogs.iter_mut().filter(|backlog| backlog.age >= shared.config.flush_interval) {
         backlog.is_waiting = room.admit(&backlog.head, backlog.rows_bytes, backlog.age);

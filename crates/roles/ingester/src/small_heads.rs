@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flamelake_journal::Journal;
+
 use crate::config::IngesterConfig;
 use crate::head::TenantHead;
-use crate::shared::Shared;
 
 /// A head with fewer bytes of rows is small.
 const SMALL_BYTES: u64 = 4 << 20;
@@ -44,14 +45,11 @@ pub(crate) struct WaitingRoom {
 }
 
 impl WaitingRoom {
-    /// Returns `None` if no log is open.
-    pub(crate) fn measure(shared: &Shared) -> Option<Self> {
-        let journal = shared.journal().ok()?;
+    pub(crate) fn measure(journal: &Journal, interval: Duration, log_bytes_max: u64, head_bytes_max: u64) -> Self {
         let log = journal.log_name();
-        let too_old = journal.oldest_segments(shared.log_bytes_max / LOG_SHARE);
+        let too_old = journal.oldest_segments(log_bytes_max / LOG_SHARE);
         let first_seq = first_waiting_segment(&log, journal.durable_seq(), &too_old);
-        let free_bytes = shared.head.memory.max() / MEMORY_SHARE;
-        Some(Self { interval: shared.small_flush_interval, log, first_seq, free_bytes })
+        Self { interval, log, first_seq, free_bytes: head_bytes_max / MEMORY_SHARE }
     }
 
     /// Returns whether a head may wait, and if so, takes room for it.
