@@ -163,7 +163,7 @@ pub(crate) fn output_schema() -> Map<String, Value> {
         "incomplete": { "type": "string" },
         "measure": { "type": "string", "description": "What readings are: rate, average or sum" },
         "reading_unit": { "type": "string" },
-        "unit": { "type": "string", "description": "Of other costs: sums, or averages of a state" },
+        "unit": { "type": "string", "description": "The unit of other costs, which are sums or the averages of a state" },
         "link": { "type": "string" },
     });
     let fields = [("type", json!("object")), ("properties", properties), ("required", json!(["notes", "link"]))];

@@ -204,7 +204,7 @@ impl Readings {
         readings
     }
 
-    /// Like [`new`](Self::new), if only the sums and counts of groups are known, and each group stands in for a process. That is all that a
+    /// Like [`new`](Self::new), if only the sums and counts of groups are known, and each group is treated as a process. That is all that a
     /// member of an older release can tell.
     pub fn of_sums(parts: Vec<Coverage>, scope: Scope) -> Self {
         Self { knows_processes: false, ..Self::new(parts, scope) }

@@ -1,7 +1,7 @@
 //! When each process pushed and how long its profiles took: the query, its partial results, and how they are merged.
 //!
 //! Rates and averages are computed from this (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them all to
-//! the querier, so they are summarised in bursts. Two pushes of a process are in one burst if they lie in the same cell of time and no
+//! the querier, so they are summarised in bursts. Two pushes of a process are in one burst if they are in the same cell of time and no
 //! silence of more than [`SILENCE_MAX_MS`] separates them. That depends only on the pushes, not on where they are stored (promise P8).
 
 use crate::process::SampleLabels;

@@ -168,7 +168,7 @@ pub(super) fn extend_to_edges(stints: &mut [&mut Stint], range_end_ms: i64) -> V
     for stint in stints.iter_mut().filter(|stint| stint.held_ms() > 0) {
         let at = span_of(stint);
         let (from_ms, until_ms) = spans[at];
-        // A process that ran all along would have pushed again, so this is a single profile that somebody took.
+        // A process that ran all along would have pushed again, so this is a single uploaded profile.
         let is_single = stint.pushes == 1 && stint.opening_ms > 0 && stint.closing_ms > 0;
         if is_single && measured_ends[at] - from_ms > stint.closing_ms.saturating_mul(SINGLE_INTERVALS_MAX) {
             continue;
