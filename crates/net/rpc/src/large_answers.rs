@@ -15,10 +15,9 @@ use flamelake_model::StatusError;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::FutureExt as _;
-use http::{HeaderValue, header};
+use http::{HeaderMap, HeaderValue, header};
 use http_body::Body as _;
 
-use crate::service::accepts_gzip;
 use crate::{HttpError, RequestMemory};
 
 /// Answers up to this size are handled on the calling thread.
@@ -110,6 +109,17 @@ async fn gzip(response: Response) -> Result<Response, StatusError> {
     parts.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     parts.headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
     Ok(Response::from_parts(parts, Body::from(packed)))
+}
+
+/// Whether the client accepts gzip. Grafana Pyroscope does not support `q` weights, but HTTP libraries send them, so `gzip;q=0` is treated
+/// as a refusal.
+pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let values = headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split([',', ' '])).any(|offer| {
+        let (name, weight) = offer.split_once(';').unwrap_or((offer, "q=1"));
+        let weight = weight.trim().strip_prefix("q=").and_then(|q| q.parse::<f32>().ok());
+        name.trim() == "gzip" && weight.is_none_or(|q| q > 0.0)
+    })
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use crate::HttpError;
 use crate::connect::{self, Engine, Outcome};
 use crate::content_encoding::{ACCEPTED, ContentEncoding};
 use crate::content_type::{ACCEPT_POST, ContentType, Protocol};
+use crate::large_answers::accepts_gzip;
 
 const PROTOCOL_VERSION: HeaderName = HeaderName::from_static("connect-protocol-version");
 const TIMEOUT: HeaderName = HeaderName::from_static("connect-timeout-ms");
@@ -144,17 +145,6 @@ fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding.name()));
     }
     Ok(encoding == Some(ContentEncoding::Gzip))
-}
-
-/// Whether the client accepts gzip. Grafana Pyroscope does not support `q` weights, but HTTP libraries send them, so `gzip;q=0` is treated
-/// as a refusal.
-pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let values = headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split([',', ' '])).any(|offer| {
-        let (name, weight) = offer.split_once(';').unwrap_or((offer, "q=1"));
-        let weight = weight.trim().strip_prefix("q=").and_then(|q| q.parse::<f32>().ok());
-        name.trim() == "gzip" && weight.is_none_or(|q| q > 0.0)
-    })
 }
 
 /// Drains a limited part of the request body, and then returns `response`.

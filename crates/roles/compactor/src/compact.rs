@@ -15,23 +15,16 @@ use flamelake_object_storage::FreeSpace;
 use futures::stream::{self, StreamExt};
 use tracing::{error, info, warn};
 
+use crate::Compactor;
+use crate::config::{SMALL_MERGES, TENANTS_AT_ONCE};
 use crate::error::MergeError;
 use crate::merge::{MergeJob, MergeOutput, merge};
 use crate::plan::{Job, PlanLimits, next_completion_ns, plan};
-use crate::tenants::TENANTS_AT_ONCE;
-use crate::{Compactor, CompactorConfig};
 
 /// After this many commit conflicts in a row, the tenant waits for the next round.
 const LOST_RACES_MAX: usize = 3;
-/// The number of small merges that can run in the place of one other. They mostly wait for the object store.
-const SMALL_MERGES: u32 = 4;
 /// A merge is small if its sources have at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
 const SMALL_SHARE: u64 = 1024;
-
-/// The shares that running merges divide between them. A small merge takes one.
-pub(crate) fn merge_shares(config: &CompactorConfig) -> usize {
-    config.compaction_concurrency.max(1).saturating_mul(SMALL_MERGES as usize).min(tokio::sync::Semaphore::MAX_PERMITS)
-}
 
 /// The result of a tenant's turn at merging.
 #[derive(Clone, Copy, Debug, Default)]

@@ -35,7 +35,20 @@ flamelake_config::section! {
     }
 }
 
+/// Maximum number of tenants that one round works on at the same time. Merges have a lower limit of their own, because they need memory.
+pub(crate) const TENANTS_AT_ONCE: usize = 16;
+/// The number of small merges that can run in the place of one other. They mostly wait for the object store.
+pub(crate) const SMALL_MERGES: u32 = 4;
+
 impl CompactorConfig {
+    /// The shares that running merges divide between them. A small merge takes one.
+    pub(crate) fn merge_shares(&self) -> usize {
+        self.compaction_concurrency
+            .max(1)
+            .saturating_mul(SMALL_MERGES as usize)
+            .min(tokio::sync::Semaphore::MAX_PERMITS)
+    }
+
     /// The limit for the rows that a merge holds in memory. A service with more is split into several partitions.
     pub(crate) fn rows_bytes_max(&self) -> u64 {
         self.memory_bytes_max.0 / 8

@@ -22,9 +22,9 @@ pub use self::http::delete_routes;
 pub use self::objects::{DeleteState, DeleteStatus, Receipt};
 use self::objects::{Folder, Request};
 use crate::Compactor;
+use crate::config::TENANTS_AT_ONCE;
 use crate::error::DeleteError;
 use crate::predicate::DeleteRequest;
-use crate::tenants::TENANTS_AT_ONCE;
 
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. It also sets the fence if all ingesters respond.

@@ -20,11 +20,9 @@ use tracing::warn;
 
 use crate::active_merges::ActiveMerges;
 use crate::agenda::{Agenda, Outline};
-use crate::compact::merge_shares;
-use crate::config::CompactorConfig;
+use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
-use crate::tenants::TENANTS_AT_ONCE;
 
 /// How often a starting compactor checks whether it can own tenants.
 const READY_POLL: Duration = Duration::from_millis(100);
@@ -77,7 +75,7 @@ impl Compactor {
         let metrics = Metrics::new(&deps.registry)?;
         Ok(Self {
             agenda: Agenda::new(&config),
-            merge_shares: Semaphore::new(merge_shares(&config)),
+            merge_shares: Semaphore::new(config.merge_shares()),
             config,
             deps,
             metrics,

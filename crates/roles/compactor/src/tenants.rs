@@ -8,9 +8,6 @@ use flamelake_model::TenantId;
 use crate::Compactor;
 use crate::agenda::Outline;
 
-/// Maximum number of tenants that one round works on at the same time. Merges have a lower limit of their own, because they need memory.
-pub(crate) const TENANTS_AT_ONCE: usize = 16;
-
 impl Compactor {
     /// Lists the owned tenants, sorted, and forgets all others. Their grace periods stop counting in this process.
     pub(crate) async fn owned_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
