@@ -139,6 +139,7 @@ impl ProcessContext {
         let config = IngesterConfig {
             head_bytes_max: ByteSize(64 << 20),
             flush_interval: Duration::from_secs(15),
+            small_flush_interval: Duration::from_secs(30),
             retain_after_commit: Duration::from_secs(4),
             ..IngesterConfig::default()
         };
