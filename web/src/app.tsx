@@ -131,7 +131,7 @@ export function App() {
   const share = useCallback(() => {
     const link = `${location.origin}${location.pathname}${fixedLink(state, now)}`;
     void copy(link).then(() => notify(isStandalone || isUnread ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
-  }, [notify, state, now, range, isFiles, isUnread]);
+  }, [notify, state, now, range, isStandalone, isUnread]);
   useShortcuts({ update, refresh, share, toggleTheme, help: () => setDialog('help'), upload: () => setDialog('upload'), cancel: cancelAll });
   const dropping = useDrop((files) => {
     setDropped(files);
