@@ -96,7 +96,7 @@ impl View {
         note_lines(report, false).iter().map(|line| line.chars().count().div_ceil(columns)).sum()
     }
 
-    /// Like [`Self::head`], with the types and the range that the server has read.
+    /// Returns the heading with the types and the range that the server has read.
     pub(crate) fn report_head(&self, queries: &QueryClient, report: &Report) -> String {
         let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
         names.dedup();
