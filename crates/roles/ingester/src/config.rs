@@ -18,7 +18,7 @@ flamelake_config::section! {
         /// `ingester.flush-interval` is at least 15m, and otherwise `ingester.flush-interval`.
         "ingester.small-flush-interval" => pub small_flush_interval: Duration = Duration::ZERO,
         /// Maximum size of a tenant's rows in memory before they are written into a block.
-        "ingester.flush-bytes" => pub flush_bytes: ByteSize = ByteSize(48 << 20),
+        "ingester.flush-bytes" => pub flush_bytes: ByteSize = ByteSize(512 << 20),
         /// How long rows stay in memory after they have been written into a block, for queries that were planned just before. The time is
         /// shorter if memory is low or if a tenant has more than `ingester.flush-bytes`.
         "ingester.retain-after-commit" => pub retain_after_commit: Duration = Duration::from_secs(30),

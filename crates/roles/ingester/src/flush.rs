@@ -236,14 +236,19 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
     let (mut used_stacks, mut samples) = (unmarked_stacks(&*symbols), 0);
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
+    let (mut stacks, mut values) = (Vec::new(), Vec::new());
     for UncoveredRows { head, above } in heads {
         for (series, chunk) in
             head.series.iter().flat_map(|series| series.chunks.iter().map(move |chunk| (series, chunk)))
         {
             // The profiles of a chunk are in log order, so a binary search finds the first uncovered one.
             let first = chunk.seqs.partition_point(|seq| seq <= above);
-            let Some(profile) = chunk.profiles.get(first) else { continue };
-            let stacks = &chunk.stacks[profile.samples_start as usize..];
+            if first == chunk.profiles.len() {
+                continue;
+            }
+            stacks.clear();
+            values.clear();
+            (first..chunk.profiles.len()).for_each(|profile| chunk.unpack(profile, &mut stacks, &mut values));
             stacks.iter().for_each(|stack| used_stacks[*stack as usize] = true);
             samples += stacks.len() as u64;
             by_labels.entry(&series.labels).or_default().push((chunk, first));
@@ -278,8 +283,7 @@ fn copy_profile(rows: &mut SeriesRows, chunk: &Chunk, at: usize, has_spans: bool
     row.samples_start = rows.stacks.len() as u32;
     row.samples_end = row.samples_start + samples.len() as u32;
     rows.profiles.push(row);
-    rows.stacks.extend_from_slice(&chunk.stacks[samples.clone()]);
-    rows.values.extend_from_slice(&chunk.values[samples.clone()]);
+    chunk.unpack(at, &mut rows.stacks, &mut rows.values);
     if has_spans {
         rows.spans.extend_from_slice(chunk.spans.get(samples.clone()).unwrap_or_default());
         rows.spans.resize(rows.stacks.len(), 0);

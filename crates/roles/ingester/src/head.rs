@@ -11,6 +11,7 @@
 pub(crate) mod generation;
 pub(crate) mod mark;
 pub(crate) mod memory;
+mod packed;
 pub(crate) mod rows;
 pub(crate) mod snapshot;
 

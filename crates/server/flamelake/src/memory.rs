@@ -51,8 +51,8 @@ const SHARES: [DerivedLimit; 7] = [
 ];
 
 const WITHIN_OTHERS: [DerivedLimit; 7] = [
-    // Part of the head's share.
-    bytes("ingester.flush-bytes", [4, 4], 48 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
+    // Part of the head's share. At the maximum, the same rows take several GiB in the log, which a restart must read.
+    bytes("ingester.flush-bytes", [2, 2], 512 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
     // The size of the file while it is converted. Its sections may decompress to more.
     bytes("symbolizer.max-symbol-size-bytes", [8, 8], 512 << 20, |to, max| {
         to.symbolizer.file_bytes_max = ByteSize(max)

@@ -1,30 +1,35 @@
 //! Stores the rows of one series in columnar, append-only chunks. Snapshots share the chunks, and a write copies at most the last one.
 //!
-//! Invariant: all samples of a profile are in one chunk, so that a reader gets them as one slice.
+//! Invariant: all samples of a profile are in one chunk.
 
 use std::sync::Arc;
 
 use flamelake_model::Labels;
 use flamelake_model::rows::ProfileRow;
 
+use super::packed::{pack, unpack};
+
 /// A full chunk is never modified, so the first write after a snapshot copies at most this many samples.
 const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
+/// Few samples take more than this when they are packed.
+const PACKED_SAMPLE_BYTES: usize = 6;
 /// Memory of an empty chunk, with its reference counts and its place in the list of its series.
 const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
 
 /// Consecutive profiles of a series, in order of arrival.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chunk {
-    /// Their sample ranges index the columns below.
+    /// Their sample ranges index `spans` and `traces`.
     pub(crate) profiles: Vec<ProfileRow>,
     /// The log segment of each profile.
     pub(crate) seqs: Vec<u64>,
-    pub(crate) stacks: Vec<u32>,
-    pub(crate) values: Vec<i64>,
-    /// Empty, or as long as `stacks`.
+    /// The stacks and values of all profiles, and where those of each one end.
+    packed: Vec<u8>,
+    packed_ends: Vec<usize>,
+    /// Empty, or one for each sample.
     pub(crate) spans: Vec<u64>,
-    /// Empty, or as long as `stacks`.
+    /// Empty, or one for each sample.
     pub(crate) traces: Vec<[u8; 16]>,
 }
 
@@ -50,37 +55,41 @@ impl NewProfile {
 }
 
 impl Chunk {
+    /// Appends the samples of one profile to both columns.
+    pub(crate) fn unpack(&self, profile: usize, stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
+        let start = profile.checked_sub(1).map_or(0, |before| self.packed_ends[before]);
+        unpack(&self.packed[start..self.packed_ends[profile]], stacks, values);
+    }
+
+    fn sample_count(&self) -> usize {
+        self.profiles.last().map_or(0, |row| row.samples_end as usize)
+    }
+
     fn has_room(&self, samples: usize) -> bool {
-        self.profiles.len() < CHUNK_PROFILES && (self.stacks.is_empty() || self.stacks.len() + samples <= CHUNK_SAMPLES)
+        let held = self.sample_count();
+        self.profiles.len() < CHUNK_PROFILES && (held == 0 || held + samples <= CHUNK_SAMPLES)
     }
 
     fn append(&mut self, seq: u64, mut row: ProfileRow, new: &NewProfile) {
-        row.samples_start = self.stacks.len() as u32;
+        let held = self.sample_count();
+        row.samples_start = held as u32;
         row.samples_end = row.samples_start + new.stacks.len() as u32;
-        pad(&mut self.spans, self.stacks.len(), &new.spans, new.stacks.len());
-        pad(&mut self.traces, self.stacks.len(), &new.traces, new.stacks.len());
-        make_room(&mut self.stacks, new.stacks.len());
-        self.stacks.extend_from_slice(&new.stacks);
-        make_room(&mut self.values, new.values.len());
-        self.values.extend_from_slice(&new.values);
+        pad(&mut self.spans, held, &new.spans, new.stacks.len());
+        pad(&mut self.traces, held, &new.traces, new.stacks.len());
+        // A chunk is small, so copying it for each profile costs less than the room that doubling would leave unused.
+        self.packed.reserve_exact(PACKED_SAMPLE_BYTES * (new.stacks.len() + 1));
+        pack(&new.stacks, &new.values, &mut self.packed);
+        self.packed.shrink_to_fit();
+        self.packed_ends.push(self.packed.len());
         self.profiles.push(row);
         self.seqs.push(seq);
     }
 
     fn bytes(&self) -> usize {
-        self.profiles.capacity() * (size_of::<ProfileRow>() + 8)
-            + self.stacks.capacity() * 4
-            + self.values.capacity() * 8
+        self.profiles.capacity() * (size_of::<ProfileRow>() + 16)
+            + self.packed.capacity()
             + self.spans.capacity() * 8
             + self.traces.capacity() * 16
-    }
-}
-
-/// Doubles the capacity of a column as `Vec` does, but not beyond the size of a chunk.
-fn make_room<T>(column: &mut Vec<T>, more: usize) {
-    let needed = column.len() + more;
-    if needed > column.capacity() {
-        column.reserve_exact((2 * column.capacity()).min(CHUNK_SAMPLES).max(needed) - column.len());
     }
 }
 

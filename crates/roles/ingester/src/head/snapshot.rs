@@ -135,10 +135,10 @@ impl ProfileSource for HeadSnapshot {
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
         let partition = self.partition(part)?;
-        let (mut rows, mut since_pause) = (Vec::new(), 0);
+        let (mut unpacked, mut since_pause) = (Unpacked::default(), 0);
         for one in series.chunks(1) {
             partition.runs(one, from, to, |series, chunk, run| {
-                let batch = batch(series, chunk, run, columns, &mut rows);
+                let batch = batch(series, chunk, run, columns, &mut unpacked);
                 since_pause += batch.stacks.len();
                 sink(batch);
             });
@@ -195,14 +195,25 @@ impl SnapshotPartition {
     }
 }
 
+/// The buffers of a batch.
+#[derive(Default)]
+struct Unpacked {
+    rows: Vec<ProfileRow>,
+    stacks: Vec<u32>,
+    values: Vec<i64>,
+}
+
 /// Turns a run into a batch whose sample ranges are relative to the first sample of the run.
 fn batch<'a>(
     series: u32,
     chunk: &'a Chunk,
     run: std::ops::Range<usize>,
     columns: SampleColumns,
-    rows: &'a mut Vec<ProfileRow>,
+    Unpacked { rows, stacks, values }: &'a mut Unpacked,
 ) -> SampleBatch<'a> {
+    stacks.clear();
+    values.clear();
+    run.clone().for_each(|profile| chunk.unpack(profile, stacks, values));
     let profiles = &chunk.profiles[run];
     let first = profiles.first().map_or(0, |row| row.samples_start);
     let samples = first as usize..profiles.last().map_or(0, |row| row.samples_end) as usize;
@@ -215,8 +226,8 @@ fn batch<'a>(
     SampleBatch {
         series,
         profiles: rows,
-        stacks: &chunk.stacks[samples.clone()],
-        values: &chunk.values[samples.clone()],
+        stacks,
+        values,
         spans: if columns.spans && !chunk.spans.is_empty() { &chunk.spans[samples.clone()] } else { &[] },
         traces: if columns.traces && !chunk.traces.is_empty() { &chunk.traces[samples] } else { &[] },
     }

@@ -1,0 +1,99 @@
+//! Packs the stacks and values of a profile into about a third of their size, so that the head holds more profiles.
+//!
+//! The bytes are varints: the greatest common divisor of the values, and then for each sample the distance to the stack before it and the
+//! value in that unit. The values of a CPU profile are small multiples of its period.
+
+/// Appends the samples. They take least room if the stacks are sorted.
+pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
+    let unit = common_divisor(values);
+    put(out, unit as u64);
+    let mut before = 0_u32;
+    for (stack, value) in stacks.iter().zip(values) {
+        put(out, stack.wrapping_sub(before).into());
+        // The comparisons spare most samples a division.
+        put(
+            out,
+            if unit == 1 {
+                *value
+            } else if *value == unit {
+                1
+            } else {
+                value / unit
+            } as u64,
+        );
+        before = *stack;
+    }
+}
+
+/// Appends the samples that one call of [`pack`] has written.
+pub(super) fn unpack(mut bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
+    let (unit, mut stack) = (take(&mut bytes) as i64, 0_u32);
+    while !bytes.is_empty() {
+        stack = stack.wrapping_add(take(&mut bytes) as u32);
+        stacks.push(stack);
+        values.push(take(&mut bytes) as i64 * unit);
+    }
+}
+
+/// Returns 1 if there is no other positive divisor.
+fn common_divisor(values: &[i64]) -> i64 {
+    let mut divisor = 0;
+    for value in values {
+        let mut other = value.unsigned_abs();
+        while other != 0 && other != divisor {
+            (divisor, other) = (other, divisor % other);
+        }
+        if divisor == 1 {
+            break;
+        }
+    }
+    i64::try_from(divisor).unwrap_or(1).max(1)
+}
+
+fn put(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+fn take(bytes: &mut &[u8]) -> u64 {
+    let (mut number, mut shift) = (0, 0);
+    while let Some((byte, rest)) = bytes.split_first() {
+        *bytes = rest;
+        number |= u64::from(byte & 0x7f) << shift;
+        if *byte < 0x80 {
+            break;
+        }
+        shift += 7;
+    }
+    number
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn round_trip(stacks: &[u32], values: &[i64]) -> usize {
+        let (mut bytes, mut found) = (Vec::new(), (Vec::new(), Vec::new()));
+        pack(stacks, values, &mut bytes);
+        unpack(&bytes, &mut found.0, &mut found.1);
+        assert_eq!((&found.0[..], &found.1[..]), (stacks, values));
+        bytes.len()
+    }
+
+    #[test]
+    fn all_samples_come_back() {
+        let values = [0, 1, -1, 6, -9, 10_000_000, 1 << 62, i64::MAX, i64::MIN];
+        for (first, second) in values.into_iter().flat_map(|first| values.map(|second| (first, second))) {
+            round_trip(&[u32::MAX, 0, 0], &[first, second, first]);
+        }
+        round_trip(&[], &[]);
+    }
+
+    #[test]
+    fn a_sample_of_a_cpu_profile_takes_two_or_three_bytes() {
+        assert_eq!(round_trip(&[5, 100, 1000], &[30_000_000, 10_000_000, 20_000_000]), 4 + 2 + 2 + 3);
+    }
+}
