@@ -1,4 +1,4 @@
--- Views over all live blocks of a tenant, for DuckDB 2.0 and later. `flamelake sql` runs them, and `flamelake sql --print` prints them after
+-- Views over all live blocks of a tenant, for DuckDB 1.5 and later. `flamelake sql` runs them, and `flamelake sql --print` prints them after
 -- this statement, which they need:
 --   SET VARIABLE flamelake_blocks = ['/data/tenants/anonymous/blocks/01…', …];
 -- The catalog (catalog.md) says which blocks are live. Other blocks in the folder have been replaced or were never committed. block.md describes the tables.

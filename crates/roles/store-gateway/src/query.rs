@@ -180,7 +180,7 @@ async fn execute_block(
 ) -> Result<(Parts, Option<usize>), SourceError> {
     let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
     let (before, selected) = (reader.memory_bytes(), select(reader.meta()));
-    let query = widen_to_whole_hours(reader.meta(), query);
+    let query = widen_to_whole_days(reader.meta(), query);
     let plan = BlockPlan::of_partitions(&reader, &query, shared.symboliser.is_some(), selected.clone());
     let (mut parts, mut rest) = (Parts::default(), None);
     match shared.cores.share(tenant.clone(), plan).await? {
@@ -197,18 +197,18 @@ async fn execute_block(
 }
 
 /// Widens the range of a tree or pprof query on each side where it already includes the block's first or last profile. The result is the
-/// same, but the range no longer cuts through an hour, which would require reading single profiles instead of a rollup. This matters
+/// same, but the range no longer cuts through a day, which would require reading single profiles instead of a rollup. This matters
 /// because most ranges end at the current time.
-fn widen_to_whole_hours(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
-    const HOUR_MS: i64 = 3_600_000;
+fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
+    const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);
     if !matches!(*query, PartialQuery::Tree { .. } | PartialQuery::Forest { .. } | PartialQuery::Pprof { .. }) {
         return query;
     }
     let (first, last) = (TimestampNs(meta.min_time_ns).to_ms().0, TimestampNs(meta.max_time_ns).to_ms().0);
     let (start, end) = (query.selection().range.start(), query.selection().range.end());
-    let start = if start.0 <= first { TimestampMs(start.0.min(first.saturating_sub(HOUR_MS))) } else { start };
-    let end = if end.0 >= last { TimestampMs(end.0.max(last.saturating_add(HOUR_MS))) } else { end };
+    let start = if start.0 <= first { TimestampMs(start.0.min(first.saturating_sub(DAY_MS))) } else { start };
+    let end = if end.0 >= last { TimestampMs(end.0.max(last.saturating_add(DAY_MS))) } else { end };
     if let Ok(range) = TimeRange::new(start, end)
         && let PartialQuery::Tree { selection, .. }
         | PartialQuery::Forest { selection, .. }

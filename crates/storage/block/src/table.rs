@@ -49,7 +49,9 @@ pub(crate) const TABLES: [Table; 7] = [
 pub(crate) const OPTIONAL_TABLES: [Table; 2] = [Table::RollupSamples, Table::Rollups];
 
 /// Lengths of rollups in seconds, the longest first.
-pub(crate) const ROLLUP_STEPS_S: [u32; 2] = [3600, 300];
+pub(crate) const ROLLUP_STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
+/// Blocks of version 1 have no longer rollups than this, because their readers take those for damage.
+pub(crate) const SHORT_ROLLUP_S_MAX: u32 = 3600;
 
 impl Table {
     pub(crate) fn name(self) -> &'static str {

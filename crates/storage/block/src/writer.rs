@@ -114,6 +114,7 @@ pub struct BlockWriter {
     /// In order of [`TABLES`], then [`OPTIONAL_TABLES`] if there are rollups.
     tables: Vec<TableWriter>,
     with_rollups: bool,
+    with_long_rollups: bool,
     partitions: Vec<PartitionMeta>,
 }
 
@@ -127,7 +128,8 @@ impl std::fmt::Debug for BlockWriter {
 impl BlockWriter {
     /// Starts an empty block.
     pub fn new(block: Ulid) -> Result<Self, WriteError> {
-        let mut writer = Self { block, tables: Vec::new(), with_rollups: false, partitions: Vec::new() };
+        let mut writer =
+            Self { block, tables: Vec::new(), with_rollups: false, with_long_rollups: false, partitions: Vec::new() };
         writer.open(&TABLES)?;
         Ok(writer)
     }
@@ -137,6 +139,12 @@ impl BlockWriter {
         self.open(&OPTIONAL_TABLES)?;
         self.with_rollups = true;
         Ok(self)
+    }
+
+    /// Makes it also compute rollups over 6 hours and a day, which readers of version 1 take for damage.
+    #[must_use]
+    pub fn with_long_rollups(self) -> Self {
+        Self { with_long_rollups: true, ..self }
     }
 
     fn open(&mut self, tables: &[Table]) -> Result<(), WriteError> {
@@ -211,7 +219,9 @@ impl BlockWriter {
         used: &UsedSymbols<'_>,
     ) -> Result<PartitionMeta, WriteError> {
         let first_sample = self.table(Table::Samples).rows();
-        let rollups = self.with_rollups.then(|| RollupWriter::new(self.table(Table::RollupSamples).rows()));
+        let rollups = self
+            .with_rollups
+            .then(|| RollupWriter::new(self.table(Table::RollupSamples).rows(), self.with_long_rollups));
         let mut rows = SeriesWriter::new(part, service_name, first_sample, samples, rollups);
         let mut types = BTreeSet::new();
         for series in all_series {

@@ -1,29 +1,24 @@
-//! Computes rollups: the sums of a series over 5 minutes and over an hour, for queries that cover whole periods
+//! Computes rollups: the sums of a series over 5 minutes, an hour, 6 hours and a day, for queries that cover whole periods
 //! (docs/formats/block.md, *rollups*).
 
 use arrow_array::{Int64Array, UInt32Array, UInt64Array};
 
 use super::column::{Column, part_column, values};
-use crate::table::ROLLUP_STEPS_S;
+use crate::table::{ROLLUP_STEPS_S, SHORT_ROLLUP_S_MAX};
 
-/// The two rollup lengths. An hour is computed from its twelve 5-minute sums.
-const HOUR_S: u32 = ROLLUP_STEPS_S[0];
-const FIVE_MINUTES_S: u32 = ROLLUP_STEPS_S[1];
 /// A rollup is written only if it reduces the number of sample rows by at least this factor.
 const REDUCTION_MIN: usize = 4;
 const SECOND_NS: i64 = 1_000_000_000;
 
 /// Collects the rollups of a partition. Profiles must be added series by series, in order of time.
-#[derive(Default)]
 pub(super) struct RollupWriter {
     /// Row number in the file of the partition's first rollup sample.
     first_sample: u64,
-    /// The rollups of all finished series, and the hourly rollups of the current one.
+    /// The rollups of all finished series.
     done: Rows,
-    /// The 5-minute rollups of the current series, which are stored after its hourly ones.
-    five_minute_rows: Rows,
-    hour: PeriodSums,
-    five_minutes: PeriodSums,
+    /// For each length, the shortest first: the current period, and the earlier rollups of the current series. A period is computed from
+    /// the sums of the next shorter ones.
+    levels: Vec<(PeriodSums, Rows)>,
 }
 
 /// Rollups and their samples.
@@ -42,6 +37,9 @@ struct Rows {
 /// The running sums of one period.
 #[derive(Default)]
 struct PeriodSums {
+    step_s: u32,
+    /// Number of shorter periods that it sums.
+    parts: u32,
     /// The period's start time divided by its length.
     number: i64,
     profiles: u32,
@@ -55,48 +53,46 @@ struct PeriodSums {
 }
 
 impl RollupWriter {
-    pub(super) fn new(first_sample: u64) -> Self {
-        Self { first_sample, ..Self::default() }
+    /// Without `has_long`, no rollup is longer than an hour.
+    pub(super) fn new(first_sample: u64, has_long: bool) -> Self {
+        let steps = ROLLUP_STEPS_S.into_iter().rev().filter(|step_s| has_long || *step_s <= SHORT_ROLLUP_S_MAX);
+        let levels = steps.map(|step_s| (PeriodSums { step_s, ..PeriodSums::default() }, Rows::default())).collect();
+        Self { first_sample, done: Rows::default(), levels }
     }
 
     /// Adds the next profile of the current series. The values are the stored ones, already divided by `scale`.
     pub(super) fn add(&mut self, time_ns: i64, scale: i64, stacks: &[u32], values: &[i64]) {
-        let number = time_ns.div_euclid(step_ns(FIVE_MINUTES_S));
-        if self.five_minutes.profiles > 0 && number != self.five_minutes.number {
-            self.end_five_minutes(scale);
+        for level in 0..self.levels.len() {
+            let number = time_ns.div_euclid(step_ns(self.levels[level].0.step_s));
+            if number != self.levels[level].0.number {
+                self.end_period(level, scale);
+            }
+            self.levels[level].0.number = number;
         }
-        self.five_minutes.number = number;
-        self.five_minutes.profiles += 1;
-        self.five_minutes.samples += stacks.len();
-        self.five_minutes.add(stacks.iter().copied().zip(values.iter().copied()));
+        let shortest = &mut self.levels[0].0;
+        shortest.profiles += 1;
+        shortest.samples += stacks.len();
+        shortest.add(stacks.iter().copied().zip(values.iter().copied()));
     }
 
     /// Finishes the current series.
     pub(super) fn end_series(&mut self, series: u32, scale: i64) {
-        self.end_five_minutes(scale);
-        self.end_hour(scale);
-        self.done.append(&mut self.five_minute_rows);
+        (0..self.levels.len()).for_each(|level| self.end_period(level, scale));
+        self.levels.iter_mut().rev().for_each(|(_, rows)| self.done.append(rows));
         self.done.series.resize(self.done.step_s.len(), series);
     }
 
-    /// Finishes the current 5-minute period and adds its sums to its hour.
-    fn end_five_minutes(&mut self, scale: i64) {
-        let five_minutes = &mut self.five_minutes;
-        let hour = five_minutes.number.div_euclid(i64::from(HOUR_S / FIVE_MINUTES_S));
-        if self.hour.profiles > 0 && hour != self.hour.number {
-            self.end_hour(scale);
+    /// Finishes the current period of one length, and adds its sums to the next longer one.
+    fn end_period(&mut self, level: usize, scale: i64) {
+        let Some(((period, rows), longer)) = self.levels[level..].split_first_mut() else { return };
+        if let Some((whole, _)) = longer.first_mut().filter(|_| period.profiles > 0) {
+            whole.parts += 1;
+            whole.profiles += period.profiles;
+            whole.samples += period.samples;
+            whole.is_inexact |= period.is_inexact;
+            whole.add(period.touched.iter().map(|stack| (*stack, period.dense[*stack as usize])));
         }
-        let five_minutes = &mut self.five_minutes;
-        self.hour.number = hour;
-        self.hour.profiles += five_minutes.profiles;
-        self.hour.samples += five_minutes.samples;
-        self.hour.is_inexact |= five_minutes.is_inexact;
-        self.hour.add(five_minutes.touched.iter().map(|stack| (*stack, five_minutes.dense[*stack as usize])));
-        five_minutes.end(FIVE_MINUTES_S, scale, &mut self.five_minute_rows);
-    }
-
-    fn end_hour(&mut self, scale: i64) {
-        self.hour.end(HOUR_S, scale, &mut self.done);
+        period.end(scale, rows);
     }
 
     /// Returns the columns of `rollups` and of `rollup_samples`.
@@ -160,7 +156,8 @@ impl PeriodSums {
     }
 
     /// Appends the rollup to `out` if it is worth storing, and resets the sums for the next period.
-    fn end(&mut self, step_s: u32, scale: i64, out: &mut Rows) {
+    fn end(&mut self, scale: i64, out: &mut Rows) {
+        let step_s = self.step_s;
         if let Some(start) = self.start(step_s).filter(|_| self.is_worth_it(scale)) {
             self.touched.sort_unstable();
             out.step_s.push(step_s);
@@ -173,7 +170,7 @@ impl PeriodSums {
         for stack in self.touched.drain(..) {
             self.dense[stack as usize] = 0;
         }
-        (self.profiles, self.samples, self.is_inexact) = (0, 0, false);
+        (self.parts, self.profiles, self.samples, self.is_inexact) = (0, 0, 0, false);
     }
 
     /// Returns the period's start in nanoseconds, or `None` if the period extends beyond the range of `i64`.
@@ -185,7 +182,9 @@ impl PeriodSums {
     fn is_worth_it(&self, scale: i64) -> bool {
         let fits = |stack: &u32| self.dense[*stack as usize].checked_mul(scale).is_some();
         let saves = !self.touched.is_empty() && self.touched.len() * REDUCTION_MIN <= self.samples;
-        self.profiles > 1 && saves && !self.is_inexact && self.touched.iter().all(fits)
+        // In a block that covers a short time, the long rollups would only repeat a shorter one.
+        let is_new = self.step_s <= SHORT_ROLLUP_S_MAX || self.parts > 1;
+        self.profiles > 1 && is_new && saves && !self.is_inexact && self.touched.iter().all(fits)
     }
 }
 
@@ -200,11 +199,11 @@ mod tests {
 
     /// Returns the rollups of one series whose profiles are given as pairs of minute and samples.
     fn rollups(profiles: &[(i64, &[(u32, i64)])]) -> Vec<Rollup> {
-        scaled(profiles, 1)
+        scaled(profiles, 1, false)
     }
 
-    fn scaled(profiles: &[(i64, &[(u32, i64)])], scale: i64) -> Vec<Rollup> {
-        let mut writer = RollupWriter::new(100);
+    fn scaled(profiles: &[(i64, &[(u32, i64)])], scale: i64, has_long: bool) -> Vec<Rollup> {
+        let mut writer = RollupWriter::new(100, has_long);
         for (minute, samples) in profiles {
             let (stacks, values): (Vec<u32>, Vec<i64>) = samples.iter().copied().unzip();
             writer.add(minute * MINUTE, scale, &stacks, &values);
@@ -240,6 +239,24 @@ mod tests {
     }
 
     #[test]
+    fn profiles_that_repeat_only_over_hours_get_long_rollups() {
+        let samples: Vec<[(u32, i64); 1]> = (0..60).map(|stack| [(stack, 1)]).collect();
+        let profiles: Vec<(i64, &[(u32, i64)])> = (0..1500).map(|at| (at, &samples[at as usize % 60][..])).collect();
+        let heads = |rollups: Vec<Rollup>| -> Vec<_> {
+            rollups
+                .into_iter()
+                .map(|(step_s, start, profiles, samples)| (step_s, start, profiles, samples[59]))
+                .collect()
+        };
+        let quarters = (0..4).map(|at| (21_600, at * 360, 360, (59, 6)));
+        let expected: Vec<_> = [(86_400, 0, 1440, (59, 24))].into_iter().chain(quarters).collect();
+        assert_eq!(heads(scaled(&profiles, 1, true)), expected);
+        assert!(rollups(&profiles).is_empty());
+        let one_hour = each_minute(0, 60, &[(1, 1)]);
+        assert_eq!(scaled(&one_hour, 1, true), rollups(&one_hour));
+    }
+
+    #[test]
     fn values_that_are_not_above_zero_and_sums_that_do_not_fit_stay_as_they_are() {
         for odd in [0, -5, i64::MAX] {
             let mut profiles = each_minute(0, 4, &[(1, 5), (2, 5)]);
@@ -248,8 +265,8 @@ mod tests {
             assert!(rollups(&profiles).is_empty(), "{odd:?}");
         }
         let quarter = each_minute(0, 4, &[(1, 1)]);
-        assert_eq!(scaled(&quarter, 1 << 60).len(), 2);
-        assert!(scaled(&quarter, 1 << 61).is_empty(), "readers multiply by the scale");
+        assert_eq!(scaled(&quarter, 1 << 60, false).len(), 2);
+        assert!(scaled(&quarter, 1 << 61, false).is_empty(), "readers multiply by the scale");
         let mut profiles = each_minute(6, 4, &[(1, 2)]);
         profiles.insert(0, (1, &[(1, -1)]));
         assert_eq!(rollups(&profiles), [(300, 5, 4, vec![(1, 8)])], "an odd bucket leaves nothing behind");

@@ -32,13 +32,15 @@ const GROUP_ROWS_MAX: u64 = 1024 * 1024;
 const GROUP_BYTES_MAX: usize = 16 << 20;
 /// Small enough to read a series without its neighbours, and large enough to compress well.
 const PAGE_ROWS_MAX: usize = 8192;
+/// The tree of a partition is always read whole, so in a row group of its own it gets larger pages, which compress better.
+const TREE_PAGE_ROWS_MAX: usize = 65_536;
 /// A column whose runs are shorter than this on average is encoded like any other integer column.
 const RUN_ROWS_MIN: usize = 16;
 /// Number of rows on which the candidate encodings are tried.
 const TRIAL_ROWS: usize = 8192;
-/// The encodings to try for a [`Coding::Measured`] column. `None` means dictionary encoding.
-const CANDIDATES: [Option<Encoding>; 4] =
-    [Some(Encoding::DELTA_BINARY_PACKED), Some(Encoding::BYTE_STREAM_SPLIT), Some(Encoding::PLAIN), None];
+/// The encodings to try for a [`Coding::Measured`] column. `None` means dictionary encoding. `BYTE_STREAM_SPLIT` is often smaller, but
+/// Spark, Trino and DuckDB 1 do not read it for integers.
+const CANDIDATES: [Option<Encoding>; 3] = [Some(Encoding::DELTA_BINARY_PACKED), Some(Encoding::PLAIN), None];
 
 pub(super) struct TableWriter {
     table: Table,
@@ -48,6 +50,8 @@ pub(super) struct TableWriter {
     file: SerializedFileWriter<Spool>,
     /// The rows of the current row group.
     pending: PendingRows,
+    /// Whether the current partition has row groups of its own.
+    is_large_partition: bool,
     rows: u64,
 }
 
@@ -58,7 +62,16 @@ impl TableWriter {
         let properties = Arc::new(base_properties().build());
         let file = SerializedFileWriter::new(Spool::default(), Arc::clone(&parquet_schema), properties)?;
         let columns = table.columns().into_iter().map(|(field, coding)| (field.name().clone(), coding)).collect();
-        Ok(Self { table, schema, columns, parquet_schema, file, pending: PendingRows::default(), rows: 0 })
+        Ok(Self {
+            table,
+            schema,
+            columns,
+            parquet_schema,
+            file,
+            pending: PendingRows::default(),
+            is_large_partition: false,
+            rows: 0,
+        })
     }
 
     pub(super) fn table(&self) -> Table {
@@ -72,7 +85,11 @@ impl TableWriter {
 
     /// Announces a partition with this many rows. A large partition gets row groups of its own.
     pub(super) fn start_partition(&mut self, rows: u64) -> Result<()> {
-        if rows >= GROUP_ROWS_MIN { self.flush() } else { Ok(()) }
+        if rows >= GROUP_ROWS_MIN {
+            self.flush()?;
+        }
+        self.is_large_partition = rows >= GROUP_ROWS_MIN;
+        Ok(())
     }
 
     /// Appends rows. The columns must match the schema and have equal lengths.
@@ -163,6 +180,9 @@ impl TableWriter {
 
     fn encode(&self, columns: Vec<Vec<Column>>, rows: u64) -> Result<Vec<Chunk>> {
         let mut properties = base_properties();
+        if self.is_large_partition && matches!(self.table, Table::Stacks | Table::FunctionStacks) {
+            properties = properties.set_data_page_row_count_limit(TREE_PAGE_ROWS_MAX);
+        }
         for (_, column) in WITHOUT_STATISTICS.iter().filter(|(table, _)| *table == self.table) {
             properties = properties.set_column_statistics_enabled(ColumnPath::from(*column), EnabledStatistics::None);
         }
@@ -260,9 +280,11 @@ const WITHOUT_STATISTICS: [(Table, &str); 4] = [
 ];
 
 fn base_properties() -> WriterPropertiesBuilder {
-    let level = ZstdLevel::try_new(1).expect("1 is a zstd level");
+    let zstd = |level| Compression::ZSTD(ZstdLevel::try_new(level).expect("a zstd level"));
     WriterProperties::builder()
-        .set_compression(Compression::ZSTD(level))
+        .set_compression(zstd(1))
+        // Only the values of samples gain from a higher level: about a quarter.
+        .set_column_compression(ColumnPath::from("value"), zstd(4))
         .set_data_page_row_count_limit(PAGE_ROWS_MAX)
         .set_write_batch_size(PAGE_ROWS_MAX)
         .set_created_by(format!("flamelake block {}", crate::meta::VERSION))

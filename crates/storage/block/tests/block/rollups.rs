@@ -14,7 +14,10 @@ use crate::support::{Shape, ULID, open, partition, store, tenant, write};
 const MINUTE: i64 = 60_000_000_000;
 
 pub(crate) fn with_rollups(rows: Vec<PartitionRows>) -> FinishedBlock {
-    let mut writer = BlockWriter::new(ULID).unwrap().with_rollups().unwrap();
+    finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap(), rows)
+}
+
+fn finish(mut writer: BlockWriter, rows: Vec<PartitionRows>) -> FinishedBlock {
     rows.into_iter().for_each(|rows| writer.write_partition(rows).unwrap());
     let (log_ranges, sources) = (Vec::new(), Vec::new());
     writer.finish(BlockIdentity { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
@@ -122,4 +125,24 @@ async fn whole_hours_are_read_from_fewer_rows_and_blocks_without_rollups_as_befo
     let ((one, few), (other, many)) = (sums(&with, from, to, true).await, sums(&without, from, to, true).await);
     assert_eq!(one, other);
     assert!(few * 5 < many, "{few} of {many} rows");
+}
+
+#[tokio::test]
+async fn days_are_read_from_long_rollups_with_the_same_sums() {
+    const HOUR: i64 = 60 * MINUTE;
+    let over_two_days = || {
+        let mut rows = rows(7, Shape { series: 2, profiles: 1200, samples: 20, spans: false }, false);
+        for series in &mut rows.series {
+            (0..).zip(&mut series.profiles).for_each(|(at, profile)| profile.time_ns = at * HOUR / 25);
+        }
+        vec![rows]
+    };
+    let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_rollups(), over_two_days());
+    let (long, short) = (store(&long.files).await, store(&with_rollups(over_two_days()).files).await);
+    let (long, short) = (open(&long).await.unwrap(), open(&short).await.unwrap());
+    for (from, to) in [(0, 24 * HOUR - 1), (1, 48 * HOUR), (5 * HOUR + 7, 37 * HOUR), (i64::MIN, i64::MAX)] {
+        let (from_long, from_short) = (sums(&long, from, to, true).await, sums(&short, from, to, true).await);
+        assert_eq!(from_long.0, sums(&short, from, to, false).await.0);
+        assert!(from_long.1 * 2 < from_short.1, "{} and {} rows from {from} to {to}", from_long.1, from_short.1);
+    }
 }
