@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
 # runner (what runs the tests), chart (helm, promtool and what checks manifests), docs (mdBook), image (what builds and runs the image),
-# s3 (versitygw alone), collector, firefox, keycloak and seaweedfs (for the tests of these names in scripts/real).
+# s3 (versitygw alone), collector, firefox, keycloak, lake and seaweedfs (for the tests of these names in scripts/real).
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
 # When you add or remove a program here, update INSTALLED_PROGRAMS in crates/tools/testkit/src/tools.rs, unless scripts/lib/stores starts it.
@@ -185,6 +185,14 @@ collector() {
 firefox() {
   playwright
   type -P firefox-esr >/dev/null || type -P firefox >/dev/null || apt_install firefox-esr
+}
+lake() {
+  local venv="$HOME/.cache/flamelake/lake-venv"
+  command -v java >/dev/null || apt_install default-jre-headless
+  if "$venv/bin/python" -c 'import duckdb, pyarrow, pyspark' 2>/dev/null; then return; fi
+  say "installing DuckDB 1, pyarrow and Spark into $venv"
+  python3 -m venv "$venv"
+  "$venv/bin/pip" install --quiet 'duckdb<2' pyarrow pyspark
 }
 # `keycloak VERSION FOLDER`: the distribution that Keycloak publishes for Maven.
 keycloak() {
