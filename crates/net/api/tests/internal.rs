@@ -92,8 +92,9 @@ fn queries() -> Vec<PartialQuery> {
             selection: selection(),
             filter: SampleFilter::default(),
             go_pgo: Some(GoPgo { keep_locations: 5, aggregate_callees: true }),
+            shown: Some(treetop().into()),
         },
-        PartialQuery::Pprof { selection: selection(), filter: filter(), go_pgo: None },
+        PartialQuery::Pprof { selection: selection(), filter: filter(), go_pgo: None, shown: None },
         PartialQuery::TimeSeries(TimeSeriesQuery {
             selection: selection(),
             filter: filter(),

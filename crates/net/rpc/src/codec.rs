@@ -35,10 +35,35 @@ impl Codec {
     pub(crate) fn encode<M: prost::Message + Serialize>(self, message: &M) -> Result<Bytes, StatusError> {
         match self {
             Self::Proto => Ok(message.encode_to_vec().into()),
-            Self::Json => serde_json::to_vec(message)
-                .map(Bytes::from)
-                .map_err(|error| StatusError::new(ErrorCode::Internal, format!("marshal message: {error}"))),
+            Self::Json => {
+                let mut json = JsonBuffer(Vec::new());
+                let written = serde_json::to_writer(&mut json, message);
+                written.map_err(|error| StatusError::new(ErrorCode::Internal, format!("marshal message: {error}")))?;
+                Ok(json.0.into())
+            }
         }
+    }
+}
+
+/// Collects JSON. Most writes are a single quote or comma, and a plain vector would call `memcpy` for each of them.
+struct JsonBuffer(Vec<u8>);
+
+impl std::io::Write for JsonBuffer {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline(always)]
+    fn write_all(&mut self, bytes: &[u8]) -> std::io::Result<()> {
+        match bytes {
+            [byte] => self.0.push(*byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
     }
 }
 

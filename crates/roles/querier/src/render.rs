@@ -7,7 +7,7 @@ use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
-use flamelake_pprof::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, PprofBuilder, PprofMeta};
+use flamelake_pprof::{Coverage, PprofBuilder, PprofMeta, finish_encoded};
 use prost::Message as _;
 
 use crate::error::QuerierError;
@@ -32,29 +32,45 @@ pub(crate) enum ProfileConsumer {
     File,
 }
 
-/// Adds metadata to a merged profile, truncates it and encodes it. The result is empty if there are no samples.
+impl ProfileConsumer {
+    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> PprofMeta {
+        match self {
+            Self::Program => PprofMeta::of(profile_type, end),
+            Self::File => PprofMeta::of_file(profile_type, end, coverage),
+        }
+    }
+}
+
+/// Names the addresses if the consumer needs that, and keeps the `max_nodes` heaviest paths. 0 keeps all.
+pub(crate) fn truncate(mut builder: PprofBuilder, max_nodes: usize, reader: ProfileConsumer) -> PprofBuilder {
+    if reader == ProfileConsumer::File {
+        builder.name_addresses();
+    }
+    builder.truncate(max_nodes);
+    builder
+}
+
+/// Encodes a profile with its metadata. The result is empty if there are no samples.
 pub(crate) fn profile(
-    bytes: Vec<u8>,
-    profile_type: &ProfileType,
+    builder: &PprofBuilder,
+    kind: &ProfileType,
     end: TimestampMs,
-    max_nodes: Option<usize>,
+    reader: ProfileConsumer,
+) -> Vec<u8> {
+    builder.encode(Some(&reader.meta(kind, end, builder.coverage())))
+}
+
+/// Like [`profile`], for a merged profile that is not truncated.
+pub(crate) fn whole_profile(
+    mut bytes: Vec<u8>,
+    kind: &ProfileType,
+    end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
-    let mut builder = read(bytes)?;
-    if builder.is_empty() {
-        return Ok(Vec::new());
+    if finish_encoded(&mut bytes, reader == ProfileConsumer::File, |coverage| reader.meta(kind, end, coverage)) {
+        return Ok(bytes);
     }
-    let meta = match reader {
-        ProfileConsumer::Program => PprofMeta::of(profile_type, end),
-        ProfileConsumer::File => {
-            builder.name_addresses();
-            PprofMeta::of_file(profile_type, end, builder.coverage())
-        }
-    };
-    if let Some(max_nodes) = max_nodes {
-        builder.truncate(max_nodes);
-    }
-    Ok(builder.encode(Some(&meta)))
+    Ok(profile(&truncate(read(bytes)?, 0, reader), kind, end, reader))
 }
 
 /// Decodes the output of [`profile`] into its protobuf message.
@@ -62,17 +78,8 @@ pub(crate) fn message(encoded: &[u8]) -> Result<pprof::Profile, StatusError> {
     pprof::Profile::decode(encoded).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
 }
 
-/// Renders a merged profile as Graphviz text, which is empty if there are no samples.
-pub(crate) fn dot(bytes: Vec<u8>, profile_type: &ProfileType, max_nodes: Option<usize>) -> Result<String, StatusError> {
-    let mut builder = read(bytes)?;
-    builder.name_addresses();
-    let max_nodes = max_nodes.unwrap_or(DOT_NODES_DEFAULT);
-    builder.truncate(max_nodes.max(DOT_SOURCE_NODES));
-    Ok(flamelake_pprof::dot(&builder, &profile_type.to_string(), &profile_type.sample_unit, max_nodes))
-}
-
 /// Takes ownership of the bytes, so that they are freed before the profile is truncated.
-fn read(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
+pub(crate) fn read(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
     let mut builder = PprofBuilder::new();
     builder.merge_encoded(&bytes).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
     Ok(builder)

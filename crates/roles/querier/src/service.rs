@@ -11,6 +11,7 @@
 //! than once. This file adds what all queries share: the queue, the timeout and the metrics.
 
 mod crowns;
+mod exports;
 mod answers;
 
 use std::future::Future;

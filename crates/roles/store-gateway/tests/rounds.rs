@@ -227,8 +227,11 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
             PartialQuery::Tree { selection: selection(r#"{pod="pod-7"}"#, minutes), filter: filter() },
         ),
         ("flame graph of all services", PartialQuery::Tree { selection: all(), filter: filter() }),
-        ("pprof of a service", PartialQuery::Pprof { selection: one(), filter: filter(), go_pgo: None }),
-        ("pprof of all services", PartialQuery::Pprof { selection: all(), filter: filter(), go_pgo: None }),
+        ("pprof of a service", PartialQuery::Pprof { selection: one(), filter: filter(), go_pgo: None, shown: None }),
+        (
+            "pprof of all services",
+            PartialQuery::Pprof { selection: all(), filter: filter(), go_pgo: None, shown: None },
+        ),
         ("spans of a service", spans),
     ]
 }
@@ -309,7 +312,7 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     // The same holds for a pprof export.
     let export = async |last_ms: i64| {
         let selection = some(0, last_ms);
-        let query = PartialQuery::Pprof { selection, filter: SampleFilter::default(), go_pgo: None };
+        let query = PartialQuery::Pprof { selection, filter: SampleFilter::default(), go_pgo: None, shown: None };
         let (answer, cost) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let PartialResult::Pprof(bytes) = answer.result else { panic!("{:?}", answer.result) };
         (bytes, cost)

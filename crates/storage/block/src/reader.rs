@@ -410,7 +410,7 @@ impl BlockReader {
         let node_rows = [self.rows(part, Table::FunctionStacks)?];
         let function_rows = [self.rows(part, Table::Functions)?];
         let (stacks, nodes, functions) = tokio::try_join!(
-            tables.0.read(&["up", "fnstack"], &rows),
+            tables.0.read(&["fnstack"], &rows),
             tables.1.read(&["up", "function"], &node_rows),
             tables.2.read(&["name"], &function_rows),
         )?;
@@ -435,7 +435,7 @@ impl BlockReader {
         let frame_rows = [self.rows(part, Table::Frames)?];
         let function_rows = [self.rows(part, Table::Functions)?];
         let (stacks, frames, functions) = tokio::try_join!(
-            tables.0.read(&["location"], &rows),
+            tables.0.read(&["up", "location"], &rows),
             tables.1.read(&FRAME_COLUMNS, &frame_rows),
             tables.2.read(&["system_name", "filename", "start_line"], &function_rows),
         )?;

@@ -115,7 +115,7 @@ fn growth(criterion: &mut Criterion) {
         ("series-call-site", time_series(&["F0"])),
         ("function-series", function_series()),
         ("tree", PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() }),
-        ("pprof", PartialQuery::Pprof { selection, filter, go_pgo: None }),
+        ("pprof", PartialQuery::Pprof { selection, filter, go_pgo: None, shown: None }),
     ];
     for (kernel, query) in questions {
         let mut group = criterion.benchmark_group(format!("growth-query-{kernel}"));

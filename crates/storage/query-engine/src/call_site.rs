@@ -45,6 +45,11 @@ impl CallSite {
         }
     }
 
+    /// Whether a stack passes the filter. Without a filter, its function node is not looked up.
+    pub(crate) fn accepts_stack(&self, symbols: &dyn SymbolSource, stack: u32) -> bool {
+        matches!(self, Self::Everything) || self.accepts(symbols.function_node(stack))
+    }
+
     /// Whether the filter rejects every stack.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(self, Self::Below(below) if !below.contains(&true))

@@ -30,8 +30,8 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
         PartialQuery::Forest { filter, demand, .. } => {
             PartialResult::Forest(Box::new(forest::forest(source, query, filter, demand, &mut stats).await?))
         }
-        PartialQuery::Pprof { filter, go_pgo, .. } => {
-            PartialResult::Pprof(pprof::pprof(source, query, filter, *go_pgo, &mut stats).await?)
+        PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
+            PartialResult::Pprof(pprof::pprof(source, query, filter, *go_pgo, shown.as_deref(), &mut stats).await?)
         }
         PartialQuery::TimeSeries(series) => {
             PartialResult::TimeSeries(time_series::time_series(source, query, series, &mut stats).await?)

@@ -24,7 +24,12 @@ pub(crate) async fn forest(
             continue;
         };
         let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
-        forest.add(SourceTree::new(values, describe, symbols.name_count() as usize, |name| symbols.name(name)));
+        forest.add(match symbols.outline() {
+            Some(outline) => SourceTree::on(outline, values),
+            None => {
+                SourceTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name))
+            }
+        });
         if QueryMemory::current().is_frugal() {
             forest.shrink();
         }

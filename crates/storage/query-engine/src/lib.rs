@@ -20,6 +20,7 @@ mod leaves;
 mod stack_sums;
 mod tree;
 mod forest;
+mod shown_stacks;
 mod pprof;
 mod grid;
 mod time_series;

@@ -1,9 +1,10 @@
 //! Builds merged pprof profiles: sums by stack id, then the locations of the stacks that have a value.
 
 use std::cmp::Ordering;
-use std::collections::{HashSet, VecDeque};
+use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
+use flamelake_model::forest::Treetop;
 use flamelake_model::query::{GoPgo, PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
 use flamelake_pprof::frame::Line;
@@ -14,6 +15,7 @@ use flamelake_symbols::SymbolSource;
 use crate::call_site::CallSite;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::shown_stacks::{ShownPaths, ShownStacks};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
@@ -25,11 +27,12 @@ pub(crate) async fn pprof(
     query: &PartialQuery,
     filter: &SampleFilter,
     go_pgo: Option<GoPgo>,
+    shown: Option<&Treetop>,
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, SourceError> {
     let series_filter = SeriesFilter::for_values(query);
     let (mut builder, mut covered) = (PprofBuilder::with_go_pgo(go_pgo), CoverageCollector::default());
-    let mut charge = Charge::empty();
+    let (shown, mut charge) = (shown.map(ShownPaths::new), Charge::empty());
     // A PGO export uses whole profiles and ignores the call site (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select(source, &series_filter).await? {
@@ -40,9 +43,17 @@ pub(crate) async fn pprof(
         }
         let stacks = symbols.stack_count();
         let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, false, stats).await?;
-        // Stacks share their nodes in a block, but pprof lists each one in full. A single partition can therefore need a lot of memory.
-        charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
-        SymbolTranslator::new(&*symbols, go_pgo.is_some()).add(&sums, &site, &mut builder);
+        let mut translator = SymbolTranslator::new(&*symbols, go_pgo.is_some());
+        if let Some(ShownStacks { whole, cut }) = shown.as_ref().and_then(|paths| paths.cut(&*symbols, &sums, &site)) {
+            translator.add(&whole, &CallSite::Everything, None, &mut builder);
+            let mark = builder.cut_mark();
+            translator.add(&cut, &CallSite::Everything, Some(mark), &mut builder);
+            charge.set(builder.memory_bytes()).await;
+        } else {
+            // Stacks share their nodes in a block, but pprof lists each one in full. A single partition can therefore need a lot of memory.
+            charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
+            translator.add(&sums, &site, None, &mut builder);
+        }
         covered.add(source, &partition, &series_filter, filter).await?;
         pause().await;
     }
@@ -65,7 +76,7 @@ fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -
     }
     let mut frames = 0;
     sums.each(|stack, _| {
-        frames += if site.accepts(symbols.function_node(stack)) { depths[stack as usize] as usize } else { 0 }
+        frames += if site.accepts_stack(symbols, stack) { depths[stack as usize] as usize } else { 0 }
     });
     frames
 }
@@ -121,12 +132,14 @@ impl<'a> SymbolTranslator<'a> {
         Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new(), is_for_compiler }
     }
 
-    fn add(&mut self, sums: &StackSums, site: &CallSite, builder: &mut PprofBuilder) {
-        // The nodes of the previous stack from the root down, and their locations from the leaf up, as pprof lists them. Stacks come in
-        // the order of their ids, so most of these are shared with the next one.
-        let (mut path, mut fresh, mut locations) = (Vec::<u32>::new(), Vec::new(), VecDeque::new());
+    /// Adds the stacks at the call site. Each one ends in `leaf`, if that is given.
+    fn add(&mut self, sums: &StackSums, site: &CallSite, leaf: Option<u32>, builder: &mut PprofBuilder) {
+        // The nodes of the previous stack and their locations, from the root down. Stacks come in the order of their ids, so most of
+        // these are shared with the next one.
+        let (mut path, mut locations) = (Vec::<u32>::new(), Vec::new());
+        let (mut fresh, mut leaf_first) = (Vec::new(), Vec::new());
         sums.each(|stack, sum| {
-            if !site.accepts(self.symbols.function_node(stack)) {
+            if !site.accepts_stack(self.symbols, stack) {
                 return;
             }
             let mut node = stack;
@@ -134,7 +147,7 @@ impl<'a> SymbolTranslator<'a> {
                 // Parents have smaller ids, so the larger of both nodes is not shared.
                 match path.last().copied().unwrap_or(0).cmp(&node) {
                     Ordering::Equal => break,
-                    Ordering::Greater => drop((path.pop(), locations.pop_front())),
+                    Ordering::Greater => drop((path.pop(), locations.pop())),
                     Ordering::Less => {
                         fresh.push((node, self.location(self.symbols.stack_location(node), builder)));
                         node = self.symbols.stack_parent(node);
@@ -143,9 +156,12 @@ impl<'a> SymbolTranslator<'a> {
             }
             for (node, location) in fresh.drain(..).rev() {
                 path.push(node);
-                locations.push_front(location);
+                locations.push(location);
             }
-            builder.sample(locations.make_contiguous(), sum);
+            leaf_first.clear();
+            leaf_first.extend(leaf);
+            leaf_first.extend(locations.iter().rev());
+            builder.sample(&leaf_first, sum);
         });
     }
 

@@ -13,7 +13,7 @@ use flamelake_runtime::pause;
 const DENSE_SHARE: u32 = 16;
 
 /// Number of array slots that can be cleared and read in the time of one hash table lookup.
-const SLOTS_PER_SAMPLE: u64 = 4;
+const SLOTS_PER_SAMPLE: u64 = 32;
 
 /// Wrapping sums of sample values by stack.
 pub(crate) enum StackSums {
@@ -111,6 +111,9 @@ pub(crate) async fn sum_stacks(
     let samples_before = stats.samples;
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |batch: flamelake_model::rows::SampleBatch<'_>| {
+            if rows.accepts_all() {
+                sums.fit_to(stats.samples - samples_before + batch.stacks.len() as u64);
+            }
             for profile in batch.profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                 stats.profiles += 1;
                 stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
@@ -150,7 +153,7 @@ mod tests {
     #[test]
     fn many_samples_of_few_stacks_continue_in_an_array() {
         let mut sums = StackSums::new(1000);
-        for (samples, is_dense) in [(250, false), (251, true)] {
+        for (samples, is_dense) in [(31, false), (32, true)] {
             sums.fit_to(samples);
             assert!(sums.add_all(&[7, 999, 7], &[1, 2, 3], true));
             assert!(!sums.add_all(&[1000], &[1], true));

@@ -1,6 +1,7 @@
 //! Tests the engine on in-memory sources, with single examples and the property that answers do not depend on the layout (promise P8).
 
 mod double;
+mod exports;
 mod coverage;
 mod function_index;
 mod function_series;
@@ -129,7 +130,7 @@ fn pprof_meaning(bytes: &[u8]) -> Vec<String> {
 }
 
 fn pprof(filter: SampleFilter, go_pgo: Option<GoPgo>) -> Vec<String> {
-    let query = PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter, go_pgo };
+    let query = PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter, go_pgo, shown: None };
     match ask(&fleet(), &query).result {
         PartialResult::Pprof(bytes) => pprof_meaning(&bytes),
         other => panic!("no pprof: {other:?}"),
@@ -494,10 +495,10 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     label_names: if flag { Vec::new() } else { vec!["service_name".to_owned(), "pod".to_owned()] },
                 },
                 3 => PartialQuery::Tree { selection: typed, filter },
-                4 => PartialQuery::Pprof { selection: typed, filter, go_pgo: None },
+                4 => PartialQuery::Pprof { selection: typed, filter, go_pgo: None, shown: None },
                 5 => {
                     let go_pgo = Some(GoPgo { keep_locations: 2, aggregate_callees: flag });
-                    PartialQuery::Pprof { selection: typed, filter, go_pgo }
+                    PartialQuery::Pprof { selection: typed, filter, go_pgo, shown: None }
                 }
                 6 => PartialQuery::TimeSpan(all),
                 7 | 8 => PartialQuery::Heatmap(HeatmapQuery {

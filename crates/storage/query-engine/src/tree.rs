@@ -28,21 +28,22 @@ pub(crate) async fn tree(
         let Some((symbols, values)) = self_values(source, &partition, &series_filter, filter, stats).await? else {
             continue;
         };
-        merge_into(&mut tree, &*symbols, &values);
+        merge_into(&mut tree, &*symbols, values);
         charge.set(tree.memory_bytes()).await;
         pause().await;
     }
     Ok(tree)
 }
 
-/// Returns a partition's symbols and the self value of each of its function nodes, or `None` if the call site does not occur in it.
+/// Returns a partition's symbols and self values of its function nodes, one for each stack. Returns `None` if the call site does not
+/// occur in it.
 pub(crate) async fn self_values(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     series_filter: &SeriesFilter<'_>,
     filter: &SampleFilter,
     stats: &mut QueryStats,
-) -> Result<Option<(Arc<dyn SymbolSource>, Vec<i64>)>, SourceError> {
+) -> Result<Option<(Arc<dyn SymbolSource>, Vec<(u32, i64)>)>, SourceError> {
     let symbols = source.symbols(partition.part, SymbolDetail::Functions).await?;
     let site = CallSite::resolve(&*symbols, &filter.call_site);
     if site.is_empty() {
@@ -50,20 +51,21 @@ pub(crate) async fn self_values(
     }
     let sums = sum_stacks(source, partition, series_filter, filter, symbols.stack_count(), true, stats).await?;
     let leaves = Leaves::resolve(&*symbols, &filter.leaf_skips);
-    let mut values = vec![0_i64; symbols.function_node_count() as usize];
+    let mut values = Vec::new();
     sums.each(|stack, sum| {
         let node = symbols.function_node(stack);
         // A stack without any name ends in the root, and flame graphs leave it out.
         if node != 0 && site.accepts(node) {
-            let value = &mut values[leaves.of(node) as usize];
-            *value = value.wrapping_add(sum);
+            values.push((leaves.of(node), sum));
         }
     });
     Ok(Some((symbols, values)))
 }
 
 /// Merges the nodes that have a value, and their ancestors.
-fn merge_into(tree: &mut Tree, symbols: &dyn SymbolSource, values: &[i64]) {
+fn merge_into(tree: &mut Tree, symbols: &dyn SymbolSource, parts: Vec<(u32, i64)>) {
+    let mut values = vec![0_i64; symbols.function_node_count() as usize];
+    parts.into_iter().for_each(|(node, part)| values[node as usize] = values[node as usize].wrapping_add(part));
     let mut is_live: Vec<bool> = values.iter().map(|value| *value != 0).collect();
     // Parents have smaller ids, so one pass in descending order reaches every ancestor.
     for node in (1..values.len()).rev() {

@@ -1,5 +1,9 @@
 //! The view of symbols that the query engine and the block writer use, whether the symbols are in a head or in a block.
 
+use std::sync::Arc;
+
+use flamelake_model::forest::Outline;
+
 /// A function, with its strings resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionView<'a> {
@@ -55,8 +59,8 @@ pub struct MappingView<'a> {
 pub enum SymbolDetail {
     /// The function tree and its names, which are enough for flame graphs.
     Functions,
-    /// Also locations, functions and mappings, as pprof needs them. Without this level, a source's `location`, `function` and `mapping`
-    /// panic.
+    /// Also the location tree, locations, functions and mappings, as pprof needs them. Without this level, a source's `stack_parent`,
+    /// `stack_location`, `location`, `function` and `mapping` panic.
     Locations,
 }
 
@@ -87,6 +91,10 @@ pub trait SymbolSource: Send + Sync {
     fn name_count(&self) -> u32;
     /// Returns the text of a name id.
     fn name(&self, name: u32) -> &str;
+    /// Returns the function tree with the same ids, if the source has it in preorder.
+    fn outline(&self) -> Option<Arc<Outline>> {
+        None
+    }
     /// Looks up a location. Requires [`SymbolDetail::Locations`].
     fn location(&self, location: u32) -> LocationView<'_>;
     /// Looks up a function. Requires [`SymbolDetail::Locations`].

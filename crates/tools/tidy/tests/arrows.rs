@@ -20,7 +20,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "telemetry" => &["config", "runtime"],
         // storage: works without a server.
         "object-storage" => &["config", "model", "runtime"],
-        "symbols" => &["pprof"],
+        "symbols" => &["model", "pprof"],
         "block" => &["model", "object-storage", "runtime", "symbols"],
         "journal" => &["config", "model", "object-storage", "runtime"],
         "catalog" => &["block", "config", "model", "object-storage", "runtime"],

@@ -2,7 +2,7 @@
 
 use crate::StatusError;
 use crate::flamegraph::NameTable;
-use crate::tree::{DrawnNodes, OTHER, ROOT, Tree, threshold};
+use crate::tree::{DrawnNodes, Label, ROOT, Tree, threshold};
 
 /// A differential flame graph as rows of bars. Level 0 is the virtual root, named `total`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ struct Side {
 }
 
 struct Bar<'a> {
-    name: &'a str,
+    name: Label<'a>,
     sides: [Side; 2],
     children: std::ops::Range<usize>,
 }
@@ -69,7 +69,7 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
     let drawn = DrawnNodes::new(union, |node| heavier[node] != 0 && heavier[node] >= min);
     let cuts = [0, 1].map(|side: usize| drawn.cuts(|node| values[side][node], &totals[side]));
     let bar = |at: u32| Bar {
-        name: union.name_of(at),
+        name: union.label(at),
         sides: [0, 1].map(|side| Side { total: totals[side][at as usize], value: values[side][at as usize] }),
         children: 0..0,
     };
@@ -84,7 +84,11 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
             }
             let cut = [0, 1].map(|side: usize| cuts[side][drawn.slot(source)]);
             if cut != [0, 0] {
-                bars.push(Bar { name: OTHER, sides: cut.map(|sum| Side { total: sum, value: sum }), children: 0..0 });
+                bars.push(Bar {
+                    name: Label::OTHER,
+                    sides: cut.map(|sum| Side { total: sum, value: sum }),
+                    children: 0..0,
+                });
                 sources.push(None);
             }
         }

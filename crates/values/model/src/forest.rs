@@ -3,6 +3,7 @@
 //! Merging whole trees by name costs a lookup for every node, and a flame graph then drops nearly all of them. A forest is merged from the
 //! root down instead, the heaviest nodes first, and only as far as the cut. The result is the same as that of [`Tree::view`].
 
+mod outline;
 mod source_tree;
 mod descent;
 mod treetop;
@@ -12,12 +13,13 @@ use crate::memory_limit::memory_limit;
 use crate::tree::Tree;
 
 pub use self::crown::{Crown, Verdict};
+pub use self::outline::Outline;
 pub use self::source_tree::SourceTree;
 pub use self::treetop::{Demand, Pruned, Treetop, TreetopNode};
 
 /// The trees of a forest may use `1 / MEMORY_SHARE` of the memory limit, and at most [`BYTES_MAX`].
 const MEMORY_SHARE: u64 = 8;
-const BYTES_MAX: u64 = 256 << 20;
+const BYTES_MAX: u64 = 1 << 30;
 
 /// An exact sum of trees that has not been merged yet.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +39,7 @@ impl Forest {
         Self { demand, ..Self::default() }
     }
 
-    /// Memory in use.
+    /// The memory that it uses, or can need when its trees are merged.
     pub fn memory_bytes(&self) -> usize {
         self.bytes + self.merged.memory_bytes()
     }
@@ -48,7 +50,17 @@ impl Forest {
             self.bytes += tree.memory_bytes();
             self.trees.push(tree);
         }
-        if self.bytes as u64 > (memory_limit() / MEMORY_SHARE).min(BYTES_MAX) {
+        self.fit((memory_limit() / MEMORY_SHARE).min(BYTES_MAX) as usize);
+    }
+
+    fn fit(&mut self, bytes_max: usize) {
+        if self.bytes <= bytes_max {
+            return;
+        }
+        self.trees.iter_mut().for_each(SourceTree::detach);
+        self.bytes = self.trees.iter().map(SourceTree::memory_bytes).sum();
+        // Without much room, the next tree would bring the forest here again.
+        if self.bytes > bytes_max / 4 * 3 {
             self.shrink();
         }
     }
@@ -81,7 +93,8 @@ impl Forest {
     /// Estimates the memory that merging it from the root down needs at most, beyond its own.
     pub fn descent_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
-        self.merged.len() * SourceTree::NODE_BYTES + nodes.min(descent::nodes_max(max_nodes)) * descent::NODE_BYTES
+        // The merged part is copied into a source tree, with scratch arrays.
+        2 * self.merged.memory_bytes() + nodes.min(descent::nodes_max(max_nodes)) * descent::NODE_BYTES
     }
 
     fn into_trees(mut self) -> Vec<SourceTree> {

@@ -5,6 +5,7 @@
 //! Until that last step, all sums are wrapping `i64`.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::coverage::{Coverage, CoverageQuery};
 use crate::forest::{Demand, Forest, Treetop};
@@ -71,6 +72,8 @@ pub enum PartialQuery {
         filter: SampleFilter,
         /// How to trim the stacks for PGO, if at all.
         go_pgo: Option<GoPgo>,
+        /// The paths that the answer will show. A source may replace the rest of each stack by a mark.
+        shown: Option<Arc<Treetop>>,
     },
     /// Totals over time.
     TimeSeries(TimeSeriesQuery),

@@ -22,6 +22,7 @@ use self::numbering::IdMap;
 use crate::{Coded, ErrorCode};
 
 pub(crate) use self::drawn::DrawnNodes;
+pub(crate) use self::view::Label;
 pub use self::view::{OTHER, TreeView, ViewNode};
 
 /// Index of the virtual root.
@@ -84,6 +85,16 @@ impl Tree {
     /// Creates an empty tree.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Builds a tree from distinct nodes `(parent, name, value)` and distinct names, without the indexes that adding to it would need.
+    pub(crate) fn for_drawing(nodes: &[(u32, u32, i64)], texts: &[&str]) -> Self {
+        let (mut tree, mut names) = (Self::default(), vec![None; texts.len()]);
+        tree.nodes.extend(nodes.iter().map(|&(parent, name, value)| {
+            let name = *names[name as usize].get_or_insert_with(|| tree.names.push_unindexed(texts[name as usize]));
+            Node { parent, name, value }
+        }));
+        tree
     }
 
     /// Whether the tree has only the virtual root.
@@ -259,12 +270,16 @@ impl Tree {
         (self.nodes[node as usize].parent, self.nodes[node as usize].name)
     }
 
-    pub(crate) fn name_count(&self) -> usize {
-        self.names.len()
-    }
-
     pub(crate) fn name(&self, name: u32) -> &str {
         self.names.get(name)
+    }
+
+    /// The name of a node with its id. The root has the empty name, and an id of its own.
+    pub(crate) fn label(&self, node: u32) -> Label<'_> {
+        Label {
+            id: if node == ROOT { 0 } else { self.nodes[node as usize].name + Label::FIRST_NAME },
+            text: self.name_of(node),
+        }
     }
 
     pub(crate) fn name_of(&self, node: u32) -> &str {

@@ -47,5 +47,7 @@ pub use series_labels::{sanitise_type_part, series_fingerprint, series_labels};
 pub use split::{Split, SplitGroup};
 pub use sum::PprofSum;
 pub use tables::{FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
+pub use truncate::ExpectedCut;
 pub use unnamed::unnamed_frame;
 pub use validate::ProfileLimits;
+pub use write::finish_encoded;

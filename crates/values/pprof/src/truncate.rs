@@ -10,6 +10,19 @@ use crate::frame::Line;
 use crate::merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder};
 
 const OTHER: &str = "other";
+/// The file name of the mapping that marks where a source has cut a stack. No real path has a zero byte.
+const CUT_MARK: &str = "\0cut";
+
+/// What the flame graph of the same samples shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExpectedCut {
+    /// The sum of all values.
+    pub total: i64,
+    /// The smallest total that is kept.
+    pub least: i64,
+    /// The number of nodes that reach it.
+    pub nodes: usize,
+}
 
 /// A tree of function names with the total of each node. Node 0 is the root, and parents come before their children.
 ///
@@ -91,7 +104,43 @@ impl PprofBuilder {
             return;
         }
         let paths = Paths::of(self);
-        let Some(least) = paths.threshold(max_nodes) else { return };
+        if let Some(least) = paths.threshold(max_nodes) {
+            self.keep(paths, least);
+        }
+    }
+
+    /// Interns the location that a source puts in place of the end of a stack that it has cut.
+    pub fn cut_mark(&mut self) -> u32 {
+        let mapping = self.mapping(MappingParts { filename: CUT_MARK, ..MappingParts::default() });
+        self.location(mapping, 0, false, &[])
+    }
+
+    /// Whether a source has cut a stack.
+    pub fn has_cut_mark(&self) -> bool {
+        (0..self.mappings.len() as u32).any(|mapping| self.is_cut_mark(mapping))
+    }
+
+    fn is_cut_mark(&self, mapping: u32) -> bool {
+        self.strings.get(self.mappings[mapping as usize].filename) == CUT_MARK
+    }
+
+    /// Truncates samples that their sources have cut to the paths of a flame graph. Returns `false` if they are not the samples of that
+    /// flame graph, or if it counts them differently because some are negative or have no function.
+    #[must_use]
+    pub fn finish_cut(&mut self, expected: ExpectedCut) -> bool {
+        let paths = Paths::of(self);
+        let nodes = paths.totals[1..].iter().filter(|total| **total >= expected.least).count();
+        let is_named = (0..self.locations.len() as u32)
+            .all(|at| !self.location_lines(at).is_empty() || self.is_cut_mark(self.locations[at as usize].mapping));
+        let is_same = is_named && expected == ExpectedCut { total: paths.totals[0], nodes, ..expected };
+        if is_same {
+            self.keep(paths, expected.least);
+        }
+        is_same
+    }
+
+    /// Replaces each stack's end from the first node below `least`, and each mark, by `other`.
+    fn keep(&mut self, paths: Paths, least: i64) {
         let kept = paths.kept_locations(self, least);
         drop(paths);
         let (locations, ends, values) = self.take_samples();
@@ -99,6 +148,8 @@ impl PprofBuilder {
         let (mut start, mut stack) = (0, Vec::new());
         for ((end, value), kept) in ends.into_iter().map(|end| end as usize).zip(values).zip(kept) {
             let whole = &locations[start..end];
+            let is_marked = whole.first().is_some_and(|leaf| self.is_cut_mark(self.locations[*leaf as usize].mapping));
+            let kept = kept.min(whole.len() - usize::from(is_marked));
             stack.clear();
             if kept < whole.len() {
                 stack.push(*other.get_or_insert_with(|| self.other_location()));
@@ -112,9 +163,10 @@ impl PprofBuilder {
     /// Interns the location `other`. It is new and therefore last, unless the program has a function of that name without a file or line.
     fn other_location(&mut self) -> u32 {
         let function = self.function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
-        if self.mappings.is_empty() {
-            self.mapping(MappingParts::default());
-        }
-        self.location(MappingRef::default(), 0, false, &[Line { function, line: 0 }])
+        let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_cut_mark(*mapping)) {
+            Some(index) => MappingRef { index, shift: 0 },
+            None => self.mapping(MappingParts::default()),
+        };
+        self.location(mapping, 0, false, &[Line { function, line: 0 }])
     }
 }

@@ -4,6 +4,7 @@
 use crate::coverage::Coverage;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMeta};
+use crate::scan::RawProfile;
 
 impl PprofBuilder {
     /// Returns the uncompressed message, which is empty if there are no samples. Without `meta`, it is a partial result for
@@ -11,6 +12,53 @@ impl PprofBuilder {
     pub fn encode(&self, meta: Option<&PprofMeta>) -> Vec<u8> {
         if self.is_empty() { Vec::new() } else { Writer::new(self).write(meta) }
     }
+}
+
+/// Turns a partial result into a final one by appending its metadata, which is much cheaper than building it again.
+///
+/// Returns `false`, and leaves it unchanged, if a builder must do it: for an empty or malformed profile, for a sample whose values add up
+/// to 0, and with `needs_names` for a location without a function.
+pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnce(Coverage) -> PprofMeta) -> bool {
+    let mut profile = RawProfile::default();
+    if profile.scan(encoded).is_err() || profile.samples.is_empty() || profile.values.contains(&0) {
+        return false;
+    }
+    if needs_names && profile.locations.iter().any(|location| location.lines().is_empty()) {
+        return false;
+    }
+    let meta = meta(Coverage::of(&profile));
+    let mut texts = Vec::new();
+    put_meta(encoded, &meta, |text| {
+        texts.push(text);
+        (profile.strings.len() + texts.len() - 1) as u64
+    });
+    // The last value of a field wins, so a 0 must be written to replace the coverage.
+    for (field, value) in [(9, meta.time_nanos), (10, meta.duration_nanos), (12, meta.period)] {
+        if value == 0 {
+            encoded.extend([field << 3, 0]);
+        }
+    }
+    texts.into_iter().for_each(|text| put_bytes(encoded, 6, text.as_bytes()));
+    true
+}
+
+/// Writes the profile-level fields. `add_text` appends a string that is not empty to the string table, and returns its index.
+fn put_meta<'a>(out: &mut Vec<u8>, meta: &'a PprofMeta, mut add_text: impl FnMut(&'a str) -> u64) {
+    let mut value_type = |(kind, unit): &'a (String, String)| {
+        let [kind, unit] = [kind, unit].map(|text| if text.is_empty() { 0 } else { add_text(text) });
+        let mut message = Vec::new();
+        put_int(&mut message, 1, kind);
+        put_int(&mut message, 2, unit);
+        (kind, message)
+    };
+    let ((default_type, sample_type), (_, period_type)) =
+        (value_type(&meta.sample_type), value_type(&meta.period_type));
+    put_bytes(out, 1, &sample_type);
+    put_int(out, 9, meta.time_nanos as u64);
+    put_int(out, 10, meta.duration_nanos as u64);
+    put_bytes(out, 11, &period_type);
+    put_int(out, 12, meta.period as u64);
+    put_int(out, 14, default_type);
 }
 
 /// Maps the builder's indexes to the ids in the output. Unused entries map to [`ABSENT`].
@@ -56,7 +104,10 @@ impl<'a> Writer<'a> {
         self.locations();
         self.functions();
         match meta {
-            Some(meta) => self.meta(meta),
+            Some(meta) => put_meta(&mut self.out, meta, |text| {
+                self.table.push(text);
+                self.table.len() as u64 - 1
+            }),
             None => self.coverage(),
         }
         for text in &self.table {
@@ -138,17 +189,6 @@ impl<'a> Writer<'a> {
             put_int(&mut self.scratch, 5, location.is_folded.into());
             put_bytes(&mut self.out, 4, &self.scratch);
         }
-    }
-
-    fn meta(&mut self, meta: &'a PprofMeta) {
-        let sample_type = [self.text(&meta.sample_type.0), self.text(&meta.sample_type.1)];
-        let period_type = [self.text(&meta.period_type.0), self.text(&meta.period_type.1)];
-        self.message(1, &sample_type);
-        put_int(&mut self.out, 9, meta.time_nanos as u64);
-        put_int(&mut self.out, 10, meta.duration_nanos as u64);
-        self.message(11, &period_type);
-        put_int(&mut self.out, 12, meta.period as u64);
-        put_int(&mut self.out, 14, sample_type[0]);
     }
 
     fn coverage(&mut self) {

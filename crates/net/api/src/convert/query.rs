@@ -36,12 +36,12 @@ impl From<&PartialQuery> for v1::PartialQuery {
             PartialQuery::Forest { filter, demand, .. } => {
                 (Some(filter), Question::Tree(kind::Tree { demand: Some(demand.into()) }))
             }
-            PartialQuery::Pprof { filter, go_pgo, .. } => {
+            PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
                 let go_pgo = go_pgo.map(|pgo| kind::GoPgo {
                     keep_locations: pgo.keep_locations,
                     aggregate_callees: pgo.aggregate_callees,
                 });
-                (Some(filter), Question::Pprof(kind::Pprof { go_pgo }))
+                (Some(filter), Question::Pprof(kind::Pprof { go_pgo, shown: shown.as_deref().map(Into::into) }))
             }
             PartialQuery::TimeSeries(query) => {
                 let question = kind::TimeSeries {
@@ -97,10 +97,11 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             Question::Tree(kind::Tree { demand: Some(demand) }) => {
                 Self::Forest { selection, filter, demand: demand.try_into()? }
             }
-            Question::Pprof(kind::Pprof { go_pgo }) => {
+            Question::Pprof(kind::Pprof { go_pgo, shown }) => {
                 let go_pgo = go_pgo
                     .map(|pgo| GoPgo { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
-                Self::Pprof { selection, filter, go_pgo }
+                let shown = shown.map(flamelake_model::forest::Treetop::try_from).transpose()?.map(Into::into);
+                Self::Pprof { selection, filter, go_pgo, shown }
             }
             Question::TimeSeries(series) => {
                 check_step(series.step_ms)?;

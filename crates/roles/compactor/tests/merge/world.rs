@@ -423,7 +423,7 @@ fn queries() -> Vec<PartialQuery> {
                 filter: filter.clone(),
                 demand: Demand::default(),
             });
-            all.push(PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None });
+            all.push(PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None, shown: None });
             all.push(PartialQuery::TimeSeries(TimeSeriesQuery {
                 selection: selection(),
                 filter: filter.clone(),
@@ -443,7 +443,7 @@ fn queries() -> Vec<PartialQuery> {
             }
         }
         let go_pgo = Some(GoPgo { keep_locations: 2, aggregate_callees: true });
-        all.push(PartialQuery::Pprof { selection: selection(), filter: SampleFilter::default(), go_pgo });
+        all.push(PartialQuery::Pprof { selection: selection(), filter: SampleFilter::default(), go_pgo, shown: None });
     }
     all
 }

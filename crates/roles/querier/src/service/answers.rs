@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
 use flamelake_model::coverage::Coverage;
@@ -15,15 +14,13 @@ use flamelake_model::heatmap::HeatmapDots;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, Selection, TimeSeriesQuery, TimeSpan};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::{Tree, TreeView};
-use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimestampMs, label_name};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
 use super::crowns::Side;
 use super::{Answer, Caller, Querier, merge_set_aside};
-use crate::budget::{ChargedTree, charge_profile_cut, charge_profile_response, in_budget};
-use crate::check::{CheckedPprof, CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
+use crate::budget::{ChargedTree, in_budget};
+use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use crate::merge::off_reactor;
-use crate::render::ProfileConsumer;
 use crate::{heatmap, labels, render, series};
 
 /// The payload of one variant of [`PartialResult`].
@@ -65,7 +62,7 @@ impl ResultPayload for Forest {
 }
 
 /// Runs steps 5 and 6 of a query (truncate and render) on a blocking thread.
-async fn truncate_and_render<T: Send + 'static, U: Send + 'static>(
+pub(super) async fn truncate_and_render<T: Send + 'static, U: Send + 'static>(
     merged: Answer<T>,
     render: impl FnOnce(T) -> Result<U, StatusError> + Send + 'static,
 ) -> Result<Answer<U>, StatusError> {
@@ -212,55 +209,6 @@ impl Querier {
             None => Answer::default(),
         };
         Ok(Answer { value: ChargedTree::new(value, max_nodes, copies).await?, set_aside })
-    }
-
-    /// Returns a merged profile, which is an empty message if nothing matched.
-    pub(crate) async fn pprof(
-        &self,
-        caller: &Caller,
-        input: &StacktracesInput,
-        reader: ProfileConsumer,
-    ) -> Result<Answer<pprof::Profile>, StatusError> {
-        let checked = self.check(caller, |checker| checker.pprof(input))?;
-        let Some(checked) = checked else { return Ok(Answer::default()) };
-        let max_nodes = checked.go_pgo.is_none().then_some(checked.max_nodes.0).flatten();
-        let end = TimestampMs(input.end);
-        in_budget(|| async {
-            let (merged, profile_type) =
-                (self.pprof_bytes(caller, checked.clone()).await?, checked.profile_type.clone());
-            let cut = move |(merged, _charge): (Vec<u8>, Charge)| {
-                render::profile(merged, &profile_type, end, max_nodes, reader)
-            };
-            let cut = truncate_and_render(merged, cut).await?;
-            charge_profile_response(&cut.value).await;
-            truncate_and_render(cut, |cut| render::message(&cut)).await
-        })
-        .await
-    }
-
-    /// Returns the merged profile as Graphviz text, which is empty if there are no samples.
-    pub(crate) async fn dot(&self, caller: &Caller, input: &StacktracesInput) -> Result<Answer<String>, StatusError> {
-        let checked = self.check(caller, |checker| checker.pprof(input))?;
-        let Some(checked) = checked else { return Ok(Answer::default()) };
-        let max_nodes = checked.max_nodes.0;
-        in_budget(|| async {
-            let (merged, profile_type) =
-                (self.pprof_bytes(caller, checked.clone()).await?, checked.profile_type.clone());
-            truncate_and_render(merged, move |(merged, _charge)| render::dot(merged, &profile_type, max_nodes)).await
-        })
-        .await
-    }
-
-    /// Returns the exact encoded profile, with the memory charge for truncating it.
-    async fn pprof_bytes(
-        &self,
-        caller: &Caller,
-        checked: CheckedPprof,
-    ) -> Result<Answer<(Vec<u8>, Charge)>, StatusError> {
-        let CheckedPprof { selection, filter, go_pgo, .. } = checked;
-        let merged: Answer<Vec<u8>> = self.execute(caller, PartialQuery::Pprof { selection, filter, go_pgo }).await?;
-        let charge = charge_profile_cut(&merged.value).await;
-        Ok(merged.map(|bytes| (bytes, charge)))
     }
 
     /// Returns the totals of profiles over time, in the form of the public API.

@@ -6,7 +6,6 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::forest::{Crown, Demand, Forest, Verdict};
-use flamelake_model::merge::Bounds;
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_runtime::query_memory::{Charge, QueryMemory};
 use futures::future::try_join_all;
@@ -18,8 +17,6 @@ use crate::merge::off_reactor;
 
 /// Three rounds always suffice if no rows change.
 const ROUNDS_MAX: usize = 4;
-/// With a lower memory limit, whole trees are used. Forests need scratch memory that is not charged, for which there is no margin then.
-const MEMORY_LIMIT_MIN: u64 = 1 << 30;
 
 /// The samples of one side, or `None` if it is empty.
 pub(crate) type Side = Option<(Selection, SampleFilter)>;
@@ -34,9 +31,7 @@ impl Querier {
     ) -> Result<Option<Answer<Crown<SIDES>>>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // A forest that was merged to save memory would be copied once more for the descent.
-        if QueryMemory::current().is_frugal()
-            || Bounds::of_process().points < Bounds::of_memory(MEMORY_LIMIT_MIN).points
-        {
+        if QueryMemory::current().is_frugal() {
             return Ok(None);
         }
         let mut demand = Demand::first(max_nodes);
@@ -81,8 +76,7 @@ impl Querier {
             }
             None => Answer::default(),
         };
-        // Half as much again is for the scratch arrays with which a merged part becomes a source tree.
-        let charge = Charge::of(answer.value.memory_bytes() / 2 * 3 + answer.value.descent_bytes(max_nodes)).await;
+        let charge = Charge::of(answer.value.memory_bytes() + answer.value.descent_bytes(max_nodes)).await;
         Ok((answer, charge))
     }
 }

@@ -82,7 +82,7 @@ impl Needs {
         let mut columns = match table {
             Table::Series => SERIES_COLUMNS.to_vec(),
             Table::Profiles => if_so(self.profiles || self.samples.is_some(), &PROFILE_COLUMNS),
-            Table::Stacks => if_so(has_symbols, &["up", "fnstack"]),
+            Table::Stacks => if_so(has_symbols, &["fnstack"]),
             Table::FunctionStacks => if_so(has_symbols, &["up", "function"]),
             Table::Functions => if_so(has_symbols || self.functions, &["name"]),
             Table::Frames => if_so(has_locations, &FRAME_COLUMNS),
@@ -91,7 +91,7 @@ impl Needs {
             Table::Samples => if_so(self.samples.is_some(), &["stack", "value"]),
         };
         match table {
-            Table::Stacks if has_locations => columns.push("location"),
+            Table::Stacks if has_locations => columns.extend(["up", "location"]),
             Table::Functions if has_locations => columns.extend(["system_name", "filename", "start_line"]),
             Table::Functions if self.functions => columns.push("filename"),
             _ => {}

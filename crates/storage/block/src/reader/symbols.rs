@@ -4,27 +4,27 @@ use std::sync::Arc;
 
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
+use flamelake_model::forest::Outline;
 use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource};
 
 use super::ReadError;
 use super::table_reader::Columns;
 use crate::table::mapping_flag;
 
-/// The stack tree, the function tree and the function names. A flame graph needs nothing else.
+/// The function tree with its names, and the node of each stack. A flame graph needs nothing else.
 #[derive(Debug)]
 pub(super) struct Trees {
-    stack_parents: Vec<u32>,
     stack_nodes: Vec<u32>,
     node_parents: Vec<u32>,
-    node_names: Vec<u32>,
-    names: Texts,
+    outline: Arc<Outline>,
     /// For each function, the index of its name.
     function_names: Vec<u32>,
 }
 
-/// The locations, functions and mappings of a partition.
+/// The location tree, locations, functions and mappings of a partition.
 #[derive(Debug)]
 pub(super) struct LocationTable {
+    stack_parents: Vec<u32>,
     stack_locations: Vec<u32>,
     locations: Vec<Location>,
     lines: Vec<LineView>,
@@ -110,10 +110,11 @@ impl TextSet {
     }
 }
 
+const NO_ROOT: &str = "a tree without root";
 const TOO_MUCH_TEXT: &str = "more than 4 GiB of text";
 
 impl Trees {
-    /// Decodes the columns `stacks(up, fnstack)`, `fnstacks(up, function)` and `functions(name)`.
+    /// Decodes the columns `stacks(fnstack)`, `fnstacks(up, function)` and `functions(name)`.
     pub(super) fn decode(
         stacks: &Columns<'_>,
         nodes: &Columns<'_>,
@@ -131,21 +132,26 @@ impl Trees {
         if let Some(root) = node_names.first_mut() {
             *root = 0;
         }
-        let stack_parents = parents(stacks)?;
         let stack_nodes = stacks.numbers::<UInt32Type>("fnstack")?;
+        if stack_nodes.is_empty() {
+            return Err(stacks.damaged(NO_ROOT));
+        }
         if let Some(bad) = stack_nodes.iter().position(|node| *node as usize >= node_parents.len()) {
             return Err(stacks.damaged(format!("stack {bad} has an unknown function node")));
         }
-        Ok(Self { stack_parents, stack_nodes, node_parents, node_names, names, function_names })
+        let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
+        let outline = Outline::in_preorder(&node_parents, &node_names, names.text, name_ends);
+        let outline = Arc::new(outline.ok_or_else(|| nodes.damaged("nodes are not in preorder"))?);
+        Ok(Self { stack_nodes, node_parents, outline, function_names })
     }
 
     pub(super) fn stack_count(&self) -> u32 {
-        self.stack_parents.len() as u32
+        self.stack_nodes.len() as u32
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let ids = [&self.stack_parents, &self.stack_nodes, &self.node_parents, &self.node_names, &self.function_names];
-        ids.iter().map(|ids| ids.capacity() * size_of::<u32>()).sum::<usize>() + self.names.memory_bytes()
+        let ids = [&self.stack_nodes, &self.node_parents, &self.function_names];
+        ids.iter().map(|ids| ids.capacity() * size_of::<u32>()).sum::<usize>() + self.outline.memory_bytes()
     }
 }
 
@@ -188,13 +194,13 @@ fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
         *up = node as u32 - *up;
     }
     if parents.is_empty() {
-        return Err(columns.damaged("a tree without root"));
+        return Err(columns.damaged(NO_ROOT));
     }
     Ok(parents)
 }
 
 impl LocationTable {
-    /// Decodes the columns `stacks(location)` and `functions(system_name, filename, start_line)`, and the table `frames`.
+    /// Decodes the columns `stacks(up, location)` and `functions(system_name, filename, start_line)`, and the table `frames`.
     pub(super) fn decode(
         stacks: &Columns<'_>,
         frames: &Columns<'_>,
@@ -203,6 +209,7 @@ impl LocationTable {
         let mut texts = TextSet::default();
         let functions = decode_functions(functions, &mut texts)?;
         let mut out = Self {
+            stack_parents: parents(stacks)?,
             stack_locations: stacks.numbers::<UInt32Type>("location")?,
             locations: Vec::new(),
             lines: Vec::new(),
@@ -262,7 +269,7 @@ impl LocationTable {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.stack_locations.capacity() * size_of::<u32>()
+        (self.stack_parents.capacity() + self.stack_locations.capacity()) * size_of::<u32>()
             + self.locations.capacity() * size_of::<Location>()
             + self.lines.capacity() * size_of::<LineView>()
             + self.mappings.capacity() * size_of::<Mapping>()
@@ -309,8 +316,7 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
     Ok((0..frames.rows()).map(row).collect())
 }
 
-/// The symbols of one partition. The methods `stack_location`, `location`, `function` and `mapping` panic unless the symbols were read with
-/// `SymbolDetail::Locations`.
+/// The symbols of one partition, with the detail that was read.
 #[derive(Debug)]
 pub(super) struct BlockSymbols {
     pub(super) trees: Arc<Trees>,
@@ -329,7 +335,7 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn stack_parent(&self, stack: u32) -> u32 {
-        self.trees.stack_parents[stack as usize]
+        self.location_table().stack_parents[stack as usize]
     }
 
     fn stack_location(&self, stack: u32) -> u32 {
@@ -349,15 +355,19 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn function_node_name(&self, node: u32) -> u32 {
-        self.trees.node_names[node as usize]
+        self.trees.outline.name_of(node)
     }
 
     fn name_count(&self) -> u32 {
-        self.trees.names.ends.len() as u32
+        self.trees.outline.name_count() as u32
     }
 
     fn name(&self, name: u32) -> &str {
-        self.trees.names.get(name)
+        self.trees.outline.text(name)
+    }
+
+    fn outline(&self) -> Option<Arc<Outline>> {
+        Some(Arc::clone(&self.trees.outline))
     }
 
     fn location(&self, location: u32) -> LocationView<'_> {
@@ -372,7 +382,7 @@ impl SymbolSource for BlockSymbols {
     fn function(&self, function: u32) -> FunctionView<'_> {
         let location_table = self.location_table();
         let row = &location_table.functions[function as usize];
-        let name = self.trees.names.get(self.trees.function_names[function as usize]);
+        let name = self.trees.outline.text(self.trees.function_names[function as usize]);
         FunctionView {
             name,
             system_name: row.system_name.map_or(name, |id| location_table.texts.get(id)),

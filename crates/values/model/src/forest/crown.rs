@@ -41,6 +41,21 @@ impl Crown<1> {
     pub fn view(&self) -> TreeView<'_> {
         TreeView::of_totals(&self.tree, &self.totals[0], None)
     }
+
+    /// The sum of all values, shown or not.
+    pub fn total(&self) -> i64 {
+        self.totals[0][0]
+    }
+
+    /// The smallest total that is shown.
+    pub fn cut(&self) -> i64 {
+        self.totals[0].iter().copied().min().unwrap_or(0)
+    }
+
+    /// Lists the paths for other processes. Returns `None` if they are too many to send.
+    pub fn to_list(&self) -> Option<Treetop> {
+        Some(Treetop::list(&self.tree)).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+    }
 }
 
 impl Crown<2> {
@@ -59,24 +74,38 @@ impl<const SIDES: usize> Crown<SIDES> {
     /// Cuts the answers to `demand` to `max_nodes` nodes, which must not be 0. There is one side for a flame graph, and two for a diff.
     pub fn find(sides: [Forest; SIDES], max_nodes: usize, demand: &Demand) -> Verdict<SIDES> {
         let (trees, listed) = (sides.map(Forest::into_trees), demand.listed_tree());
-        let search = Descent::new(&trees, listed.as_ref()).and_then(|descent| Search::run(descent, max_nodes));
+        let search =
+            Descent::new(&trees, listed.as_ref(), max_nodes).and_then(|descent| Search::run(descent, max_nodes));
         let Some(search) = search else { return Verdict::NeedsWholeTrees };
         if search.is_exact {
-            return Verdict::Exact(Self::of(&search.descent, &search.taken[..search.shown]));
+            return Self::of(&search).map_or(Verdict::NeedsWholeTrees, Verdict::Exact);
         }
         let treetops = |side: &Vec<SourceTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
         search.next_demand(demand, trees.iter().map(treetops).max().unwrap_or(1))
     }
 
-    fn of(descent: &Descent<'_, SIDES>, shown: &[u32]) -> Self {
-        let nodes = || shown.iter().map(|at| (*at, &descent.nodes[*at as usize]));
-        let mut tree = Tree::new();
-        let described = nodes().map(|(at, node)| (at, node.parent, node.name, node.values[0]));
-        tree.merge_named(described, |name| descent.names[name as usize]);
-        let with_root = || std::iter::once(&descent.nodes[0]).chain(nodes().map(|(_, node)| node));
-        let values = std::array::from_fn(|side| with_root().map(|node| node.values[side]).collect());
-        let totals = std::array::from_fn(|side| with_root().map(|node| node.totals[side]).collect());
-        Self { tree, values, totals }
+    /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory from start to end.
+    /// Returns `None` for siblings of one name, which only a malformed source has.
+    fn of(Search { descent, shown, cut, .. }: &Search<'_, SIDES>) -> Option<Self> {
+        let node = |at: u32| &descent.nodes[at as usize];
+        let text = |(at, _): &(u32, u32)| descent.names[node(*at).name as usize];
+        let column = || std::array::from_fn(|_| Vec::with_capacity(shown + 1));
+        let (mut values, mut totals): ([Vec<i64>; SIDES], [Vec<i64>; SIDES]) = (column(), column());
+        let (mut links, mut open) = (Vec::with_capacity(shown + 1), vec![(0, 0)]);
+        while let Some((at, parent)) = open.pop() {
+            let (id, before) = (links.len() as u32, open.len());
+            links.push((parent, node(at).name, node(at).values[0]));
+            for side in 0..SIDES {
+                values[side].push(node(at).values[side]);
+                totals[side].push(node(at).totals[side]);
+            }
+            open.extend(node(at).children().filter(|child| node(*child).weight() >= *cut).map(|child| (child, id)));
+            open[before..].sort_unstable_by_key(text);
+            if open[before..].windows(2).any(|pair| node(pair[0].0).name == node(pair[1].0).name) {
+                return None;
+            }
+        }
+        Some(Self { tree: Tree::for_drawing(&links[1..], &descent.names), values, totals })
     }
 }
 
@@ -98,8 +127,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         // In a diff, the root counts as a node (docs/compatibility/query.md#differences).
         let wanted = max_nodes - usize::from(SIDES > 1);
         let (mut taken, mut cut) = (Vec::new(), if wanted == 0 { descent.nodes[0].weight().max(1) } else { 1 });
-        while let Some((weight, at)) = descent.queue.peek().copied().filter(|(weight, _)| *weight >= cut) {
-            descent.queue.pop();
+        while let Some((weight, at)) = descent.pop(cut) {
             descent.expand(at);
             taken.push(at);
             if taken.len() == wanted {
@@ -112,7 +140,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         let (shown, bound) = (taken.len(), descent.bounds.into_iter().max().unwrap_or(0));
         // If the bounds reach the cut, every node could, and only a lower floor helps.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
-        while let Some((_, at)) = descent.queue.pop().filter(|_| bound > 0) {
+        while let Some((_, at)) = descent.pop(0).filter(|_| bound > 0) {
             // What was listed stays listed. Otherwise two nodes could take turns at being open.
             let node = &descent.nodes[at as usize];
             if node.is_listed || node.weight_max() >= near {

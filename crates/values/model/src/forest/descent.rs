@@ -3,10 +3,13 @@
 use std::collections::{BinaryHeap, HashMap};
 
 use super::SourceTree;
+use super::source_tree::Branch;
 
 const NONE: u32 = u32::MAX;
-/// The memory of one merged node with its first origin and its place in the queue.
-pub(super) const NODE_BYTES: usize = 80;
+/// Room for the names of an ordinary flame graph.
+const NAMES_EXPECTED: usize = 7000;
+/// The memory of one merged node with its name and its place in the queue. The trees account for its origins.
+pub(super) const NODE_BYTES: usize = 96;
 
 /// The number of merged nodes at which a descent gives up, because so many are tied or are siblings that it saves nothing.
 pub(super) fn nodes_max(max_nodes: usize) -> usize {
@@ -17,6 +20,7 @@ pub(super) fn nodes_max(max_nodes: usize) -> usize {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node<const SIDES: usize> {
     pub(super) parent: u32,
+    /// It is known once the node is expanded.
     pub(super) name: u32,
     /// The sum over the trees that have the node.
     pub(super) totals: [i64; SIDES],
@@ -27,6 +31,8 @@ pub(super) struct Node<const SIDES: usize> {
     /// Whether the node is in the list of a demand, so that no treetop has left it out.
     pub(super) is_listed: bool,
     first_origin: u32,
+    /// The range of its children among the nodes. It is known once the node is expanded.
+    children: [u32; 2],
 }
 
 impl<const SIDES: usize> Node<SIDES> {
@@ -39,6 +45,10 @@ impl<const SIDES: usize> Node<SIDES> {
     pub(super) fn weight_max(&self) -> i64 {
         let with_doubt = |side: usize| self.totals[side].saturating_add(self.doubts[side]);
         if self.is_listed { self.weight() } else { (0..SIDES).map(with_doubt).max().unwrap_or(0) }
+    }
+
+    pub(super) fn children(&self) -> std::ops::Range<u32> {
+        self.children[0]..self.children[1]
     }
 
     pub(super) fn is_exact(&self) -> bool {
@@ -58,7 +68,7 @@ struct Source<'a> {
 #[derive(Clone, Copy)]
 struct Origin {
     source: u32,
-    node: u32,
+    branch: Branch,
     next: u32,
 }
 
@@ -70,7 +80,9 @@ pub(super) struct Descent<'a, const SIDES: usize> {
     pub(super) nodes: Vec<Node<SIDES>>,
     pub(super) names: Vec<&'a str>,
     /// The nodes that are known but not expanded, by weight.
-    pub(super) queue: BinaryHeap<(i64, u32)>,
+    queue: BinaryHeap<(i64, u32)>,
+    /// A node that is as heavy as any in `queue`. Most nodes hand all their weight to one child, which then bypasses the heap.
+    heir: Option<(i64, u32)>,
     name_ids: HashMap<&'a str, u32, foldhash::fast::RandomState>,
     /// For each name, the newest node that has it. This finds siblings without a hash table.
     newest: Vec<u32>,
@@ -79,19 +91,24 @@ pub(super) struct Descent<'a, const SIDES: usize> {
 
 impl<'a, const SIDES: usize> Descent<'a, SIDES> {
     /// Returns `None` if a child can be heavier than its parent, because the heaviest nodes are then not found from the root down.
-    pub(super) fn new(sides: &'a [Vec<SourceTree>; SIDES], listed: Option<&'a SourceTree>) -> Option<Self> {
+    /// About `wanted` nodes will be expanded.
+    pub(super) fn new(
+        sides: &'a [Vec<SourceTree>; SIDES],
+        listed: Option<&'a SourceTree>,
+        wanted: usize,
+    ) -> Option<Self> {
         let (mut totals, mut bounds, mut sources) = ([0_i64; SIDES], [0_i64; SIDES], Vec::new());
         for (side, trees) in sides.iter().enumerate() {
             for tree in trees {
                 totals[side] = totals[side].checked_add(tree.total(tree.root())).filter(|_| tree.is_ordered())?;
                 bounds[side] = bounds[side].checked_add(tree.bound())?;
-                sources.push(Source { tree, side: Some(side), names: vec![NONE; tree.name_count()] });
+                sources.push(Source { tree, side: Some(side), names: Vec::new() });
             }
         }
-        sources.extend(listed.map(|tree| Source { tree, side: None, names: vec![NONE; tree.name_count()] }));
+        sources.extend(listed.map(|tree| Source { tree, side: None, names: Vec::new() }));
         let origin = |(source, at): (&Source<'_>, u32)| Origin {
             source: at,
-            node: source.tree.root(),
+            branch: source.tree.root(),
             next: at.wrapping_sub(1),
         };
         let origins: Vec<Origin> = sources.iter().zip(0..).map(origin).collect();
@@ -104,25 +121,47 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
             doubts: [0; SIDES],
             is_listed: true,
             first_origin,
+            children: [0; 2],
         };
-        let (names, queue, name_ids, newest) = Default::default();
-        let mut descent = Self { sources, bounds, nodes: vec![root], names, queue, name_ids, newest, origins };
+        let (names, queue, newest) = Default::default();
+        // Growing the table would hash every name again.
+        let name_count: usize = sources.iter().map(|source| source.tree.outline().name_count()).sum();
+        let name_ids = HashMap::with_capacity_and_hasher(name_count.min(NAMES_EXPECTED), Default::default());
+        let mut descent =
+            Self { sources, bounds, nodes: vec![root], names, queue, heir: None, name_ids, newest, origins };
+        // Room that is never written costs nothing, and growing would copy everything.
+        let room = wanted.saturating_mul(4).min(descent.sources.iter().map(|source| source.tree.len()).sum());
+        descent.nodes.reserve(room);
+        descent.origins.reserve(room);
         descent.expand(0);
         Some(descent)
     }
 
-    /// Merges the children of a node, and queues those that have a value.
+    /// Takes the heaviest node that is not expanded, with its weight, if that is at least `weight_min`.
+    pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
+        self.heir.or(self.queue.peek().copied()).filter(|(weight, _)| *weight >= weight_min)?;
+        self.heir.take().or_else(|| self.queue.pop())
+    }
+
+    /// Merges the children of the node that was taken last, and queues those that have a value.
     pub(super) fn expand(&mut self, parent: u32) {
         let first_child = self.nodes.len();
         let mut values = [0; SIDES];
         let mut next = self.nodes[parent as usize].first_origin;
-        while let Some(&Origin { source, node, next: after }) = self.origins.get(next as usize) {
+        let Some(&first) = self.origins.get(next as usize) else { return };
+        if parent != 0 && self.nodes[parent as usize].name == NONE {
+            self.nodes[parent as usize].name = self.name_id(first.source, first.branch);
+        }
+        while let Some(&Origin { source, branch, next: after }) = self.origins.get(next as usize) {
             let Source { tree, side, .. } = self.sources[source as usize];
-            let mut value = tree.total(node) - tree.rest(node);
-            for child in tree.children(node) {
-                value -= tree.total(child);
-                let name = self.name_id(source, tree.name_of(child));
-                let at = self.child(parent, name, first_child);
+            for child in tree.children(branch) {
+                // The children in a single source differ anyway, so only those that are shown need a name.
+                let at = if first.next == NONE {
+                    self.push(parent, NONE)
+                } else {
+                    let name = self.name_id(source, child);
+                    self.child(parent, name, first_child)
+                };
                 let merged = &mut self.nodes[at];
                 match side {
                     Some(side) => {
@@ -132,34 +171,57 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
                     None => merged.is_listed = true,
                 }
                 let next = std::mem::replace(&mut merged.first_origin, self.origins.len() as u32);
-                self.origins.push(Origin { source, node: child, next });
+                self.origins.push(Origin { source, branch: child, next });
             }
             if let Some(side) = side {
-                values[side] += value;
+                values[side] += tree.value(branch);
             }
             next = after;
         }
         self.nodes[parent as usize].values = values;
-        let children = (first_child as u32..).zip(&self.nodes[first_child..]);
-        self.queue.extend(children.map(|(at, child)| (child.weight(), at)).filter(|(weight, _)| *weight > 0));
+        self.nodes[parent as usize].children = [first_child as u32, self.nodes.len() as u32];
+        let weight = self.nodes[parent as usize].weight();
+        for (at, child) in (first_child as u32..).zip(&self.nodes[first_child..]) {
+            match child.weight() {
+                0 => {}
+                own if own == weight && self.heir.is_none() => self.heir = Some((own, at)),
+                own => self.queue.push((own, at)),
+            }
+        }
     }
 
     /// Finds or creates the child with this name. The children of the node that is being expanded begin at `first_child`.
     fn child(&mut self, parent: u32, name: u32, first_child: usize) -> usize {
-        let newest = &mut self.newest[name as usize];
-        if (*newest as usize) < first_child {
-            *newest = self.nodes.len() as u32;
-            let (totals, values, doubts) = ([0; SIDES], [0; SIDES], self.bounds);
-            self.nodes.push(Node { parent, name, totals, values, doubts, is_listed: false, first_origin: NONE });
+        if (self.newest[name as usize] as usize) < first_child {
+            self.newest[name as usize] = self.push(parent, name) as u32;
         }
-        *newest as usize
+        self.newest[name as usize] as usize
     }
 
-    fn name_id(&mut self, source: u32, name: u32) -> u32 {
+    fn push(&mut self, parent: u32, name: u32) -> usize {
+        let (totals, values, doubts) = ([0; SIDES], [0; SIDES], self.bounds);
+        self.nodes.push(Node {
+            parent,
+            name,
+            totals,
+            values,
+            doubts,
+            is_listed: false,
+            first_origin: NONE,
+            children: [0; 2],
+        });
+        self.nodes.len() - 1
+    }
+
+    fn name_id(&mut self, source: u32, branch: Branch) -> u32 {
         let Source { tree, names, .. } = &mut self.sources[source as usize];
+        if names.is_empty() {
+            names.resize(tree.outline().name_count(), NONE);
+        }
+        let name = tree.name_of(branch);
         let id = &mut names[name as usize];
         if *id == NONE {
-            let (text, new) = (tree.text(name), self.names.len() as u32);
+            let (text, new) = (tree.outline().text(name), self.names.len() as u32);
             *id = *self.name_ids.entry(text).or_insert(new);
             if *id == new {
                 self.names.push(text);

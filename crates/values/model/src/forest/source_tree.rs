@@ -1,103 +1,95 @@
-//! The nodes of one source that have a value, with their totals. Building it looks up no name and no path.
+//! The values of one source on an outline. A subtree is a range of ids, so its total is the difference of two running sums, and nothing
+//! is computed for the nodes that a query does not visit.
 
+use std::sync::Arc;
+
+use super::Outline;
 use crate::tree::Tree;
 
-const NONE: u32 = u32::MAX;
+/// What a node can need beyond its outline: its origin in a descent, or its place in a tree that is merged by name.
+const NODE_RESERVE_BYTES: usize = 24;
+/// If fewer than one in this many nodes have a self value, the paths to them are likely a small part of the outline.
+const SPARSE_SHARE: usize = 32;
 
-/// A tree that can be walked from its root down. Children are stored before their parents, so the root is the last node.
+/// A tree that can be walked from its root down.
 #[derive(Clone, Debug)]
 pub struct SourceTree {
-    links: Vec<Link>,
-    totals: Vec<i64>,
-    /// For each node of a treetop, the total of its children that were left out. Empty for a whole tree.
+    outline: Arc<Outline>,
+    /// Whether the outline also has paths without a value.
+    is_shared: bool,
+    /// The nodes that have a self value, in ascending order. They can have children.
+    leaves: Vec<u32>,
+    /// The sum of the values before each leaf, followed by the sum of all.
+    sums: Vec<i64>,
+    /// For each leaf of a treetop, the part of its value that belongs to children that were left out. Empty for a whole tree.
     rests: Vec<i64>,
     /// No node that was left out has a larger total. 0 for a whole tree.
     bound: i64,
-    names: String,
-    /// Where each name ends in `names`.
-    name_ends: Vec<usize>,
     /// Whether no child is heavier than its parent. Only negative values and sums that overflow break this.
     is_ordered: bool,
 }
 
+/// A node with the range of the leaves at or below it.
 #[derive(Clone, Copy, Debug)]
-struct Link {
-    name: u32,
-    first_child: u32,
-    next_sibling: u32,
+pub(super) struct Branch {
+    node: u32,
+    first: u32,
+    end: u32,
 }
 
 impl SourceTree {
-    pub(super) const NODE_BYTES: usize = size_of::<Link>() + size_of::<i64>();
+    /// Puts self values on the nodes of an outline. They can come in any order, and several for one node.
+    pub fn on(outline: Arc<Outline>, mut values: Vec<(u32, i64)>) -> Self {
+        sort_by_node(&mut values);
+        values.dedup_by(|(node, value), (kept, sum)| {
+            *sum = sum.wrapping_add(if node == kept { *value } else { 0 });
+            node == kept
+        });
+        let (mut sums, mut sum, mut is_ordered) = (Vec::with_capacity(values.len() + 1), 0_i64, true);
+        sums.push(0);
+        for (_, value) in &values {
+            sum = sum.wrapping_add(*value);
+            is_ordered &= (sum | value) >= 0;
+            sums.push(sum);
+        }
+        let leaves = values.iter().map(|(node, _)| *node).collect();
+        Self { outline, is_shared: true, leaves, sums, rests: Vec::new(), bound: 0, is_ordered }
+    }
 
-    /// Builds the tree from the self value of each node in a source's own numbering, in which the root is 0 and parents come first.
-    /// `describe` returns a node's parent and the id of its name, which is below `name_count`.
+    /// Like [`on`](Self::on), for a source without an outline. It has `count` nodes, of which the root is 0 and parents come first.
+    /// `describe` returns a node's parent and the id of its name.
     pub fn new<'a>(
-        values: Vec<i64>,
+        mut values: Vec<(u32, i64)>,
+        count: usize,
         describe: impl Fn(u32) -> (u32, u32),
-        name_count: usize,
         text: impl Fn(u32) -> &'a str,
     ) -> Self {
-        let mut tree = Self {
-            // Room that is never written costs nothing, and growing would copy the nodes.
-            links: Vec::with_capacity(values.len()),
-            totals: Vec::with_capacity(values.len()),
-            rests: Vec::new(),
-            bound: 0,
-            names: String::new(),
-            name_ends: Vec::new(),
-            is_ordered: values.iter().fold(0, |bits, value| bits | value) >= 0,
-        };
-        let (mut first_children, mut own_names) = (vec![NONE; values.len()], vec![NONE; name_count]);
-        let mut totals = values;
-        for node in (1..totals.len()).rev() {
-            let (total, first_child) = (totals[node], first_children[node]);
-            if total == 0 && first_child == NONE {
-                continue;
-            }
-            let (parent, their_name) = describe(node as u32);
-            let name = &mut own_names[their_name as usize];
-            if *name == NONE {
-                *name = tree.name_ends.len() as u32;
-                tree.names.push_str(text(their_name));
-                tree.name_ends.push(tree.names.len());
-            }
-            let (sum, has_overflowed) = totals[parent as usize].overflowing_add(total);
-            totals[parent as usize] = sum;
-            tree.is_ordered &= !has_overflowed;
-            let next_sibling = std::mem::replace(&mut first_children[parent as usize], tree.links.len() as u32);
-            tree.links.push(Link { name: *name, first_child, next_sibling });
-            tree.totals.push(total);
-        }
-        let first_child = first_children.first().copied().unwrap_or(NONE);
-        tree.links.push(Link { name: NONE, first_child, next_sibling: NONE });
-        tree.totals.push(totals.first().copied().unwrap_or(0));
-        tree.links.shrink_to_fit();
-        tree.totals.shrink_to_fit();
-        tree
+        let outline = Outline::of_paths(&mut values, count, describe, text);
+        Self { is_shared: false, ..Self::on(Arc::new(outline), values) }
     }
 
-    /// Turns the tree into a treetop. `rests` has an entry for each node, in the order of the numbering from which it was built.
-    pub(super) fn with_bound(self, mut rests: Vec<i64>, bound: i64) -> Self {
-        rests.reverse();
-        Self { rests, bound, ..self }
+    /// Builds the tree of a treetop from the self value and the rest of each node that has one of them.
+    pub(super) fn with_bound(outline: Outline, mut values: Vec<(u32, [i64; 2])>, bound: i64) -> Self {
+        values.sort_unstable_by_key(|(node, _)| *node);
+        let rests = values.iter().map(|(_, [_, rest])| *rest).collect();
+        let sums = values.into_iter().map(|(node, [value, rest])| (node, value + rest)).collect();
+        Self { is_shared: false, rests, bound, ..Self::on(Arc::new(outline), sums) }
     }
 
-    /// Number of nodes without the root.
-    pub fn len(&self) -> usize {
-        self.links.len() - 1
+    /// Number of nodes without the root. Those of a shared outline count even if they have no value.
+    pub(super) fn len(&self) -> usize {
+        self.outline.node_count() - 1
     }
 
     /// Whether it has no value, not even in nodes that were left out.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0 && self.bound == 0
+    pub(super) fn is_empty(&self) -> bool {
+        self.leaves.is_empty() && self.bound == 0
     }
 
-    /// Memory in use.
-    pub fn memory_bytes(&self) -> usize {
-        self.links.len() * Self::NODE_BYTES
-            + self.names.len()
-            + (self.name_ends.len() + self.rests.len()) * size_of::<u64>()
+    /// The memory that it uses or can need. A shared outline counts too, because its cache can drop it at any time.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let values = size_of_val(&self.leaves[..]) + size_of_val(&self.sums[..]) + size_of_val(&self.rests[..]);
+        self.outline.memory_bytes() + self.len() * NODE_RESERVE_BYTES + values
     }
 
     pub(super) fn bound(&self) -> i64 {
@@ -108,53 +100,117 @@ impl SourceTree {
         self.is_ordered
     }
 
-    pub(super) fn root(&self) -> u32 {
-        self.len() as u32
+    pub(super) fn outline(&self) -> &Outline {
+        &self.outline
     }
 
-    pub(super) fn total(&self, node: u32) -> i64 {
-        self.totals[node as usize]
+    pub(super) fn root(&self) -> Branch {
+        Branch { node: 0, first: 0, end: self.leaves.len() as u32 }
     }
 
-    pub(super) fn rest(&self, node: u32) -> i64 {
-        self.rests.get(node as usize).copied().unwrap_or(0)
+    pub(super) fn name_of(&self, branch: Branch) -> u32 {
+        self.outline.name_of(branch.node)
     }
 
-    pub(super) fn children(&self, node: u32) -> impl Iterator<Item = u32> + '_ {
-        let some = |node: u32| (node != NONE).then_some(node);
-        std::iter::successors(some(self.links[node as usize].first_child), move |child| {
-            some(self.links[*child as usize].next_sibling)
+    pub(super) fn total(&self, branch: Branch) -> i64 {
+        self.sums[branch.end as usize].wrapping_sub(self.sums[branch.first as usize])
+    }
+
+    /// The self value.
+    pub(super) fn value(&self, branch: Branch) -> i64 {
+        if !self.is_leaf(branch) {
+            return 0;
+        }
+        let rest = self.rests.get(branch.first as usize).copied().unwrap_or(0);
+        self.total(Branch { end: branch.first + 1, ..branch }).wrapping_sub(rest)
+    }
+
+    fn is_leaf(&self, branch: Branch) -> bool {
+        branch.first < branch.end && self.leaves[branch.first as usize] == branch.node
+    }
+
+    /// The children that have a value at or below them.
+    pub(super) fn children(&self, parent: Branch) -> impl Iterator<Item = Branch> + '_ {
+        let (mut node, mut first) = (parent.node + 1, parent.first + u32::from(self.is_leaf(parent)));
+        let mut later = self.outline.later_children(parent.node);
+        std::iter::from_fn(move || {
+            let leaves = &self.leaves[first as usize..parent.end as usize];
+            let next = *leaves.first()?;
+            while let Some((sibling, rest)) = later.split_first().filter(|(sibling, _)| **sibling <= next) {
+                (node, later) = (*sibling, rest);
+            }
+            let count = later.first().map_or(leaves.len(), |after| count_below(leaves, *after));
+            let child = Branch { node, first, end: first + count as u32 };
+            first = child.end;
+            Some(child)
         })
     }
 
-    pub(super) fn name_count(&self) -> usize {
-        self.name_ends.len()
+    /// Lists `(id, parent, name, value)` for the nodes that have a value at or below them. The ids rise from 1, and the root is 0.
+    fn walk(&self) -> impl Iterator<Item = (u32, u32, u32, i64)> + '_ {
+        let mut open: Vec<(u32, Branch)> = self.children(self.root()).map(|child| (0, child)).collect();
+        (1..).map_while(move |id| {
+            let (parent, branch) = open.pop()?;
+            open.extend(self.children(branch).map(|child| (id, child)));
+            Some((id, parent, self.name_of(branch), self.value(branch)))
+        })
     }
 
-    pub(super) fn name_of(&self, node: u32) -> u32 {
-        self.links[node as usize].name
-    }
-
-    pub(super) fn text(&self, name: u32) -> &str {
-        let start = (name as usize).checked_sub(1).map_or(0, |before| self.name_ends[before]);
-        &self.names[start..self.name_ends[name as usize]]
+    /// Replaces a shared outline of which it uses little by a copy of its own paths.
+    pub(super) fn detach(&mut self) {
+        if !self.is_shared || self.leaves.len() * SPARSE_SHARE > self.len() {
+            return;
+        }
+        let (mut links, mut values) = (vec![(0, 0)], Vec::with_capacity(self.leaves.len()));
+        for (id, parent, name, value) in self.walk() {
+            links.push((parent, name));
+            values.extend((value != 0).then_some((id, value)));
+        }
+        *self = Self::new(values, links.len(), |node| links[node as usize], |name| self.outline.text(name));
     }
 
     /// Adds all nodes to a tree by name.
     pub(super) fn merge_into(&self, tree: &mut Tree) {
-        // Counting backwards numbers the root 0, and parents before their children.
-        let id = |node: u32| self.root() - node;
-        let value =
-            |node: u32| self.children(node).fold(self.total(node), |rest, child| rest.wrapping_sub(self.total(child)));
-        let children = |parent: u32| {
-            self.children(parent).map(move |child| (id(child), id(parent), self.name_of(child), value(child)))
-        };
-        tree.merge_named((0..=self.root()).rev().flat_map(children), |name| self.text(name));
+        tree.merge_named(self.walk(), |name| self.outline.text(name));
     }
 }
 
 impl From<&Tree> for SourceTree {
     fn from(tree: &Tree) -> Self {
-        Self::new(tree.values(), |node| tree.parent_and_name(node), tree.name_count(), |name| tree.name(name))
+        let values = (1..).zip(tree.iter()).map(|(node, (_, _, value))| (node, value));
+        let values = values.filter(|(_, value)| *value != 0).collect();
+        Self::new(values, tree.len() + 1, |node| tree.parent_and_name(node), |name| tree.name(name))
+    }
+}
+
+/// Counts the ascending numbers that are below `limit`. Most subtrees are small, so it searches near the start first.
+fn count_below(numbers: &[u32], limit: u32) -> usize {
+    let mut end = 8;
+    while end < numbers.len() && numbers[end] < limit {
+        end *= 8;
+    }
+    numbers[..end.min(numbers.len())].partition_point(|number| *number < limit)
+}
+
+/// A radix sort, which takes a quarter of the time of a comparison sort for the values of a large service.
+fn sort_by_node(values: &mut Vec<(u32, i64)>) {
+    const BITS: u32 = 10;
+    if values.len() < 1 << BITS || values.is_sorted_by_key(|(node, _)| *node) {
+        return values.sort_unstable_by_key(|(node, _)| *node);
+    }
+    let largest = values.iter().map(|(node, _)| *node).max().unwrap_or(0);
+    let mut sorted = vec![(0, 0); values.len()];
+    for shift in (0..u32::BITS - largest.leading_zeros()).step_by(BITS as usize) {
+        let digit = |node: u32| (node >> shift) as usize % (1 << BITS);
+        let (mut places, mut start) = ([0_usize; 1 << BITS], 0);
+        values.iter().for_each(|(node, _)| places[digit(*node)] += 1);
+        for place in &mut places {
+            start += std::mem::replace(place, start);
+        }
+        for value in values.iter() {
+            sorted[places[digit(value.0)]] = *value;
+            places[digit(value.0)] += 1;
+        }
+        std::mem::swap(values, &mut sorted);
     }
 }

@@ -15,6 +15,7 @@ type Stack = (Vec<usize>, i64, usize);
 #[derive(Clone, Copy, Debug)]
 enum Link {
     InMemory,
+    Detached,
     Shrunk,
     Remote,
     OldRelease,
@@ -26,6 +27,18 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
     tree
 }
 
+/// Puts each value in two parts on an outline with more paths. With `is_sparse`, it has all paths of five names.
+fn on_shared_outline(source: &Tree, is_sparse: bool) -> SourceTree {
+    let mut all = source.clone();
+    let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
+    (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
+    let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
+    let outline = Outline::of_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name(name));
+    nodes.retain(|(_, value)| *value != 0);
+    let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
+    SourceTree::on(std::sync::Arc::new(outline), halves.collect())
+}
+
 /// Asks every process, each of which has two sources. Returns the forest of the querier, and the number of nodes that were sent.
 fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (Forest, usize) {
     let (mut all, mut sent) = (Forest::default(), 0);
@@ -33,9 +46,16 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (Forest, usize) {
         let mut forest = Forest::new(demand.clone());
         let sources =
             [0, 1].map(|half| tree(stacks.iter().filter(|stack| stack.2 % (2 * links.len()) == 2 * process + half)));
-        sources.iter().for_each(|source| forest.add(source.into()));
+        // One source is like a head, and the other like a block, whose outline also has the paths of other queries.
+        forest.add((&sources[0]).into());
+        forest.add(on_shared_outline(&sources[1], matches!(link, Link::Detached)));
         match link {
             Link::InMemory => all.append(forest),
+            Link::Detached => {
+                forest.trees.iter_mut().for_each(SourceTree::detach);
+                forest.bytes = forest.trees.iter().map(SourceTree::memory_bytes).sum();
+                all.append(forest);
+            }
             Link::Shrunk => {
                 forest.shrink();
                 all.append(forest);
@@ -78,7 +98,7 @@ fn stacks() -> impl Strategy<Value = Vec<Stack>> {
 }
 
 fn links() -> impl Strategy<Value = Vec<Link>> {
-    let link = prop_oneof![1 => Just(Link::InMemory), 1 => Just(Link::Shrunk), 6 => Just(Link::Remote), 1 => Just(Link::OldRelease)];
+    let link = prop_oneof![1 => Just(Link::InMemory), 1 => Just(Link::Detached), 1 => Just(Link::Shrunk), 6 => Just(Link::Remote), 1 => Just(Link::OldRelease)];
     prop::collection::vec(link, 1..5)
 }
 
@@ -139,4 +159,34 @@ fn a_malformed_treetop_is_refused() {
     let check = |child: TreetopNode| Treetop::new(vec!["a".to_owned()], vec![TreetopNode::default(), child], 1).is_ok();
     assert!(check(node(0, 0, 1, 1)) && Treetop::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
+}
+
+#[test]
+fn an_outline_must_be_in_preorder() {
+    let forks = |parents: &[u32]| {
+        let outline = Outline::in_preorder(parents, &vec![0; parents.len()], "a".to_owned(), vec![1])?;
+        Some((0..parents.len() as u32).map(|node| outline.later_children(node).to_vec()).collect::<Vec<_>>())
+    };
+    assert_eq!(forks(&[0]), Some(vec![vec![]]));
+    assert_eq!(forks(&[0, 0, 1, 2, 1, 0, 0]), Some(vec![vec![5, 6], vec![4], vec![], vec![], vec![], vec![], vec![]]));
+    assert_eq!(forks(&[0, 0, 0, 1]), None);
+}
+
+#[test]
+fn a_large_source_gives_the_flame_graph_of_its_tree() {
+    let path = |number: usize| (0..number % 9 + 1).map(|digit| number / 5_usize.pow(digit as u32) % 5).collect();
+    let stacks: Vec<Stack> = (0..20_000).map(|at| (path(at * 7919), at as i64 % 13 + 1, at % 2)).collect();
+    let crown = settle(|_| [stacks.clone()], &[Link::InMemory], 3000).0.unwrap();
+    assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&tree(&stacks).view(Some(3000))));
+}
+
+#[test]
+fn a_full_forest_gives_up_shared_outlines_before_it_merges() {
+    let source = tree(&[(vec![0, 1, 2], 5, 0)]);
+    let mut forest = Forest::default();
+    (0..3).for_each(|_| forest.add(on_shared_outline(&source, true)));
+    forest.fit(10_000);
+    assert!(forest.memory_bytes() < 1000 && forest.trees.len() == 3);
+    forest.fit(100);
+    assert_eq!((forest.trees.len(), forest.merged.total()), (0, 15));
 }

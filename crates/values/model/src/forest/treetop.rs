@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::descent::{Descent, nodes_max};
-use super::{Forest, SourceTree};
+use super::{Forest, Outline, SourceTree};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -32,7 +32,7 @@ impl Demand {
     }
 
     pub(super) fn listed_tree(&self) -> Option<SourceTree> {
-        self.listed.as_ref().map(|listed| listed.with_values(vec![1; listed.nodes.len()]))
+        self.listed.as_ref().map(|listed| listed.with_values(|_| [1, 0], 0))
     }
 }
 
@@ -115,22 +115,29 @@ impl Treetop {
         self
     }
 
-    fn with_values(&self, values: Vec<i64>) -> SourceTree {
+    /// Lists the paths of a tree.
+    pub(super) fn list(tree: &Tree) -> Self {
+        let node = |at: u32| {
+            let (parent, name) = tree.parent_and_name(at);
+            TreetopNode { parent, name, ..TreetopNode::default() }
+        };
+        let nodes: Vec<_> = std::iter::once(TreetopNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
+        let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
+        Self { names: (0..name_count).map(|name| tree.name(name).to_owned()).collect(), nodes, bound: 0 }
+    }
+
+    /// `values` returns the self value and the rest of a node.
+    fn with_values(&self, values: impl Fn(&TreetopNode) -> [i64; 2], bound: i64) -> SourceTree {
+        let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
-        SourceTree::new(values, describe, self.names.len(), |name| &self.names[name as usize])
+        let outline = Outline::of_paths(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
+        SourceTree::with_bound(outline, values, bound)
     }
 }
 
 impl From<&Treetop> for SourceTree {
     fn from(top: &Treetop) -> Self {
-        // A source tree has only the root and the nodes with a value at or below them.
-        let mut is_kept: Vec<bool> = top.nodes.iter().map(|node| node.value + node.rest > 0).collect();
-        for (at, node) in top.nodes.iter().enumerate().skip(1).rev() {
-            is_kept[node.parent as usize] |= is_kept[at];
-        }
-        is_kept[0] = true;
-        let rests = top.nodes.iter().zip(is_kept).filter(|(_, is_kept)| *is_kept).map(|(node, _)| node.rest).collect();
-        top.with_values(top.nodes.iter().map(|node| node.value + node.rest).collect()).with_bound(rests, top.bound)
+        top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
 
@@ -160,11 +167,11 @@ impl Forest {
 
 fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
     let listed = demand.listed_tree();
-    let mut descent = Descent::new(trees, listed.as_ref())?;
+    let mut descent = Descent::new(trees, listed.as_ref(), demand.heaviest)?;
     // Sending a tree that is not much larger than the demand saves a second round.
     let is_small = trees[0].iter().map(SourceTree::len).sum::<usize>() / 2 <= demand.heaviest;
     let (mut taken, mut bound, mut tie) = (Vec::new(), 0, i64::MAX);
-    while let Some((total, at)) = descent.queue.pop() {
+    while let Some((total, at)) = descent.pop(0) {
         if taken.len() < demand.heaviest {
             tie = total;
         }

@@ -56,7 +56,7 @@ fn queries() -> Vec<PartialQuery> {
         PartialQuery::LabelNames(selection()),
         PartialQuery::Series { selection: selection(), label_names: Vec::new() },
         PartialQuery::Tree { selection: selection(), filter: filter.clone() },
-        PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None },
+        PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None, shown: None },
         PartialQuery::TimeSeries(TimeSeriesQuery {
             selection: selection(),
             filter: filter.clone(),

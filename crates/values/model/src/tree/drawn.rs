@@ -41,10 +41,8 @@ impl DrawnNodes {
             runs[*place as usize] = node;
             *place += 1;
         }
-        let ranks = ranks(tree, &nodes);
         for pair in starts.windows(2) {
-            runs[pair[0] as usize..pair[1] as usize]
-                .sort_unstable_by_key(|node| ranks[tree.nodes[*node as usize].name as usize]);
+            runs[pair[0] as usize..pair[1] as usize].sort_unstable_by_key(|node| tree.name_of(*node));
         }
         Self { slots, starts, runs }
     }
@@ -75,16 +73,4 @@ impl DrawnNodes {
         }
         cuts
     }
-}
-
-/// The rank of each name id in byte order, among the names of `nodes`. Other names get 0.
-fn ranks(tree: &Tree, nodes: &[u32]) -> Vec<u32> {
-    let mut ranks = vec![0_u32; tree.names.len()];
-    let mut used: Vec<u32> = nodes[1..].iter().map(|node| tree.nodes[*node as usize].name).collect();
-    used.retain(|name| std::mem::replace(&mut ranks[*name as usize], 1) == 0);
-    used.sort_unstable_by(|left, right| tree.names.get(*left).cmp(tree.names.get(*right)));
-    for (rank, name) in used.into_iter().enumerate() {
-        ranks[name as usize] = rank as u32;
-    }
-    ranks
 }

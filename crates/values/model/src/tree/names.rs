@@ -15,6 +15,13 @@ pub(super) struct NameInterner {
 }
 
 impl NameInterner {
+    /// Appends a name that [`intern`](Self::intern) will not find, and returns its id.
+    pub(super) fn push_unindexed(&mut self, name: &str) -> u32 {
+        self.text.push_str(name);
+        self.ends.push(self.text.len());
+        self.ends.len() as u32 - 1
+    }
+
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }

@@ -6,6 +6,20 @@ use super::{ROOT, Tree, threshold};
 /// The name of the node that sums up truncated siblings.
 pub const OTHER: &str = "other";
 
+/// The name of a drawn node, with a small number that spares hashing it. Equal ids have equal texts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Label<'a> {
+    pub(crate) id: u32,
+    pub(crate) text: &'a str,
+}
+
+impl Label<'_> {
+    /// The label of the node that sums up truncated siblings.
+    pub(crate) const OTHER: Self = Self { id: 1, text: OTHER };
+    /// The id of a tree's first name.
+    pub(super) const FIRST_NAME: u32 = 2;
+}
+
 /// A node of a [`TreeView`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ViewNode<'a> {
@@ -21,10 +35,11 @@ pub struct ViewNode<'a> {
     pub children_len: u32,
 }
 
-/// A sorted and truncated tree. Nodes are stored breadth first, with siblings in drawing order.
+/// A sorted and truncated tree. Siblings are stored together in drawing order, and a chain of single children is consecutive.
 #[derive(Clone, Debug)]
 pub struct TreeView<'a> {
     nodes: Vec<ViewNode<'a>>,
+    label_ids: Vec<u32>,
 }
 
 impl<'a> TreeView<'a> {
@@ -37,19 +52,28 @@ impl<'a> TreeView<'a> {
         let min = threshold(&totals[1..], max_nodes);
         let drawn = DrawnNodes::new(tree, |node| totals[node] != 0 && totals[node] >= min);
         let cuts = drawn.cuts(|node| tree.nodes[node].value, totals);
-        let mut view = Builder { tree, totals, nodes: Vec::with_capacity(drawn.len()), sources: Vec::new() };
-        view.push(ROOT, 0);
-        let mut at = 0;
-        while at < view.nodes.len() {
-            let children_start = view.nodes.len() as u32;
-            if let Some(source) = view.sources[at] {
-                view.push_children(drawn.children(source), cuts[drawn.slot(source)]);
-            }
-            view.nodes[at].children_start = children_start;
-            view.nodes[at].children_len = view.nodes.len() as u32 - children_start;
-            at += 1;
+        // Each node can have a child that sums up the truncated ones.
+        let room = drawn.len() + cuts.iter().filter(|cut| **cut != 0).count();
+        let view = Self { nodes: Vec::with_capacity(room), label_ids: Vec::with_capacity(room) };
+        let mut builder = Builder { tree, totals, view, open: Vec::new() };
+        builder.push(ROOT, 0);
+        while let Some((at, source)) = builder.open.pop() {
+            let start = builder.view.nodes.len() as u32;
+            builder.push_children(drawn.children(source), cuts[drawn.slot(source)]);
+            let end = builder.view.nodes.len() as u32;
+            let node = &mut builder.view.nodes[at];
+            (node.children_start, node.children_len) = (start, end - start);
         }
-        Self { nodes: view.nodes }
+        builder.view
+    }
+
+    pub(crate) fn label(&self, node: usize) -> Label<'a> {
+        Label { id: self.label_ids[node], text: self.nodes[node].name }
+    }
+
+    fn push(&mut self, label: Label<'a>, value: i64, total: i64) {
+        self.nodes.push(ViewNode { name: label.text, value, total, children_start: 0, children_len: 0 });
+        self.label_ids.push(label.id);
     }
 
     /// All nodes, the virtual root first.
@@ -69,24 +93,20 @@ impl<'a> TreeView<'a> {
     }
 }
 
-/// The view's nodes so far, each with its source node in the tree. A leaf that sums up truncated siblings has no source.
+/// The view so far.
 struct Builder<'a, 'b> {
     tree: &'a Tree,
     totals: &'b [i64],
-    nodes: Vec<ViewNode<'a>>,
-    sources: Vec<Option<u32>>,
+    view: TreeView<'a>,
+    /// The nodes whose children are missing, each with its source node in the tree.
+    open: Vec<(usize, u32)>,
 }
 
 impl Builder<'_, '_> {
     fn push(&mut self, node: u32, more: i64) {
-        self.nodes.push(ViewNode {
-            name: self.tree.name_of(node),
-            value: self.tree.nodes[node as usize].value.wrapping_add(more),
-            total: self.totals[node as usize].wrapping_add(more),
-            children_start: 0,
-            children_len: 0,
-        });
-        self.sources.push(Some(node));
+        self.open.push((self.view.nodes.len(), node));
+        let (value, total) = (self.tree.nodes[node as usize].value, self.totals[node as usize]);
+        self.view.push(self.tree.label(node), value.wrapping_add(more), total.wrapping_add(more));
     }
 
     /// Appends children in name order. A real function named `other` comes last and absorbs `cut`, the total of the truncated siblings.
@@ -98,8 +118,7 @@ impl Builder<'_, '_> {
         if let Some(other) = real_other {
             self.push(other, cut);
         } else if cut != 0 {
-            self.nodes.push(ViewNode { name: OTHER, value: cut, total: cut, children_start: 0, children_len: 0 });
-            self.sources.push(None);
+            self.view.push(Label::OTHER, cut, cut);
         }
     }
 }

@@ -1,0 +1,106 @@
+//! Answers with merged profiles: as pprof and as Graphviz text (docs/design/queries.md#exports-with-a-limit-on-nodes).
+
+use std::sync::Arc;
+
+use flamelake_api::google::v1 as pprof;
+use flamelake_model::forest::Treetop;
+use flamelake_model::query::PartialQuery;
+use flamelake_model::{StatusError, TimestampMs};
+use flamelake_pprof::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, ExpectedCut, PprofBuilder};
+use flamelake_runtime::query_memory::Charge;
+
+use super::answers::truncate_and_render;
+use super::{Answer, Caller, Querier};
+use crate::budget::{charge_profile_cut, charge_profile_response, in_budget};
+use crate::check::{CheckedPprof, StacktracesInput};
+use crate::render::{self, ProfileConsumer};
+
+impl Querier {
+    /// Returns a merged profile, which is an empty message if nothing matched.
+    pub(crate) async fn pprof(
+        &self,
+        caller: &Caller,
+        input: &StacktracesInput,
+        reader: ProfileConsumer,
+    ) -> Result<Answer<pprof::Profile>, StatusError> {
+        let checked = self.check(caller, |checker| checker.pprof(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        let max_nodes = checked.go_pgo.is_none().then_some(checked.max_nodes.0).flatten();
+        let end = TimestampMs(input.end);
+        in_budget(|| async {
+            let profile_type = checked.profile_type.clone();
+            let encoded = if let Some(max_nodes) = max_nodes {
+                let cut = self.truncated_profile(caller, &checked, max_nodes, reader).await?;
+                let encode = move |(cut, _charge)| Ok(render::profile(&cut, &profile_type, end, reader));
+                truncate_and_render(cut, encode).await?
+            } else {
+                let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
+                let finish = move |(merged, _charge)| render::whole_profile(merged, &profile_type, end, reader);
+                truncate_and_render(merged, finish).await?
+            };
+            charge_profile_response(&encoded.value).await;
+            truncate_and_render(encoded, |encoded| render::message(&encoded)).await
+        })
+        .await
+    }
+
+    /// Returns the merged profile as Graphviz text, which is empty if there are no samples.
+    pub(crate) async fn dot(&self, caller: &Caller, input: &StacktracesInput) -> Result<Answer<String>, StatusError> {
+        let checked = self.check(caller, |checker| checker.pprof(input))?;
+        let Some(checked) = checked else { return Ok(Answer::default()) };
+        let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
+        in_budget(|| async {
+            let (kind, source_nodes) = (checked.profile_type.clone(), max_nodes.max(DOT_SOURCE_NODES));
+            let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
+            let draw =
+                move |(cut, _charge)| Ok(flamelake_pprof::dot(&cut, &kind.to_string(), &kind.sample_unit, max_nodes));
+            truncate_and_render(cut, draw).await
+        })
+        .await
+    }
+
+    /// Finds the paths of the flame graph first, so that sources need to send only those.
+    async fn truncated_profile(
+        &self,
+        caller: &Caller,
+        checked: &CheckedPprof,
+        max_nodes: usize,
+        reader: ProfileConsumer,
+    ) -> Result<Answer<(PprofBuilder, Charge)>, StatusError> {
+        let side = Some((checked.selection.clone(), checked.filter.clone()));
+        let crown = self.crown(caller, [side], checked.go_pgo.is_none().then_some(max_nodes)).await?;
+        let crown = crown.map(|crown| crown.value).filter(|crown| crown.node_count() >= max_nodes);
+        if let Some((list, crown)) = crown.and_then(|crown| Some((crown.to_list()?, crown))) {
+            let expected = ExpectedCut { total: crown.total(), least: crown.cut(), nodes: crown.node_count() };
+            let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
+            let finish = move |(merged, charge)| {
+                let mut builder = render::read(merged)?;
+                if !builder.has_cut_mark() {
+                    return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
+                }
+                Ok(builder.finish_cut(expected).then_some((builder, charge)))
+            };
+            if let Answer { value: Some(value), set_aside } = truncate_and_render(merged, finish).await? {
+                return Ok(Answer { value, set_aside });
+            }
+            self.shared.metrics.whole_trees.inc();
+        }
+        let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
+        let cut = move |(merged, charge)| Ok((render::truncate(render::read(merged)?, max_nodes, reader), charge));
+        truncate_and_render(merged, cut).await
+    }
+
+    /// Returns the encoded sum, with the memory charge for truncating it.
+    async fn pprof_bytes(
+        &self,
+        caller: &Caller,
+        checked: CheckedPprof,
+        shown: Option<Arc<Treetop>>,
+    ) -> Result<Answer<(Vec<u8>, Charge)>, StatusError> {
+        let CheckedPprof { selection, filter, go_pgo, .. } = checked;
+        let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };
+        let merged: Answer<Vec<u8>> = self.execute(caller, query).await?;
+        let charge = charge_profile_cut(&merged.value).await;
+        Ok(merged.map(|bytes| (bytes, charge)))
+    }
+}

@@ -1,0 +1,68 @@
+//! Cuts the stacks of an export to the paths that its answer will show (docs/design/queries.md#exports-with-a-limit-on-nodes).
+
+use std::collections::HashMap;
+
+use flamelake_model::forest::Treetop;
+use flamelake_symbols::SymbolSource;
+
+use crate::call_site::CallSite;
+use crate::stack_sums::StackSums;
+
+const HIDDEN: u32 = u32::MAX;
+
+/// The nodes of a list, by parent and name.
+pub(crate) struct ShownPaths<'a>(HashMap<(u32, &'a str), u32, foldhash::fast::RandomState>);
+
+/// The sums of a partition after the cut.
+pub(crate) struct ShownStacks {
+    /// The stacks that keep all their locations.
+    pub(crate) whole: StackSums,
+    /// The other stacks, added up at the last of their locations that has a function that is shown.
+    pub(crate) cut: StackSums,
+}
+
+impl<'a> ShownPaths<'a> {
+    pub(crate) fn new(list: &'a Treetop) -> Self {
+        let nodes = list.nodes().iter().zip(0..).skip(1);
+        Self(nodes.map(|(node, at)| ((node.parent, list.names()[node.name as usize].as_str()), at)).collect())
+    }
+
+    /// Returns `None` if the partition has locations without a function, because flame graphs and exports count those differently.
+    pub(crate) fn cut(&self, symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -> Option<ShownStacks> {
+        let mut listed = vec![HIDDEN; symbols.function_node_count() as usize];
+        listed[0] = 0;
+        for node in 1..symbols.function_node_count() {
+            let above = listed[symbols.function_node_parent(node) as usize];
+            if above != HIDDEN {
+                let key = (above, symbols.name(symbols.function_node_name(node)));
+                listed[node as usize] = self.0.get(&key).copied().unwrap_or(HIDDEN);
+            }
+        }
+        let stacks = symbols.stack_count();
+        let (mut last_shown, mut is_checked) = (vec![0; stacks as usize], Vec::new());
+        for stack in 1..stacks {
+            let location = symbols.stack_location(stack);
+            is_checked.resize(is_checked.len().max(location as usize + 1), false);
+            if !std::mem::replace(&mut is_checked[location as usize], true)
+                && symbols.location(location).lines.is_empty()
+            {
+                return None;
+            }
+            let parent = symbols.stack_parent(stack);
+            let is_shown = |stack: u32| listed[symbols.function_node(stack) as usize] != HIDDEN;
+            // A hidden function can be inlined in one that is shown, whose total the querier must see.
+            let has_inlined = || is_shown(parent) && symbols.location(location).lines.len() > 1;
+            let above = last_shown[parent as usize];
+            last_shown[stack as usize] =
+                if above == parent && (is_shown(stack) || has_inlined()) { stack } else { above };
+        }
+        let mut shown = ShownStacks { whole: StackSums::new(stacks), cut: StackSums::new(stacks) };
+        sums.each(|stack, sum| {
+            if site.accepts_stack(symbols, stack) {
+                let last = last_shown[stack as usize];
+                if last == stack { &mut shown.whole } else { &mut shown.cut }.add(last, sum);
+            }
+        });
+        Some(shown)
+    }
+}

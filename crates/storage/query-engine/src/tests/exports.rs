@@ -1,0 +1,113 @@
+//! Tests that the short ways to an export give the same profile as merging everything first.
+
+use flamelake_model::forest::{Crown, Demand, Verdict};
+use flamelake_pprof::{ExpectedCut, PprofBuilder, PprofMeta, finish_encoded};
+
+use super::*;
+
+/// The fields of `google.v1.Profile` that hold its metadata.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Header {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    sample_type: Vec<Vec<u8>>,
+    #[prost(string, repeated, tag = "6")]
+    string_table: Vec<String>,
+    #[prost(int64, tag = "9")]
+    time_nanos: i64,
+    #[prost(int64, tag = "10")]
+    duration_nanos: i64,
+    #[prost(bytes = "vec", optional, tag = "11")]
+    period_type: Option<Vec<u8>>,
+    #[prost(int64, tag = "12")]
+    period: i64,
+    #[prost(int64, tag = "14")]
+    default_sample_type: i64,
+}
+
+/// Stacks of one to five locations, some with an inlined function, each in one of three sources.
+fn any_stacks(values: impl Strategy<Value = i64>) -> impl Strategy<Value = Vec<(String, i64, usize)>> {
+    let location = proptest::sample::select(vec!["a", "b", "other", "a+b", "b+c+a"]);
+    let stack = proptest::collection::vec(location, 1..6).prop_map(|path| path.join(";"));
+    proptest::collection::vec((stack, values, 0..3_usize), 1..60)
+}
+
+fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
+    let source = |place: usize| {
+        let own = stacks.iter().filter(|stack| stack.2 == place).map(|(stack, value, _)| (stack.as_str(), *value));
+        vec![profile(1, 100, labels("a", CPU, &[]), &own.collect::<Vec<_>>())]
+    };
+    (0..3).map(source).collect()
+}
+
+fn export(source: &[TestProfile], filter: &SampleFilter, crown: Option<&Crown<1>>) -> Vec<u8> {
+    let shown = crown.map(|crown| crown.to_list().unwrap().into());
+    let query =
+        PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
+    match ask(source, &query).result {
+        PartialResult::Pprof(bytes) => bytes,
+        other => panic!("no pprof: {other:?}"),
+    }
+}
+
+fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
+    let mut builder = PprofBuilder::new();
+    parts.for_each(|part| builder.merge_encoded(&part).unwrap());
+    builder
+}
+
+fn crown(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> Crown<1> {
+    let demand = Demand::first(max_nodes);
+    let query =
+        PartialQuery::Forest { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
+    let mut merger = Merger::new(&query);
+    sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
+    match Crown::find([merger.finish().unwrap().result.into_forest().unwrap()], max_nodes, &demand) {
+        Verdict::Exact(crown) => crown,
+        other => panic!("whole trees decide at once: {other:?}"),
+    }
+}
+
+fn expected(crown: &Crown<1>) -> ExpectedCut {
+    ExpectedCut { total: crown.total(), least: crown.cut(), nodes: crown.node_count() }
+}
+
+proptest! {
+    /// The first `old` sources ignore the list, as members of earlier releases do.
+    #[test]
+    fn stacks_that_sources_have_cut_give_the_truncated_profile(
+        stacks in any_stacks(1..4_i64), max_nodes in 1..30_usize, old in 0..3_usize, has_site in any::<bool>(),
+    ) {
+        let call_site = if has_site { vec!["a".to_owned()] } else { Vec::new() };
+        let (sources, filter) = (sources(&stacks), SampleFilter { call_site, ..SampleFilter::default() });
+        let crown = crown(&sources, &filter, max_nodes);
+        let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
+        whole.truncate(max_nodes);
+        let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&crown).filter(|_| at >= old))));
+        prop_assert!(cut.finish_cut(expected(&crown)));
+        prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
+    }
+
+    #[test]
+    fn a_cut_of_other_samples_is_refused(mut stacks in any_stacks(1..4_i64), is_negative in any::<bool>()) {
+        let (before, filter) = (sources(&stacks), SampleFilter::default());
+        stacks.push(("c;c".to_owned(), if is_negative { -1 } else { 1 }, 0));
+        let after = sources(&stacks);
+        // A flame graph leaves a negative value out, and a positive one arrives between the rounds.
+        let crown = crown(if is_negative { &after } else { &before }, &filter, 3);
+        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&crown)))).finish_cut(expected(&crown)));
+    }
+
+    #[test]
+    fn appended_metadata_gives_the_profile_that_a_builder_writes(stacks in any_stacks(-1..4_i64), period in 0..2_i64) {
+        let mut bytes = sum(sources(&stacks).iter().map(|source| export(source, &SampleFilter::default(), None))).encode(None);
+        let meta = PprofMeta { sample_type: ("cpu".to_owned(), "ns".to_owned()), period, ..PprofMeta::default() };
+        let (partial, built) = (bytes.clone(), sum(std::iter::once(bytes.clone())).encode(Some(&meta)));
+        let decode = |bytes: &[u8]| (<Header as prost::Message>::decode(bytes).unwrap(), pprof_meaning(bytes));
+        if finish_encoded(&mut bytes, true, |_| meta.clone()) {
+            prop_assert_eq!(decode(&bytes), decode(&built));
+        } else {
+            prop_assert!(partial.is_empty() || pprof_meaning(&partial).iter().any(|sample| sample.ends_with(" 0")));
+            prop_assert_eq!(bytes, partial);
+        }
+    }
+}
