@@ -24,7 +24,7 @@ FORMATS = exercised.ROOT / "docs/formats"
 SEED, SERVICES, FUNCTIONS, SAMPLES = 1, 12, 300, 1500
 SPANS = ["0123456789abcdef", "00000000000000f1", "fedcba9876543210"]
 WITHIN_SECONDS = 180
-QUICK = ["--compactor.compaction-interval=500ms", "--compactor.blocks-per-merge-max=3"]
+QUICK = ["--compactor.compaction-interval=500ms", "--compactor.blocks-per-merge-max=3", "--compactor.block-services-max=8"]
 BY_FUNCTION = "SELECT service_name, function, sum(value) FROM samples_by_function GROUP BY ALL"
 BY_SPAN = "SELECT span_id, sum(value) FROM samples WHERE span_id IS NOT NULL GROUP BY ALL"
 BY_SERVICE = "SELECT service_name, sum(total) FROM profiles GROUP BY ALL"
@@ -72,15 +72,15 @@ def live_blocks(tenant: pathlib.Path) -> list[dict[str, Any]]:
 
 
 def fill(url: str, tenant: pathlib.Path, pushed: Totals) -> None:
-    """Pushes until the list has merged blocks and a new one, while the sources of the merges are still in the folder."""
+    """Pushes until the list has shards and a new block, while the sources of the merges are still in the folder."""
     chance, end = random.Random(SEED), time.monotonic() + WITHIN_SECONDS
     while time.monotonic() < end:
         before = time.time_ns()
         push_block(url, chance, pushed)
         while time.monotonic() < end and not any(block["max_time_ns"] >= before for block in live_blocks(tenant)):
             time.sleep(0.05)
-        levels = [block["level"] for block in live_blocks(tenant)]
-        if 0 in levels and max(levels) > 0 and len(list(tenant.glob("blocks/*/block.json"))) > len(levels):
+        bits = [block.get("shard_bits", 0) for block in live_blocks(tenant)]
+        if 0 in bits and max(bits) > 0 and len(list(tenant.glob("blocks/*/block.json"))) > len(bits):
             return
     sys.exit(f"no merge within {WITHIN_SECONDS} s")
 
