@@ -16,7 +16,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 
 FOLDER = exercised.ROOT / "integration-tests/testdata/stores"
-TENANTS, SERVICES = ("team-a", "team-b"), ("cart", "shop")
+TENANTS, SERVICES = ("team-a", "team-b"), ("cart", "shop", *(f"worker{n}" for n in range(16)))
 # 2026-11-01 00:00 UTC.
 BEGAN = 1_793_491_200
 ROUNDS = 4
