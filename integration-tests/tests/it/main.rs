@@ -61,6 +61,7 @@ mod retention;
 mod s3;
 mod security;
 mod self_profiling;
+mod shards;
 mod single_server;
 mod small_memory;
 mod sql;

@@ -11,6 +11,12 @@ use flamelake_integration_tests::{Server, ServerOptions, server};
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::shards::{are_merged_shards, live_list};
+
+/// Moves the catalogs to format 2 at once, and has their blocks merged into shards.
+const UPGRADE: [&str; 3] =
+    ["catalog.upgrade-delay=0s", "compactor.compaction-interval=100ms", "compactor.block-services-max=16"];
+
 /// The query results of the version that wrote the data.
 #[derive(Debug, Deserialize)]
 struct Store {
@@ -86,6 +92,16 @@ async fn stores_of_older_versions_are_read_and_written_on() -> anyhow::Result<()
         expect_old_results(&server, &store).await.context("after a flush")?;
         server.crash().await?;
         expect_old_results(&server, &store).await.context("after a crash")?;
+        ensure!(!server.data().join("tenants/team-a/live").exists(), "a rollback is possible during the delay");
+        server.set_flags(&UPGRADE.map(str::to_owned));
+        server.restart().await?;
+        // The first store has too few services for shards.
+        let has_many = store.answers.len() > 16;
+        for tenant in store.answers.iter().map(|answer| &answer.tenant) {
+            let is_done = |lines: &[_]| if has_many { are_merged_shards(lines) } else { lines.len() == 1 };
+            live_list(&server.data(), tenant, is_done).await?;
+        }
+        expect_old_results(&server, &store).await.context("in format 2")?;
         server.stop().await?;
         for tenant in store.answers.iter().map(|answer| &answer.tenant) {
             verify_storage(&server.data(), tenant)?;

@@ -27,6 +27,7 @@ fn member(number: usize, others: &[Member]) -> Member {
         state: State::Active,
         log_url: Some("bucket".to_owned()),
         opens_marks: false,
+        storage_format: None,
         registered_at_ms: 1_800_000_000_000,
         read_only_since_ms: None,
         tokens,

@@ -18,6 +18,7 @@ pub(crate) fn member(name: &str, roles: &[Role]) -> Member {
         state: State::Active,
         log_url: None,
         opens_marks: false,
+        storage_format: None,
         registered_at_ms: 0,
         read_only_since_ms: None,
         tokens: Vec::new(),

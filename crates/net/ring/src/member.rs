@@ -138,6 +138,9 @@ pub struct Member {
     /// Whether it opens a mark in a tenant's catalog before it holds rows of that tenant. If not, every query must reach it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opens_marks: bool,
+    /// The highest format of catalogs and blocks that it reads and allows. Releases that know only format 1 do not state it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_format: Option<u32>,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
     /// When it stopped accepting writes, in Unix milliseconds.

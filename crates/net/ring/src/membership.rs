@@ -39,6 +39,8 @@ pub struct Instance {
     pub log_url: Option<String>,
     /// Whether this process's ingester opens marks in the catalogs of its tenants.
     pub opens_marks: bool,
+    /// See [`Member::storage_format`].
+    pub storage_format: Option<u32>,
 }
 
 /// This process's membership. A background task renews its lease until [`leave`](Self::leave), [`pause`](Self::pause) or drop. After a
@@ -146,7 +148,8 @@ impl Registration {
     }
 
     fn member(&self, registered_at_ms: i64) -> Member {
-        let Instance { id, incarnation, roles, address, zone, log_url, opens_marks } = self.instance.clone();
+        let Instance { id, incarnation, roles, address, zone, log_url, opens_marks, storage_format } =
+            self.instance.clone();
         let tokens = self.tokens.clone();
         let (state, read_only_since_ms) = (self.state, self.read_only_since_ms);
         Member {
@@ -159,6 +162,7 @@ impl Registration {
             state,
             log_url,
             opens_marks,
+            storage_format,
             registered_at_ms,
             read_only_since_ms,
             tokens,

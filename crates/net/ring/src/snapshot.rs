@@ -121,6 +121,17 @@ impl Snapshot {
         self.compactors.first(&self.members, RingKey::of_tenant(tenant), MemberStatus::is_usable)
     }
 
+    /// The position of a member among the usable compactors, and their number. `None` if it is not one of them.
+    pub fn compactor_seat(&self, id: &MemberId) -> Option<(usize, usize)> {
+        let mut usable = self.with_role(Role::Compactor).filter(|seen| seen.is_usable());
+        Some((usable.position(|seen| seen.member.id == *id)?, self.usable(Role::Compactor)))
+    }
+
+    /// The highest format of catalogs and blocks that all members read. Members that are down count too, because they may come back.
+    pub fn storage_format(&self) -> u32 {
+        self.members.iter().map(|seen| seen.member.storage_format.unwrap_or(1)).min().unwrap_or(1)
+    }
+
     /// The querier that evaluates a tenant's recording rules. Queriers have no tokens, so this uses rendezvous hashing over the usable
     /// ones.
     pub fn querier_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
@@ -208,6 +219,15 @@ mod tests {
         let (before, after) = (owners(2), owners(4));
         assert!(before.iter().zip(&after).all(|(old, new)| old == new || !distinct(&before).contains(new)));
         assert_eq!(snapshot.ingesters_of(&tenant, "s", 1, 3).len(), 3, "neighbours take what the owner refuses");
+    }
+
+    #[test]
+    fn one_old_member_holds_the_format_back_even_if_it_is_down() {
+        let mut members = seen(cluster(3, &[]));
+        members.iter_mut().for_each(|one| Arc::make_mut(&mut one.member).storage_format = Some(2));
+        assert_eq!(Snapshot::new(1, members.clone()).storage_format(), 2);
+        (Arc::make_mut(&mut members[1].member).storage_format, members[1].healthy) = (None, false);
+        assert_eq!((Snapshot::new(1, members).storage_format(), Snapshot::default().storage_format()), (1, 1));
     }
 
     fn names(members: &[Arc<Member>]) -> Vec<&str> {

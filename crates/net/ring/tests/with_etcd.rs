@@ -44,6 +44,7 @@ async fn join(ring: &Ring, id: &str) -> Membership {
         zone: "z".to_owned(),
         log_url: Some("bucket".to_owned()),
         opens_marks: false,
+        storage_format: None,
     };
     within("join", ring.join(instance, State::Active)).await.expect("join")
 }

@@ -29,6 +29,9 @@ const EXISTENCE_PAUSE: u32 = 4;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Outline {
     pub(crate) version: u64,
+    pub(crate) is_format_2: bool,
+    /// Differs between states with different live blocks, because their ids are random.
+    pub(crate) digest: u128,
     /// The number of live blocks of levels 0, 1, and 2 or higher.
     pub(crate) levels: [i64; 3],
     /// The time of the newest row in the block that expires first.
@@ -49,6 +52,8 @@ impl Outline {
         }
         Self {
             version: state.version,
+            is_format_2: state.is_format_2(),
+            digest: state.blocks.keys().fold(0, |digest, block| digest ^ block.0),
             levels,
             oldest_ns: state.blocks.values().map(|meta| meta.max_time_ns).min(),
             destruction_ms: catalog.next_destruction_ms(state),
@@ -88,6 +93,10 @@ struct Entry {
     merged: Option<(u64, i64)>,
     /// Whether the last check of the retention found no expired block.
     is_retained: bool,
+    /// The digest of the blocks in the list for SQL engines that this process wrote last.
+    published: Option<u128>,
+    /// The version of the last checkpoint that this process wrote.
+    checkpointed: u64,
     swept_version: u64,
     sweep: Pace,
     existence: Pace,
@@ -162,6 +171,24 @@ impl Agenda {
     /// Records that `version` has nothing to merge before the Unix time `until_ns`.
     pub(crate) fn merged(&self, tenant: &TenantId, version: u64, until_ns: i64) {
         self.change(tenant, |entry| entry.merged = Some((version, until_ns)));
+    }
+
+    /// Whether the list for SQL engines is known to have the blocks with this digest.
+    pub(crate) fn is_published(&self, tenant: &TenantId, digest: u128) -> bool {
+        self.get(tenant).published == Some(digest)
+    }
+
+    pub(crate) fn set_published(&self, tenant: &TenantId, digest: Option<u128>) {
+        self.change(tenant, |entry| entry.published = digest);
+    }
+
+    /// The number of commits up to `version` since this process last wrote a checkpoint.
+    pub(crate) fn commits_since_checkpoint(&self, tenant: &TenantId, version: u64) -> u64 {
+        version.saturating_sub(self.get(tenant).checkpointed)
+    }
+
+    pub(crate) fn checkpointed(&self, tenant: &TenantId, version: u64) {
+        self.change(tenant, |entry| entry.checkpointed = version);
     }
 
     /// Whether it is known that no grace period of an expired block is running.

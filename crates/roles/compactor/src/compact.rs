@@ -8,18 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_block::meta::Ulid;
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome, RemovalReason};
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpace;
+use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 use tracing::{error, info, warn};
 
 use crate::Compactor;
 use crate::config::{SMALL_MERGES, TENANTS_AT_ONCE};
 use crate::error::MergeError;
-use crate::merge::{MergeJob, MergeOutput, merge};
-use crate::plan::{Job, PlanLimits, next_completion_ns, plan};
+use crate::merge::{MergeJob, MergeOutput, MergedBlock, merge};
+use crate::plan::{Job, PlanLimits, Task, next_change_ns, next_completion_ns, plan, plan_shards};
 
 /// After this many commit conflicts in a row, the tenant waits for the next round.
 const LOST_RACES_MAX: usize = 3;
@@ -44,55 +45,75 @@ impl Compactor {
 
     /// Merges until the plan is empty, or until a merge ends after `length` has passed.
     async fn take_turn(&self, tenant: &TenantId, length: Duration) -> Result<Turn, MergeError> {
-        let limits = PlanLimits::from(&self.config);
         let started = self.deps.clock.monotonic();
         let (mut turn, mut lost, mut shares_min) = (Turn::default(), 0, 1);
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
-        while lost < LOST_RACES_MAX
-            && self.deps.ownership.owns(tenant)
-            && self.deps.bucket.free_space() == FreeSpace::Enough
-        {
+        while lost < LOST_RACES_MAX && self.merges_for(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
             let state = self.deps.catalog.load_unlisted(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
-            let plan =
-                |excluded: &BTreeSet<Ulid>| plan(state.blocks.values().map(Arc::as_ref), excluded, &limits, now_ns);
-            let Some(first) = plan(&excluded).into_iter().next() else {
-                let until_ns = next_completion_ns(state.blocks.values().map(Arc::as_ref), &limits, now_ns);
-                self.agenda.merged(tenant, state.version, until_ns);
-                if self.agenda.outline(tenant).is_none_or(|known| known.version != state.version) {
-                    self.note(tenant, &state);
-                }
-                break;
-            };
+            let tasks = self.plan(&state, &excluded, now_ns);
+            self.update_notice(tenant, &state, &tasks).await?;
+            if self.deps.ownership.owns(tenant) {
+                self.note_plan(tenant, &state, tasks.is_empty(), now_ns);
+            }
+            let Some(first) = self.own_task(tenant, tasks) else { break };
             if turn.merges > 0 && self.deps.clock.monotonic().saturating_sub(started) >= length {
                 turn.is_cut_short = true;
                 break;
             }
             // Wait before the deletes are read. A delete expects that a merge which did not see it has already chosen the id of its result.
-            let shares = self.shares_of(&state, &first).max(shares_min);
+            let shares = self.shares_of(&state, &first.job).max(shares_min);
             let _shares = self.merge_shares.acquire_many(shares).await;
-            if !self.deps.ownership.owns(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
+            if !self.merges_for(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
                 break;
             }
             // Read the deletes after the catalog state, not before. This order guarantees that blocks from the two sides of a delete's
             // fence are never merged.
             let Some(apart) = self.blocks_held_by_deletes(tenant, &state).await? else { break };
-            excluded.extend(apart);
-            let jobs = plan(&excluded);
-            let Some(job) = jobs.first() else { break };
+            let task = if apart.is_empty() {
+                Some(first)
+            } else {
+                excluded.extend(apart);
+                self.own_task(tenant, self.plan(&state, &excluded, now_ns))
+            };
+            let Some(task) = task else { break };
             // Without the blocks that deletes hold, the job may have become a larger one.
-            if self.shares_of(&state, job) > shares {
+            if self.shares_of(&state, &task.job) > shares {
                 shares_min = SMALL_MERGES;
                 continue;
             }
-            match self.run_job(tenant, &state, job).await {
+            match self.run_task(tenant, &state, &task).await {
                 Ok(true) => (turn.merges, lost) = (turn.merges + 1, 0),
                 Ok(false) => lost += 1,
-                Err(failed) => self.handle_failure(tenant, job, failed).await?,
+                Err(failed) => self.handle_failure(tenant, &task.job, failed).await?,
             }
         }
         Ok(turn)
+    }
+
+    /// Plans by the rules of the catalog's format.
+    fn plan(&self, state: &CatalogState, excluded: &BTreeSet<Ulid>, now_ns: i64) -> Vec<Task> {
+        let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), PlanLimits::from(&self.config));
+        if !state.is_format_2() {
+            return plan(blocks, excluded, &limits, now_ns).into_iter().map(Task::from).collect();
+        }
+        plan_shards(blocks, excluded, &limits, self.deps.ownership.seat().map_or(1, |seat| seat.count), now_ns)
+    }
+
+    /// Records an owned tenant's state in the agenda, and until when it has nothing to merge.
+    fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
+        if is_empty {
+            let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), PlanLimits::from(&self.config));
+            let until_ns = match state.is_format_2() {
+                true => next_change_ns(blocks, &limits, now_ns),
+                false => next_completion_ns(blocks, &limits, now_ns),
+            };
+            self.agenda.merged(tenant, state.version, until_ns);
+        }
+        if self.agenda.outline(tenant).is_none_or(|known| known.version != state.version) {
+            self.note(tenant, state);
+        }
     }
 
     fn shares_of(&self, state: &CatalogState, job: &Job) -> u32 {
@@ -103,25 +124,30 @@ impl Compactor {
     /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of
     /// them.
     pub async fn run_job(&self, tenant: &TenantId, state: &CatalogState, job: &Job) -> Result<bool, MergeError> {
-        let started = self.deps.clock.monotonic();
+        self.run_task(tenant, state, &Task::from(job.clone())).await
+    }
+
+    /// Like [`run_job`](Self::run_job), but can divide the rows among shards. One commit adds all of them.
+    pub async fn run_task(&self, tenant: &TenantId, state: &CatalogState, task: &Task) -> Result<bool, MergeError> {
+        let (job, started) = (&task.job, self.deps.clock.monotonic());
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
-        let id = self.deps.catalog.next_block_id_after(state, &job.blocks);
+        let ids = (0..1 << task.split_bits).map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
+        let ids: Vec<Ulid> = ids.collect();
         let merge_job = MergeJob {
-            ulid: id,
+            ulids: &ids,
             level: job.level,
+            is_format_2: state.is_format_2(),
             sources: &job.blocks,
             rows_bytes_max: self.config.rows_bytes_max(),
             predicate: None,
         };
-        let MergeOutput { block, uploads, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
-        uploads.finish(&block).await?;
-        let meta = Arc::new(block.meta);
-        let commit = Commit {
-            add: vec![Arc::clone(&meta)],
-            remove: job.blocks.clone(),
-            reason: Some(RemovalReason::Merged),
-            ..Commit::default()
-        };
+        let MergeOutput { blocks, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
+        // Let every upload end, so that those that fail are aborted.
+        let add: Vec<Arc<BlockMeta>> =
+            join_all(blocks.into_iter().map(MergedBlock::upload)).await.into_iter().collect::<Result<_, _>>()?;
+        let (id, results, bytes) = (ids[0], add.len(), add.iter().map(|meta| meta.bytes).sum::<u64>());
+        let commit =
+            Commit { add, remove: job.blocks.clone(), reason: Some(RemovalReason::Merged), ..Commit::default() };
         match self.deps.catalog.commit(tenant, commit).await? {
             CommitOutcome::Committed(_) | CommitOutcome::AlreadyDone(_) => {}
             CommitOutcome::Invalid { why, .. } => {
@@ -135,10 +161,10 @@ impl Compactor {
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
         self.metrics.merge_seconds.observe(seconds);
         let bytes_in: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
-        self.metrics.merged(job.level, &counts, bytes_in, meta.bytes);
+        self.metrics.merged(job.level, &counts, bytes_in, bytes);
         info!(
             %tenant, block = %id, level = job.level, blocks = job.blocks.len(), profiles = counts.profiles,
-            samples = counts.samples, duplicates = counts.duplicates, bytes_in, bytes = meta.bytes, seconds, "blocks merged"
+            samples = counts.samples, duplicates = counts.duplicates, bytes_in, bytes, results, seconds, "blocks merged"
         );
         Ok(true)
     }
@@ -151,7 +177,7 @@ impl Compactor {
             // The plan was outdated: another process has merged the block, and it has been swept.
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
-            (MergeError::Write(_), _) => job.blocks.clone(),
+            (MergeError::Write(_) | MergeError::MixedShards, _) => job.blocks.clone(),
             _ => failed.damaged_block().into_iter().collect(),
         };
         if excluded.is_empty() {
@@ -182,7 +208,7 @@ impl Compactor {
     /// the round from ending and the others from being checked again. Returns whether the next round should begin at once.
     pub(crate) async fn merge_round(&self) -> bool {
         let failures = self.metrics.merge_failures_total.get();
-        let tenants = match self.owned_tenants().await {
+        let tenants = match self.tenants_to_merge().await {
             Ok(tenants) => tenants,
             Err(error) => {
                 self.metrics.merge_failures_total.inc();
@@ -193,10 +219,11 @@ impl Compactor {
                 return false;
             }
         };
+        let is_gate_open = self.deps.catalog.is_gate_open();
         let has_backlog = &AtomicBool::new(false);
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
-                match self.take_turn_if_due(&tenant).await {
+                match self.take_turn_if_due(&tenant, is_gate_open).await {
                     Ok(turn) if turn.is_cut_short => has_backlog.store(true, Ordering::Relaxed),
                     Ok(_) => {}
                     Err(error) => {
@@ -212,15 +239,35 @@ impl Compactor {
         has_backlog.load(Ordering::Relaxed)
     }
 
-    async fn take_turn_if_due(&self, tenant: &TenantId) -> Result<Turn, MergeError> {
+    /// The owned tenants, and those whose owner shares their merges.
+    async fn tenants_to_merge(&self) -> Result<BTreeSet<TenantId>, CatalogError> {
+        let shared = self.list_shared_tenants().await?;
+        Ok(self.owned_tenants().await?.into_iter().chain(shared).collect())
+    }
+
+    async fn take_turn_if_due(&self, tenant: &TenantId, is_gate_open: bool) -> Result<Turn, MergeError> {
         if !self.deps.ownership.owns(tenant) {
-            return Ok(Turn::default());
+            return self.take_turn(tenant, self.config.compaction_interval).await;
         }
-        let outline = self.outline(tenant).await?;
-        if !self.agenda.is_merge_due(tenant, outline.version, self.deps.clock.unix_nanos()) {
-            return Ok(Turn::default());
+        let mut outline = self.outline(tenant).await?;
+        let has_room = self.deps.bucket.free_space() == FreeSpace::Enough;
+        // The round may have been long, so check the members again.
+        if is_gate_open && !outline.is_format_2 && outline.version > 0 && has_room && self.deps.catalog.is_gate_open() {
+            outline = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
+            info!(%tenant, version = outline.version, "the catalog has format 2 now, which earlier releases cannot read");
         }
-        self.take_turn(tenant, self.config.compaction_interval).await
+        let is_due = self.shared.contains(tenant)
+            || self.agenda.is_merge_due(tenant, outline.version, self.deps.clock.unix_nanos());
+        let turn =
+            if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
+        let outline = self.agenda.outline(tenant).unwrap_or(outline);
+        self.publish_live_blocks(tenant, &outline).await;
+        let blocks = outline.levels.iter().sum::<i64>() as usize;
+        let commits = self.agenda.commits_since_checkpoint(tenant, outline.version);
+        if outline.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {
+            self.agenda.checkpointed(tenant, self.deps.catalog.checkpoint(tenant).await?);
+        }
+        turn
     }
 
     /// Updates the block gauges, which count the owned tenants.

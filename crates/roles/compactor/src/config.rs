@@ -30,6 +30,9 @@ flamelake_config::section! {
         /// Memory budget of one merge. One eighth buffers rows; the rest holds the profile index and the symbols of a service. Blocks whose
         /// combined size exceeds a quarter of this budget are not merged, nor are those with more than one partition per 4 KiB of it.
         "compactor.memory-bytes-max" => pub memory_bytes_max: ByteSize = ByteSize(1 << 30),
+        /// Maximum number of services in a merged block. A window with more is divided into shards of about a quarter of this number. A
+        /// window that is too large for one merge is divided too.
+        "compactor.block-services-max" => pub block_services_max: usize = 1024,
         /// Maximum number of unfinished deletes per tenant. Above it, new deletes are refused.
         "compactor.deletes-pending-max" => pub deletes_pending_max: usize = 100,
     }

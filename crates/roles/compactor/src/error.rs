@@ -38,6 +38,9 @@ pub enum MergeError {
     /// The pending deletes cannot be read, so it is unknown which blocks may be merged.
     #[error("read deletes")]
     Deletes(#[source] Box<DeleteError>),
+    /// The sources belong to different shards, so no block could say which rows it holds.
+    #[error("blocks of different shards cannot be merged")]
+    MixedShards,
     /// The thread that encodes the block panicked or was stopped.
     #[error("the block writer panicked or was stopped")]
     WriterDied,

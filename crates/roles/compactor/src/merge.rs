@@ -1,4 +1,4 @@
-//! Merges several blocks into one, a partition at a time.
+//! Merges blocks of one shard into one block, or divides their rows among smaller shards, a partition at a time.
 //!
 //! At any moment, memory holds:
 //!
@@ -21,10 +21,11 @@ mod uploads;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{LogRange, Ulid};
+use flamelake_block::meta::{BlockMeta, LogRange, Ulid, VERSION};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
+use flamelake_block::shard::Shard;
+use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, ShardIdentity, block_folder};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, TenantId, TimeRange, TimestampNs};
 use flamelake_object_storage::Bucket;
@@ -48,12 +49,27 @@ const OPENS_AT_ONCE: usize = 16;
 /// The memory per buffered profile.
 const PROFILE_BYTES: u64 = 80;
 
-/// The result of a merge. Only the full parts of its large files have been uploaded so far.
+/// The result of a merge.
 #[derive(Debug)]
 pub(crate) struct MergeOutput {
-    pub(crate) block: FinishedBlock,
-    pub(crate) uploads: Uploads,
+    /// One block for each id of the job.
+    pub(crate) blocks: Vec<MergedBlock>,
     pub(crate) counts: Counts,
+}
+
+/// A block of which only the full parts of the large files have been uploaded so far.
+#[derive(Debug)]
+pub(crate) struct MergedBlock {
+    pub(crate) block: FinishedBlock,
+    uploads: Uploads,
+}
+
+impl MergedBlock {
+    /// Uploads the rest. The block is complete once this succeeds.
+    pub(crate) async fn upload(self) -> Result<Arc<BlockMeta>, MergeError> {
+        self.uploads.finish(&self.block).await?;
+        Ok(Arc::new(self.block.meta))
+    }
 }
 
 /// Counts of the rows read from the sources.
@@ -112,10 +128,12 @@ fn row_samples(row: &ProfileRow) -> u64 {
 /// The sources and parameters of a merge.
 #[derive(Debug)]
 pub(crate) struct MergeJob<'a> {
-    /// The id of the resulting block.
-    pub(crate) ulid: Ulid,
-    /// The level of the resulting block.
+    /// The ids of the results. Their number is a power of two, and the shard of the sources is divided into as many parts.
+    pub(crate) ulids: &'a [Ulid],
+    /// The level of the results.
     pub(crate) level: u32,
+    /// Whether all members read blocks of version 2. If not, the result must be readable by every release.
+    pub(crate) is_format_2: bool,
     pub(crate) sources: &'a [Ulid],
     /// The limit for the rows held in memory.
     pub(crate) rows_bytes_max: u64,
@@ -123,13 +141,17 @@ pub(crate) struct MergeJob<'a> {
     pub(crate) predicate: Option<&'a DeletePredicate>,
 }
 
-/// Reads the sources and encodes the result. The result has no partitions if no rows are left.
+/// Reads the sources and encodes the results. A result without rows has no partitions.
 pub(crate) async fn merge(bucket: &Bucket, tenant: &TenantId, job: MergeJob<'_>) -> Result<MergeOutput, MergeError> {
-    let mut uploads = Uploads::new(bucket.clone(), block_folder(tenant, job.ulid));
+    let uploads_of = |ulid: &Ulid| Uploads::new(bucket.clone(), block_folder(tenant, *ulid));
+    let mut uploads: Vec<Uploads> = job.ulids.iter().map(uploads_of).collect();
     match Box::pin(encode(bucket, tenant, job, &mut uploads)).await {
-        Ok((block, counts)) => Ok(MergeOutput { block, uploads, counts }),
+        Ok((blocks, counts)) => {
+            let blocks = blocks.into_iter().zip(uploads).map(|(block, uploads)| MergedBlock { block, uploads });
+            Ok(MergeOutput { blocks: blocks.collect(), counts })
+        }
         Err(error) => {
-            uploads.abort().await;
+            futures::future::join_all(uploads.into_iter().map(Uploads::abort)).await;
             Err(error)
         }
     }
@@ -139,9 +161,9 @@ async fn encode(
     bucket: &Bucket,
     tenant: &TenantId,
     job: MergeJob<'_>,
-    uploads: &mut Uploads,
-) -> Result<(FinishedBlock, Counts), MergeError> {
-    let MergeJob { ulid, level, sources, rows_bytes_max, predicate } = job;
+    uploads: &mut [Uploads],
+) -> Result<(Vec<FinishedBlock>, Counts), MergeError> {
+    let MergeJob { ulids, level, is_format_2, sources, rows_bytes_max, predicate } = job;
     let open = |block: Ulid| async move {
         BlockReader::open(bucket.clone(), tenant, block).await.map_err(|source| MergeError::Read { block, source })
     };
@@ -150,12 +172,22 @@ async fn encode(
         readers.extend(futures::future::try_join_all(some.iter().copied().map(open)).await?);
     }
     let log_ranges = log_ranges(readers.iter().flat_map(|reader| reader.meta().log_ranges.iter()));
-    let mut writer = BlockWriter::new(ulid)?.with_rollups()?;
+    let shards = result_shards(&readers, ulids.len())?;
+    // A block of version 2 stays one, even if its catalog was lost and has begun again in format 1.
+    let is_version_2 =
+        is_format_2 || !shards[0].is_whole() || readers.iter().any(|reader| reader.meta().version > VERSION);
+    let new_writer = |ulid: &Ulid| {
+        let writer = BlockWriter::new(*ulid).and_then(BlockWriter::with_rollups);
+        writer.map(|writer| if is_version_2 { writer.with_long_rollups() } else { writer })
+    };
+    let mut writers: Vec<BlockWriter> = ulids.iter().map(new_writer).collect::<Result<_, _>>()?;
     let mut counts = Counts::default();
     let ahead_bytes_max = rows_bytes_max / AHEAD_SHARE;
     for run in ahead::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
         let _ahead = ahead::fetch(&readers, &run, ahead_bytes_max).await?;
         for (service, mut inputs) in run.services {
+            let own = Shard::of_service(&service);
+            let at = shards.iter().position(|shard| shard.contains(own)).ok_or(MergeError::MixedShards)?;
             let symbols = merge_symbols(&readers, &mut inputs).await?;
             let series = all_series(&readers, &inputs, predicate).await?;
             for slice in slices(&readers, &inputs, series, rows_bytes_max).await? {
@@ -165,19 +197,34 @@ async fn encode(
                     continue;
                 }
                 let rows = PartitionRows { service_name: service.clone(), symbols: Arc::clone(&symbols), series };
-                let write = move || writer.write_partition(rows).map(|()| writer);
-                writer = flamelake_runtime::spawn_blocking(write).await.map_err(|_| MergeError::WriterDied)??;
-                uploads.add(writer.take_parts()).await?;
+                let write = move || writers[at].write_partition(rows).map(|()| writers);
+                writers = flamelake_runtime::spawn_blocking(write).await.map_err(|_| MergeError::WriterDied)??;
+                uploads[at].add(writers[at].take_parts()).await?;
             }
             for input in inputs {
                 readers[input.source].forget(input.part);
             }
         }
     }
-    let identity = BlockIdentity { ulid, tenant: tenant.clone(), level, log_ranges, sources: sources.to_vec() };
-    let finish = move || writer.finish(identity);
-    let block = flamelake_runtime::spawn_blocking(finish).await.map_err(|_| MergeError::WriterDied)??;
-    Ok((block, counts))
+    let empty_time_ns = readers.iter().map(|reader| reader.meta().max_time_ns).max().unwrap_or_default();
+    let mut blocks = Vec::new();
+    for ((writer, &ulid), &shard) in writers.into_iter().zip(ulids).zip(&shards) {
+        let (tenant, log_ranges, sources) = (tenant.clone(), log_ranges.clone(), sources.to_vec());
+        let identity = BlockIdentity { ulid, tenant, level, log_ranges, sources };
+        let shard = is_version_2.then_some(ShardIdentity { shard, is_split: ulids.len() > 1, empty_time_ns });
+        let finish = move || writer.finish_as(identity, shard);
+        blocks.push(flamelake_runtime::spawn_blocking(finish).await.map_err(|_| MergeError::WriterDied)??);
+    }
+    Ok((blocks, counts))
+}
+
+/// Divides the common shard of the sources into `count` parts. Every part gets a block, even without rows: a repair could not tell an
+/// empty shard from a missing one.
+fn result_shards(readers: &[BlockReader], count: usize) -> Result<Vec<Shard>, MergeError> {
+    let shard = readers.first().map_or(Shard::WHOLE, |reader| reader.meta().shard);
+    let parts: Vec<Shard> = shard.split(count.trailing_zeros() as u8).collect();
+    let is_common = readers.iter().all(|reader| reader.meta().shard == shard);
+    if is_common && parts.len() == count { Ok(parts) } else { Err(MergeError::MixedShards) }
 }
 
 /// Groups the partitions of all sources by service. Each service's inputs are in the order of the sources.

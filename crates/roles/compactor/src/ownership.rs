@@ -9,10 +9,24 @@ pub trait Ownership: Debug + Send + Sync {
     /// Whether this process owns the tenant now. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 
+    /// This process's place among the compactors that share the merges of large tenants. `None` if it works alone.
+    fn seat(&self) -> Option<Seat> {
+        None
+    }
+
     /// Whether this process can own tenants yet. The first rounds wait for that, because the next ones may be much later.
     fn is_ready(&self) -> bool {
         true
     }
+}
+
+/// A place among several compactors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seat {
+    /// The position of this process, from 0.
+    pub index: usize,
+    /// The number of compactors.
+    pub count: usize,
 }
 
 /// The ownership for a single process, which owns all tenants.

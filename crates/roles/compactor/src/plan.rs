@@ -2,7 +2,9 @@
 //!
 //! A block belongs to the window that contains its newest row. New blocks (level 0) in a short window are merged to level 1 as soon as
 //! there are enough of them or the window is complete. All lower-level blocks in a complete long window are merged to level 2. Every merge
-//! reduces the number of blocks, so compaction terminates.
+//! reduces the number of blocks, so compaction terminates. Catalogs of format 2 follow the rules of `shards` instead.
+
+mod shards;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,6 +12,8 @@ use std::time::Duration;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::writer::PARTITIONS_MAX;
 
+pub(crate) use self::shards::next_change_ns;
+pub use self::shards::{Task, plan_shards};
 use crate::CompactorConfig;
 
 /// A job may have one partition for this many of its allowed bytes. The files of a small partition are tiny, but its metadata stays in
@@ -38,6 +42,21 @@ pub struct PlanLimits {
     pub blocks_max: usize,
     /// Maximum total file size of a job's blocks.
     pub bytes_max: u64,
+    /// A window with more services is divided into shards.
+    pub services_max: usize,
+}
+
+impl PlanLimits {
+    /// Maximum number of partitions in the sources of a job.
+    fn partitions_max(&self) -> usize {
+        // Allow at most half of what a block can have, because a partition that does not fit into memory is written as several.
+        (self.bytes_max / PARTITION_BYTES).clamp(PARTITIONS_MIN, PARTITIONS_MAX as u64 / 2) as usize
+    }
+
+    /// When the window with this number counts as complete, in Unix nanoseconds.
+    fn completion_ns(&self, window: i64, window_ns: i64) -> i64 {
+        window.saturating_add(1).saturating_mul(window_ns).saturating_add(self.grace_ns)
+    }
 }
 
 impl From<&CompactorConfig> for PlanLimits {
@@ -48,6 +67,7 @@ impl From<&CompactorConfig> for PlanLimits {
             grace_ns: nanos(config.window_grace),
             blocks_max: config.blocks_per_merge_max.max(2),
             bytes_max: config.memory_bytes_max.0 / 4,
+            services_max: config.block_services_max,
         }
     }
 }
@@ -70,8 +90,7 @@ pub fn plan<'a>(
             windows.entry(block.max_time_ns.div_euclid(window_ns)).or_default().push(block);
         }
         for (window, candidates) in windows {
-            let end_ns = window.saturating_add(1).saturating_mul(window_ns);
-            let is_complete = now_ns >= end_ns.saturating_add(limits.grace_ns);
+            let is_complete = now_ns >= limits.completion_ns(window, window_ns);
             let blocks_min = match (is_complete, level) {
                 (true, _) => 2,
                 (false, 1) => limits.blocks_max,
@@ -95,28 +114,24 @@ pub(crate) fn next_completion_ns<'a>(
 ) -> i64 {
     let completions = |block: &'a BlockMeta| {
         let windows = limits.windows_ns.into_iter().skip(block.level as usize);
-        windows.map(move |window_ns| {
-            let end_ns = block.max_time_ns.div_euclid(window_ns).saturating_add(1).saturating_mul(window_ns);
-            end_ns.saturating_add(limits.grace_ns)
-        })
+        windows.map(move |window_ns| limits.completion_ns(block.max_time_ns.div_euclid(window_ns), window_ns))
     };
     blocks.into_iter().flat_map(completions).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
 /// Groups blocks that are adjacent in time, within the limits on blocks, bytes and partitions.
 fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
-    // Allow at most half of what a block can have, because a partition that does not fit into memory is written as several.
-    let partitions_max = (limits.bytes_max / PARTITION_BYTES).clamp(PARTITIONS_MIN, PARTITIONS_MAX as u64 / 2) as usize;
+    let partitions_max = limits.partitions_max();
     let mut out: Vec<Vec<Ulid>> = Vec::new();
     let (mut bytes, mut partitions) = (u64::MAX, 0);
     // Skip blocks that are too large to merge with any other. They would only separate their neighbours.
     for block in candidates.iter().filter(|block| block.bytes < limits.bytes_max) {
         bytes = bytes.saturating_add(block.bytes);
-        partitions += block.partitions.len();
+        partitions += block.partition_count();
         let is_full = out.last().is_none_or(|group| group.len() >= limits.blocks_max);
         if is_full || bytes > limits.bytes_max || partitions > partitions_max {
             out.push(Vec::new());
-            (bytes, partitions) = (block.bytes, block.partitions.len());
+            (bytes, partitions) = (block.bytes, block.partition_count());
         }
         out.last_mut().expect("pushed above if there was none").push(block.ulid);
     }

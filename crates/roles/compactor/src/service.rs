@@ -23,6 +23,7 @@ use crate::agenda::{Agenda, Outline};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
+use crate::sharing::SharedTenants;
 
 /// How often a starting compactor checks whether it can own tenants.
 const READY_POLL: Duration = Duration::from_millis(100);
@@ -65,6 +66,7 @@ pub struct Compactor {
     pub(crate) delete_accepted: Notify,
     pub(crate) active_merges: ActiveMerges,
     pub(crate) agenda: Agenda,
+    pub(crate) shared: SharedTenants,
     /// Limits the merges that run at the same time. It is fair, so tenants take turns.
     pub(crate) merge_shares: Semaphore,
 }
@@ -79,6 +81,7 @@ impl Compactor {
             config,
             deps,
             metrics,
+            shared: SharedTenants::default(),
             excluded: Mutex::default(),
             new_delete_tenants: Mutex::default(),
             delete_accepted: Notify::new(),
@@ -216,6 +219,11 @@ impl Compactor {
 
     /// Sweeps a tenant, and returns the number of blocks that are kept for an operator.
     async fn sweep(&self, tenant: &TenantId, before: &Outline) -> Result<usize, CatalogError> {
+        // The list must stop naming a block before its files are destroyed, and a former owner may have put an old list.
+        if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
+            self.agenda.set_published(tenant, None);
+            self.publish_live_blocks(tenant, before).await;
+        }
         let report = self.deps.catalog.sweep(tenant).await?;
         let state = self.state_from(tenant, before.version).await?;
         if state.version != before.version {

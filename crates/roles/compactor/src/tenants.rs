@@ -17,7 +17,7 @@ impl Compactor {
         for tenant in others.iter().chain(&self.agenda.retain(is_owned)) {
             self.deps.catalog.stop_observing(tenant);
         }
-        self.excluded.lock().retain(|tenant, _| is_owned(tenant));
+        self.excluded.lock().retain(|tenant, _| is_owned(tenant) || self.shared.contains(tenant));
         Ok(owned)
     }
 

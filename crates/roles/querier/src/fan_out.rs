@@ -11,7 +11,8 @@ use flamelake_model::merge::Bounds;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
-use futures::future::{Either, select};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Either, select};
 use tracing::Instrument as _;
 
 use crate::error::QuerierError;
@@ -110,7 +111,8 @@ impl FanOut {
             let ingesters = AllIngesters { members, marking, partial: self.partial, failover };
             // If a file was missing at this same version, and the version is still the newest, the block is damaged rather than moved.
             let plan = |state: &CatalogState| {
-                Plan::new(tenant, state, query, missed == Some(state.version)).within(samples_max)
+                let plan = Plan::new(tenant, state, query, missed == Some(state.version));
+                plan.complete(&*self.catalog, samples_max).boxed()
             };
             let (state, answer) = self.query_newest_version(tenant, &ingesters, plan).await?;
             let (cause, message) = match answer {
@@ -156,11 +158,11 @@ impl FanOut {
     ///
     /// The cached state is usually the newest, so the query starts on it while the catalog is being loaded. This hides the latency of the
     /// bucket. If there is a newer state, the early result is discarded and the query runs again.
-    async fn query_newest_version(
+    async fn query_newest_version<'a>(
         &self,
         tenant: &TenantId,
         ingesters: &AllIngesters,
-        plan: impl Fn(&CatalogState) -> Result<Plan, StatusError>,
+        plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
     ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
         let newest = self.catalog.load(tenant).instrument(span!("plan", %tenant));
         let newest = if let Some(known) = self.catalog.known(tenant) {
@@ -188,20 +190,19 @@ impl FanOut {
     async fn run_plan(
         &self,
         ingesters: &AllIngesters,
-        plan: Result<Plan, StatusError>,
+        plan: BoxFuture<'_, Result<Plan, StatusError>>,
     ) -> Result<PartialAnswer, StatusError> {
-        let plan = plan?;
+        let plan = plan.await?;
         let query = plan.ingesters.query.clone();
         let recent = ingesters.query(&plan.ingesters, &plan.holders).instrument(span!("ask ingesters"));
-        if let Some(known) = plan.known {
-            return merge(&query, vec![recent.await?, known]).await;
-        }
-        let Some(gateways) = plan.gateways else { return recent.await };
+        let Some(gateways) = plan.gateways else {
+            return merge(&query, [recent.await?].into_iter().chain(plan.known).collect()).await;
+        };
         self.metrics.blocks.inc_by(gateways.blocks.len() as u64);
         let span = span!("ask store-gateways", blocks = gateways.blocks.len());
         let committed = self.gateways.query(gateways).instrument(span);
         let ((recent, _), (committed, _)) = futures::try_join!(charged(recent), charged(committed))?;
-        merge(&query, vec![recent, committed]).await
+        merge(&query, [recent, committed].into_iter().chain(plan.known).collect()).await
     }
 }
 

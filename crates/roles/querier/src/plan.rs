@@ -1,11 +1,13 @@
 //! Plans a query at one version of a tenant's catalog. The plan has the blocks that may hold matching rows, and the watermarks that
 //! separate the rows in blocks from the rows in ingesters' heads.
 
+mod summarised;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
-use flamelake_catalog::{CatalogState, CatalogStore};
+use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, NamedServices, Roster, Ulid};
 use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 use flamelake_model::sample_ids::IdMatcher;
@@ -26,6 +28,12 @@ pub(crate) trait Catalog: Send + Sync {
 
     /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
     fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
+
+    /// Returns the partitions of a block whose entry has only a summary, or `None` if they cannot be read. A store-gateway then finds
+    /// out what is wrong with the block.
+    async fn roster(&self, _tenant: &TenantId, _block: Ulid) -> Option<Roster> {
+        None
+    }
 }
 
 #[async_trait]
@@ -41,6 +49,10 @@ impl Catalog for CatalogStore {
     fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cached(tenant)
     }
+
+    async fn roster(&self, tenant: &TenantId, block: Ulid) -> Option<Roster> {
+        Self::roster(self, tenant, block).await.ok().flatten()
+    }
 }
 
 /// The requests to send to ingesters and store-gateways for one query.
@@ -50,36 +62,37 @@ pub(crate) struct Plan {
     pub(crate) holders: Holders,
     /// `None` when no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
-    /// The answer for the blocks, if the catalog alone provides it. No store-gateway is queried then.
+    /// The answer for the blocks that need no store-gateway.
     pub(crate) known: Option<PartialAnswer>,
     /// An estimate of the rows that the query covers in blocks. The rows of ingesters are few, because memory limits them.
     rows: u64,
+    /// The planned blocks whose entries have only a summary. `rows` does not include them before [`complete`](Self::complete).
+    summarised: Vec<Arc<BlockMeta>>,
 }
 
 impl Plan {
     /// If `set_missing_aside` is true, a live block with a missing file is treated as damaged rather than moved.
     pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, set_missing_aside: bool) -> Self {
         let filter = BlockFilter::new(query);
-        let may_match = state.blocks.iter().filter(|(_, block)| {
-            filter.overlaps(block.min_time_ns, block.max_time_ns)
-                && block.partitions.iter().any(|partition| {
-                    filter.overlaps(partition.min_time_ns, partition.max_time_ns)
-                        && filter.has_type(&partition.profile_types)
-                        && filter.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
-                })
-        });
+        let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
+        let mut summarised = Vec::new();
         let (mut blocks, mut known) = (Vec::new(), None);
         if matches!(query, PartialQuery::TimeSpan(_)) {
             // A block that has only empty profiles lists no type, and does not count as data.
-            let with_data =
-                may_match.filter(|(_, block)| block.partitions.iter().any(|part| !part.profile_types.is_empty()));
+            let with_data = may_match.filter(|(_, block)| match &block.summary {
+                Some(summary) => summary.types > 0,
+                None => block.partitions.iter().any(|part| !part.profile_types.is_empty()),
+            });
             let spans = with_data.map(|(_, block)| {
                 Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
             });
             let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::join));
             known = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
-            blocks = may_match.map(|(ulid, _)| ulid.to_string()).collect();
+            for (ulid, block) in may_match {
+                blocks.push(ulid.to_string());
+                summarised.extend(block.summary.as_ref().map(|_| Arc::clone(block)));
+            }
         }
         let watermarks = state.covered.iter().map(|(log, through)| Watermark { log: log.clone(), through: *through });
         let ingesters = IngesterQuery {
@@ -94,7 +107,8 @@ impl Plan {
             query: query.clone(),
             set_missing_aside,
         });
-        Self { ingesters, holders: Holders::of(state), gateways, known, rows: filter.estimate_rows(state, query) }
+        let rows = filter.estimate_rows(state);
+        Self { ingesters, holders: Holders::of(state), gateways, known, rows, summarised }
     }
 
     /// Refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
@@ -107,6 +121,33 @@ impl Plan {
              (max_query_samples); shorten the range, or select fewer services by service_name",
             self.rows
         )))
+    }
+}
+
+/// What counts as the work of a query.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Work {
+    Nothing,
+    Profiles,
+    Samples,
+}
+
+impl Work {
+    fn of(query: &PartialQuery) -> Self {
+        use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
+        match query {
+            LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_) => Self::Nothing,
+            _ if reads_samples(query) => Self::Samples,
+            _ => Self::Profiles,
+        }
+    }
+
+    fn rows(self, profiles: u64, samples: u64) -> u64 {
+        match self {
+            Self::Nothing => 0,
+            Self::Profiles => profiles,
+            Self::Samples => samples,
+        }
     }
 }
 
@@ -130,6 +171,8 @@ struct BlockFilter<'a> {
     to: TimestampNs,
     type_id: Option<String>,
     selection: &'a Selection,
+    services: NamedServices<'a>,
+    work: Work,
 }
 
 impl<'a> BlockFilter<'a> {
@@ -137,31 +180,49 @@ impl<'a> BlockFilter<'a> {
         let ((from, to), selection) = (query.rows(), query.selection());
         // Coverage also reads empty profiles, whose types a partition does not list.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
-        Self { from, to, type_id: profile_type.map(ToString::to_string), selection }
+        let (services, work) = (NamedServices::of(&selection.selector), Work::of(query));
+        Self { from, to, type_id: profile_type.map(ToString::to_string), selection, services, work }
     }
 
-    /// Counts the samples or profiles of the matching partitions. A partition counts in proportion to its time within the range, so that
-    /// merging blocks does not change which queries are refused.
-    fn estimate_rows(&self, state: &CatalogState, query: &PartialQuery) -> u64 {
-        use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
-        if matches!(query, LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_)) {
+    fn may_match(&self, block: &BlockMeta) -> bool {
+        if !self.overlaps(block.min_time_ns, block.max_time_ns) || !self.services.may_be_in(block) {
+            return false;
+        }
+        match &block.summary {
+            Some(summary) => self.type_id.as_ref().is_none_or(|id| summary.filter.may_have_type(id)),
+            None => block.partitions.iter().any(|part| {
+                self.selects(&part.service_name, &part.profile_types, (part.min_time_ns, part.max_time_ns))
+            }),
+        }
+    }
+
+    /// Whether a partition can have matching rows.
+    fn selects(&self, service: &str, types: &[String], (min_ns, max_ns): (i64, i64)) -> bool {
+        self.overlaps(min_ns, max_ns)
+            && self.has_type(types)
+            && self.selection.selector.admits(label_name::SERVICE_NAME, service)
+    }
+
+    /// Counts the samples or profiles of the matching partitions that the catalog lists.
+    fn estimate_rows(&self, state: &CatalogState) -> u64 {
+        if self.work == Work::Nothing {
             return 0;
         }
-        let reads_samples = reads_samples(query);
         let blocks = state.blocks.values().filter(|block| self.overlaps(block.min_time_ns, block.max_time_ns));
-        let rows = blocks.flat_map(|block| &block.partitions).map(|partition| {
-            let (min_ns, max_ns) = (partition.min_time_ns, partition.max_time_ns);
-            let is_selected = self.overlaps(min_ns, max_ns)
-                && self.has_type(&partition.profile_types)
-                && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name);
-            if !is_selected {
-                return 0.0;
-            }
-            let length = |from: i64, to: i64| to.abs_diff(from) as f64 + 1.0;
-            let share = length(min_ns.max(self.from.0), max_ns.min(self.to.0)) / length(min_ns, max_ns);
-            share * if reads_samples { partition.samples } else { partition.profiles } as f64
+        let rows = blocks.flat_map(|block| &block.partitions).map(|part| {
+            let rows = self.work.rows(part.profiles, part.samples);
+            self.rows_in(&part.service_name, &part.profile_types, (part.min_time_ns, part.max_time_ns), rows)
         });
         rows.sum::<f64>().round() as u64
+    }
+
+    /// A partition counts in proportion to its time within the range, so that merging blocks does not change which queries are refused.
+    fn rows_in(&self, service: &str, types: &[String], (min_ns, max_ns): (i64, i64), rows: u64) -> f64 {
+        if !self.selects(service, types, (min_ns, max_ns)) {
+            return 0.0;
+        }
+        let length = |from: i64, to: i64| to.abs_diff(from) as f64 + 1.0;
+        length(min_ns.max(self.from.0), max_ns.min(self.to.0)) / length(min_ns, max_ns) * rows as f64
     }
 
     fn overlaps(&self, min_ns: i64, max_ns: i64) -> bool {

@@ -175,6 +175,7 @@ mod tests {
             zone: String::new(),
             log_url: None,
             opens_marks: false,
+            storage_format: None,
         };
         let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
         Arc::new(Cluster::new(config, instance, ClusterDeps { ring, remote, clock }))

@@ -98,6 +98,16 @@ impl RingMembers {
         self.ring.snapshot().compactor_of(tenant).is_some_and(|member| member.id == self.own)
     }
 
+    /// The position of this process among the compactors at work, and their number.
+    pub fn compactor_seat(&self) -> Option<(usize, usize)> {
+        self.ring.snapshot().compactor_seat(&self.own)
+    }
+
+    /// The highest format of catalogs and blocks that all members read. It is 1 while this process may have missed a member.
+    pub fn storage_format(&self) -> u32 {
+        self.ring.complete_snapshot().map_or(1, |snapshot| snapshot.storage_format())
+    }
+
     /// Closes the connections to processes that are no longer members.
     pub(crate) fn close_old_connections(&self) {
         let (snapshot, view) = (self.ring.snapshot(), self.view());
@@ -307,6 +317,7 @@ mod tests {
             zone: String::new(),
             log_url: None,
             opens_marks: false,
+            storage_format: None,
         };
         let membership = ring.join(instance, State::Joining).await.unwrap();
         let activate = async {

@@ -200,6 +200,7 @@ mod tests {
             zone: String::new(),
             log_url: None,
             opens_marks: false,
+            storage_format: None,
         };
         let membership = ring.join(instance.clone(), State::Joining).await.unwrap();
         let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));

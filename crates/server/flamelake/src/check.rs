@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use flamelake_auth::Tokens;
+use flamelake_catalog::FORMAT_MAX;
 use flamelake_config::{
     ByteSize, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, Values, format_duration, parse_duration,
 };
@@ -26,7 +27,7 @@ use crate::tls::Tls;
 use crate::{arbiter, membership};
 
 /// Keys that cannot be 0, because every request would fail or a loop would never pause.
-const ABOVE_ZERO: [&str; 33] = [
+const ABOVE_ZERO: [&str; 34] = [
     "server.request-bodies-bytes-max",
     "server.http-idle-timeout",
     "server.http-body-idle-timeout",
@@ -58,6 +59,7 @@ const ABOVE_ZERO: [&str; 33] = [
     "compactor.first-window",
     "compactor.second-window",
     "compactor.memory-bytes-max",
+    "compactor.block-services-max",
     "compactor.deletes-pending-max",
     "self-profiling.push-interval",
 ];
@@ -79,6 +81,8 @@ pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Re
     Roles::parse(&settings.target, settings.has_peers())?;
     flamelake_telemetry::check(&settings.telemetry)?;
     let mut warnings = check_values(settings, values)?;
+    let format = settings.catalog.format_max;
+    anyhow::ensure!((1..=FORMAT_MAX).contains(&format), "catalog.format-max is {format}: set it to 1 or {FORMAT_MAX}");
     check_folder(settings)?;
     check_storage(settings, values)?;
     membership::check(settings)?;

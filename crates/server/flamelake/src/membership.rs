@@ -35,6 +35,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         zone: settings.ring.instance_zone.clone(),
         // With its log on a disk, an ingester accepts pushes while the bucket is down, when it could not commit a mark.
         opens_marks: roles.has(Role::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
+        storage_format: Some(settings.catalog.format_max),
         log_url: roles.has(Role::Ingester).then_some(log_url),
     };
     let deps = RingDeps { clock: SharedClock::clone(clock), registry: registry.clone() };

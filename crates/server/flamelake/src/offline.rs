@@ -140,23 +140,22 @@ impl Offline {
     async fn blocks_list(&self, tenant: &TenantId) -> anyhow::Result<()> {
         let state = self.state(tenant).await?;
         let mut text = format!(
-            "{:<26}  LEVEL  {:<20}  {:<20}  SERVICES  PROFILES     SAMPLES       BYTES\n",
+            "{:<26}  LEVEL  {:<20}  {:<20}  SERVICES  PROFILES     SAMPLES       BYTES  SHARD\n",
             "BLOCK", "FROM", "TO"
         );
         for block in state.blocks.values() {
-            let sum =
-                |of: fn(&flamelake_block::meta::PartitionMeta) -> u64| block.partitions.iter().map(of).sum::<u64>();
             writeln!(
                 text,
-                "{}  {:>5}  {:<20}  {:<20}  {:>8}  {:>8}  {:>10}  {:>10}",
+                "{}  {:>5}  {:<20}  {:<20}  {:>8}  {:>8}  {:>10}  {:>10}  {}",
                 block.ulid,
                 block.level,
                 format_time(block.min_time_ns),
                 format_time(block.max_time_ns),
-                block.partitions.len(),
-                sum(|part| part.profiles),
-                sum(|part| part.samples),
-                block.bytes
+                block.partition_count(),
+                block.profiles(),
+                block.samples(),
+                block.bytes,
+                block.shard
             )?;
         }
         writeln!(text, "{} live blocks, catalog version {}", state.blocks.len(), state.version)?;
@@ -209,6 +208,7 @@ impl Offline {
             state.removed.len(),
             state.floor
         );
+        writeln!(text, "format   {}", state.format)?;
         for (log, through) in &state.covered {
             writeln!(text, "covered  {log} through {through}")?;
         }

@@ -85,6 +85,7 @@ mod tests {
                 state: State::Active,
                 log_url: None,
                 opens_marks: false,
+                storage_format: None,
                 registered_at_ms: 0,
                 read_only_since_ms: None,
                 tokens: vec![u32::from(name.as_bytes()[1])],

@@ -2,6 +2,8 @@
 //!
 //! This is the only crate that knows the layout. It knows nothing about queries, catalogs or wire formats.
 
+pub mod shard;
+pub mod summary;
 pub mod meta;
 pub mod partition;
 pub mod writer;

@@ -1,15 +1,23 @@
 //! `block.json`: the metadata that planners and readers need before they open the Parquet files of a block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
+use xxhash_rust::xxh3::Xxh3;
 
-/// The version that this code writes and reads.
+use crate::shard::Shard;
+use crate::summary::{NameFilter, Summary};
+
+/// The version that every release reads. Ingesters write it.
 pub const VERSION: u32 = 1;
+/// The version of blocks that can be shards, and the highest one that this code reads.
+pub const VERSION_MAX: u32 = 2;
 /// Name of the metadata file in the block's folder.
 pub const META_FILE: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
@@ -116,8 +124,35 @@ impl LogRange {
     }
 }
 
-/// The content of `block.json`. Unknown fields are ignored, but an unknown version is an error.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The ranges of logs that a block covers. Clones share the list, because the shards of a window have the same ranges.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LogRanges(Arc<[LogRange]>);
+
+impl From<Vec<LogRange>> for LogRanges {
+    fn from(ranges: Vec<LogRange>) -> Self {
+        Self(ranges.into())
+    }
+}
+
+impl Deref for LogRanges {
+    type Target = [LogRange];
+
+    fn deref(&self) -> &[LogRange] {
+        &self.0
+    }
+}
+
+impl<'a> IntoIterator for &'a LogRanges {
+    type Item = &'a LogRange;
+    type IntoIter = std::slice::Iter<'a, LogRange>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.iter()
+    }
+}
+
+/// The content of `block.json`, or its [abridged](Self::abridged) form in a catalog. Unknown fields are ignored, but an unknown version is an error.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockMeta {
     /// Format version, see [`VERSION`].
     pub version: u32,
@@ -134,11 +169,20 @@ pub struct BlockMeta {
     /// Compaction level. 0 means that an ingester wrote the block from its head.
     pub level: u32,
     /// The ranges of write-ahead logs that the block covers. They are used to rebuild the catalog.
-    pub log_ranges: Vec<LogRange>,
+    pub log_ranges: LogRanges,
+    /// The services whose rows of these ranges the block holds.
+    #[serde(default, skip_serializing_if = "Shard::is_whole")]
+    pub shard: Shard,
+    /// Whether the rows of its sources were divided among this block and other shards.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_split: bool,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
-    /// Partitions in order of `part`.
+    /// Partitions in order of `part`. Empty if there is a `summary`.
     pub partitions: Vec<PartitionMeta>,
+    /// Stands for the partitions in the catalog's entry of a block that has many. `block.json` never has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<Summary>,
     /// The Parquet files.
     #[serde(default)]
     pub files: Vec<FileMeta>,
@@ -154,7 +198,7 @@ pub enum MetaError {
     #[error("parse: {0}")]
     Json(#[from] serde_json::Error),
     /// The file was written by a newer version of Flamelake.
-    #[error("version {0} is not known, this program reads version {VERSION}: upgrade it")]
+    #[error("version {0} is not known, this program reads versions up to {VERSION_MAX}: upgrade it")]
     Version(u32),
 }
 
@@ -230,10 +274,74 @@ impl BlockMeta {
             return Err(MetaError::Checksum);
         }
         let Version { version } = serde_json::from_slice(bytes)?;
-        if version != VERSION {
+        if !(VERSION..=VERSION_MAX).contains(&version) {
             return Err(MetaError::Version(version));
         }
-        Ok(serde_json::from_slice(bytes)?)
+        Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
+    }
+
+    /// Number of partitions.
+    pub fn partition_count(&self) -> usize {
+        self.summary.as_ref().map_or(self.partitions.len(), |summary| summary.partitions)
+    }
+
+    /// Number of distinct services.
+    pub fn services(&self) -> usize {
+        self.summary.as_ref().map_or_else(|| self.service_names().len(), |summary| summary.services)
+    }
+
+    /// Number of profiles.
+    pub fn profiles(&self) -> u64 {
+        self.summary.as_ref().map_or_else(|| self.sum(|part| part.profiles), |summary| summary.profiles)
+    }
+
+    /// Number of samples.
+    pub fn samples(&self) -> u64 {
+        self.summary.as_ref().map_or_else(|| self.sum(|part| part.samples), |summary| summary.samples)
+    }
+
+    /// Returns the metadata without the files. A summary replaces the partitions if there are more than `partitions_max`.
+    #[must_use]
+    pub fn abridged(&self, partitions_max: usize) -> Self {
+        let (partitions, summary) = match self.partitions.len() > partitions_max {
+            true => (Vec::new(), Some(self.summarise())),
+            false => (self.partitions.clone(), self.summary.clone()),
+        };
+        let (tenant, log_ranges, sources) = (self.tenant.clone(), self.log_ranges.clone(), self.sources.clone());
+        Self { tenant, log_ranges, sources, partitions, summary, files: Vec::new(), ..*self }
+    }
+
+    fn summarise(&self) -> Summary {
+        let pairs = self
+            .partitions
+            .iter()
+            .flat_map(|part| part.profile_types.iter().map(move |id| (part.service_name.as_str(), id.as_str())));
+        let (mut digest, mut types) = (Xxh3::new(), BTreeSet::new());
+        for (service, id) in pairs.collect::<BTreeSet<_>>() {
+            // No text in UTF-8 contains the separator.
+            for bytes in [service.as_bytes(), &[0xff], id.as_bytes(), &[0xff]] {
+                digest.update(bytes);
+            }
+            types.insert(id);
+        }
+        let (services, types) = (Vec::from_iter(self.service_names()), Vec::from_iter(types));
+        Summary {
+            partitions: self.partitions.len(),
+            services: services.len(),
+            types: types.len(),
+            profiles: self.sum(|part| part.profiles),
+            samples: self.sum(|part| part.samples),
+            digest: format!("{:032x}", digest.digest128()),
+            filter: NameFilter::new(&services, &types),
+        }
+    }
+
+    fn service_names(&self) -> BTreeSet<&str> {
+        self.partitions.iter().map(|part| part.service_name.as_str()).collect()
+    }
+
+    fn sum(&self, of: fn(&PartitionMeta) -> u64) -> u64 {
+        self.partitions.iter().map(of).fold(0, u64::saturating_add)
     }
 
     /// Looks up a file by name.

@@ -25,8 +25,11 @@ use self::rows::SeriesWriter;
 pub use self::spool::PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
-use crate::meta::{BlockMeta, LogRange, META_FILE, PartitionMeta, PartitionTables, RowRange, Ulid, VERSION};
+use crate::meta::{
+    BlockMeta, LogRange, META_FILE, PartitionMeta, PartitionTables, RowRange, Ulid, VERSION, VERSION_MAX,
+};
 use crate::partition::PartitionStream;
+use crate::shard::Shard;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 
 /// The metadata of a block that cannot be derived from its rows.
@@ -42,6 +45,17 @@ pub struct BlockIdentity {
     pub log_ranges: Vec<LogRange>,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
+}
+
+/// The part of a tenant's services that a block of version 2 holds.
+#[derive(Clone, Copy, Debug)]
+pub struct ShardIdentity {
+    /// The services of the block.
+    pub shard: Shard,
+    /// See [`BlockMeta::is_split`].
+    pub is_split: bool,
+    /// The time of the block if it gets no profiles, in nanoseconds. An empty shard is merged and expires with its neighbours.
+    pub empty_time_ns: i64,
 }
 
 /// A finished block: its files in memory, with `block.json` last, and its metadata.
@@ -268,6 +282,12 @@ impl BlockWriter {
 
     /// Finishes all files. `identity` must have the id that was passed to [`new`](Self::new).
     pub fn finish(self, identity: BlockIdentity) -> Result<FinishedBlock, WriteError> {
+        self.finish_as(identity, None)
+    }
+
+    /// Like [`finish`](Self::finish). With a `shard`, the block has version 2, which releases without shards refuse.
+    pub fn finish_as(self, identity: BlockIdentity, shard: Option<ShardIdentity>) -> Result<FinishedBlock, WriteError> {
+        let empty_time_ns = shard.map_or(0, |shard| shard.empty_time_ns);
         let block = self.block;
         let mut files = Vec::new();
         let mut metas = Vec::new();
@@ -280,14 +300,17 @@ impl BlockWriter {
         // A partition without profiles has no time range.
         let timed = || self.partitions.iter().filter(|partition| partition.profiles > 0);
         let meta = BlockMeta {
-            version: VERSION,
+            version: if shard.is_some() { VERSION_MAX } else { VERSION },
             ulid: identity.ulid,
             tenant: identity.tenant.to_string(),
-            min_time_ns: timed().map(|partition| partition.min_time_ns).min().unwrap_or_default(),
-            max_time_ns: timed().map(|partition| partition.max_time_ns).max().unwrap_or_default(),
+            min_time_ns: timed().map(|partition| partition.min_time_ns).min().unwrap_or(empty_time_ns),
+            max_time_ns: timed().map(|partition| partition.max_time_ns).max().unwrap_or(empty_time_ns),
             bytes: metas.iter().map(|file| file.bytes).sum(),
             level: identity.level,
-            log_ranges: identity.log_ranges,
+            log_ranges: identity.log_ranges.into(),
+            shard: shard.map_or(Shard::WHOLE, |shard| shard.shard),
+            is_split: shard.is_some_and(|shard| shard.is_split),
+            summary: None,
             sources: identity.sources,
             partitions: self.partitions,
             files: metas,

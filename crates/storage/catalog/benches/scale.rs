@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use flamelake_block::meta::{BlockMeta, FileMeta, PartitionMeta, PartitionTables, Ulid};
-use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
+use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, PartitionMeta, PartitionTables, Ulid};
+use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Shard};
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
@@ -51,21 +51,64 @@ fn block(number: u64, services: usize) -> BlockMeta {
         max_time_ns: 1_800_000_900_000_000_000,
         bytes: 7 << 20,
         level: 2,
-        log_ranges: Vec::new(),
-        sources: Vec::new(),
         partitions: (0..services).map(partition).collect(),
         files: (0..FILES).map(file).collect(),
+        ..BlockMeta::default()
     }
 }
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    // Each size needs a process of its own, because freed memory would hide what the next one uses.
+    let ingesters = std::env::var("INGESTERS").map_or(30, |text| text.parse().expect("INGESTERS is a number"));
+    println!("| ingesters | blocks | checkpoint | load from scratch | memory |\n|---|---|---|---|---|");
+    runtime.block_on(measure_shards(ingesters));
     println!(
-        "| services | blocks | bytes of one block's entry | bytes in the bucket | a commit | load from scratch |\n|---|---|---|---|---|---|"
+        "\n| services | blocks | bytes of one block's entry | bytes in the bucket | a commit | load from scratch |\n|---|---|---|---|---|---|"
     );
     for (services, blocks) in [(10, 30), (100, 30), (1_000, 30), (100, 365), (1_000, 365)] {
         runtime.block_on(measure(services, blocks));
     }
+}
+
+/// Writes 395 days of 10,000 services in format 2, with 64 shards a day, and measures how a new process loads them.
+async fn measure_shards(ingesters: u64) {
+    let (bucket, tenant) = (Bucket::in_memory(), TenantId::anonymous());
+    let open = || CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
+    let (writer, all) = (open(), block(0, 10_000));
+    let of_shard = |shard: Shard| {
+        let own = all.partitions.iter().filter(|part| shard.contains(Shard::of_service(&part.service_name)));
+        BlockMeta { version: 2, shard, partitions: own.cloned().collect(), ..block(0, 0) }.abridged(0)
+    };
+    let shards: Vec<BlockMeta> = Shard::WHOLE.split(6).map(of_shard).collect();
+    for day in 0..395 {
+        let id = |number: u64| Ulid::from_parts(1_800_000_000_000 + day, number.into());
+        let range =
+            |at| LogRange { log: format!("ingester-{at}/{}", all.ulid), from: day * 345_600, to: (day + 1) * 345_600 };
+        let entry = |(number, shard): (u64, &BlockMeta)| {
+            let (log_ranges, sources) =
+                (Vec::from_iter((0..ingesters).map(range)).into(), (100..112).map(id).collect());
+            Arc::new(BlockMeta { ulid: id(number), log_ranges, sources, ..shard.clone() })
+        };
+        let commit = Commit { add: (0..).zip(&shards).map(entry).collect(), ..Commit::default() };
+        writer.commit(&tenant, commit).await.expect("valid");
+    }
+    writer.checkpoint(&tenant).await.expect("memory");
+    // The writer stays, so that the reader cannot use memory that the writer has freed.
+    let objects = bucket.list("tenants/").await.expect("memory");
+    let checkpoint = objects.iter().map(|object| object.bytes).max().unwrap_or(0);
+    let (started, before) = (Instant::now(), resident_bytes());
+    let state = open().load(&tenant).await.expect("whole");
+    let (load, memory) = (started.elapsed(), resident_bytes().saturating_sub(before));
+    let (blocks, [checkpoint, memory]) = (state.blocks.len(), [checkpoint, memory].map(|bytes| bytes / 1_000_000));
+    println!("| {ingesters} | {blocks} | {checkpoint} MB | {load:.0?} | {memory} MB |");
+}
+
+/// The resident memory of this process on Linux, or 0.
+fn resident_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
+    line.and_then(|line| line.trim_end_matches("kB").trim().parse::<u64>().ok()).unwrap_or(0) * 1024
 }
 
 async fn measure(services: usize, blocks: u64) {

@@ -10,7 +10,7 @@ use flamelake_runtime::clock::Moment;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 
-use crate::commit::{FORMAT, Seal, StoredCommit, is_newer};
+use crate::commit::{FORMAT_MAX, Seal, StoredCommit, is_newer};
 use crate::keys::{self, CatalogListing};
 use crate::{CatalogError, CatalogState, CatalogStore};
 
@@ -121,8 +121,10 @@ impl CatalogStore {
     ) -> Result<CatalogState, CatalogError> {
         for (version, entry) in listed.checkpoints.iter().rev() {
             let read = match self.inner.bucket.get(&entry.key).await {
-                Ok(bytes) if is_newer(&bytes) => return Err(newer(&entry.key)),
-                Ok(bytes) => CatalogState::from_checkpoint(&bytes),
+                Ok(bytes) => match CatalogState::from_checkpoint(&bytes) {
+                    Err(_) if is_newer(&bytes) => return Err(newer(&entry.key)),
+                    read => read,
+                },
                 Err(StorageError::NotFound { .. }) => Err("it is gone".to_owned()),
                 Err(error) => return Err(error.into()),
             };
@@ -198,5 +200,5 @@ fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
 }
 
 fn newer(key: &str) -> CatalogError {
-    CatalogError::Newer { key: key.to_owned(), reason: format!("this binary reads format {FORMAT}") }
+    CatalogError::Newer { key: key.to_owned(), reason: format!("this binary reads formats up to {FORMAT_MAX}") }
 }

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, Ulid, check_checksum, with_checksum};
 use serde::{Deserialize, Serialize};
 
-/// Highest format this binary reads.
+/// The format that every release reads.
 pub(crate) const FORMAT: u32 = 1;
+/// The format with shards and abridged entries, and the highest one that this binary reads.
+pub const FORMAT_MAX: u32 = 2;
 
 /// The changes that a writer wants to make atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,9 @@ pub struct Commit {
     /// Logs that have been deleted completely, so that their watermarks can be dropped.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
+    /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade`](crate::CatalogStore::upgrade).
+    #[serde(skip)]
+    pub upgrades: bool,
 }
 
 /// Why a commit removes blocks.
@@ -66,7 +71,7 @@ impl Commit {
 /// A commit as it is stored in the bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredCommit {
-    /// Format version, currently 1.
+    /// The format of the catalog from this commit on.
     pub format: u32,
     /// The catalog version that this commit creates.
     pub version: u64,
@@ -126,12 +131,15 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
         return Err("its checksum differs".to_owned());
     }
     let format = format_of(bytes)?;
-    if format == FORMAT { Ok(()) } else { Err(format!("format is {format}, this binary reads {FORMAT}")) }
+    match (FORMAT..=FORMAT_MAX).contains(&format) {
+        true => Ok(()),
+        false => Err(format!("format is {format}, this binary reads up to {FORMAT_MAX}")),
+    }
 }
 
 /// Whether the object is intact and has a newer format. Such an object is not damaged, and must not trigger a repair.
 pub(crate) fn is_newer(bytes: &[u8]) -> bool {
-    check_checksum(bytes) != Some(false) && format_of(bytes).is_ok_and(|format| format > FORMAT)
+    check_checksum(bytes) != Some(false) && format_of(bytes).is_ok_and(|format| format > FORMAT_MAX)
 }
 
 fn format_of(bytes: &[u8]) -> Result<u32, String> {

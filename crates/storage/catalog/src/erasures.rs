@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 
 use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
+use flamelake_block::shard::Shard;
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt};
 use serde::{Deserialize, Serialize};
 
-use crate::commit::{FORMAT, check_format};
-use crate::ranges::is_part_of_a_flush;
+use crate::commit::{FORMAT, FORMAT_MAX, check_format};
+use crate::ranges::{Rows, is_part_of_a_flush};
 use crate::{CatalogError, CatalogStore};
 
 /// Maximum number of objects that are read concurrently.
@@ -42,14 +43,18 @@ pub struct EmptiedBlock {
     pub result: Ulid,
     /// The rows that the block held.
     pub log_ranges: Vec<LogRange>,
+    /// The services whose rows of these ranges the block held.
+    #[serde(default, skip_serializing_if = "Shard::is_whole")]
+    pub shard: Shard,
 }
 
 impl EmptiedBlock {
     /// Creates the record for a block whose rewrite under the id `result` left no rows.
     pub fn new(block: &BlockMeta, result: Ulid) -> Self {
         // The other blocks of the same flush have the same ranges, and their rows are not deleted.
-        let log_ranges = if is_part_of_a_flush(block) { Vec::new() } else { block.log_ranges.clone() };
-        Self { format: FORMAT, block: block.ulid, result, log_ranges }
+        let log_ranges = if is_part_of_a_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
+        let format = if block.shard.is_whole() { FORMAT } else { FORMAT_MAX };
+        Self { format, block: block.ulid, result, log_ranges, shard: block.shard }
     }
 
     fn parse(bytes: &[u8]) -> Result<Self, String> {
@@ -66,8 +71,8 @@ pub(crate) struct Erasures {
     pub(crate) replaced: BTreeSet<Ulid>,
     /// The blocks in `replaced` that had no rows left.
     pub(crate) emptied: Vec<EmptiedBlock>,
-    /// Log ranges whose rows were all removed by a delete, finished or not. They must not be replayed from a log, and do not count as lost.
-    pub(crate) ranges: Vec<LogRange>,
+    /// The rows of blocks that were emptied by a delete, finished or not. They must not be replayed from a log, and do not count as lost.
+    pub(crate) rows: Rows,
 }
 
 impl CatalogStore {
@@ -90,7 +95,7 @@ impl CatalogStore {
         while let Some((bytes, key, is_final)) = reads.next().await {
             match EmptiedBlock::parse(&bytes?) {
                 Ok(emptied) => {
-                    erasures.ranges.extend(emptied.log_ranges.iter().cloned());
+                    erasures.rows.add(Rows::new(emptied.shard, &emptied.log_ranges));
                     erasures.emptied.extend(is_final.then_some(emptied));
                 }
                 // The block itself is still named by `removed-<block>.json`, and a repair must not depend on one small object.

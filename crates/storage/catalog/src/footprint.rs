@@ -43,12 +43,15 @@ fn block_bytes(meta: &BlockMeta) -> usize {
         text_bytes(&partition.service_name) + texts(&partition.profile_types) + texts(&partition.native_build_ids)
     });
     let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
-    let origin = text_bytes(&meta.tenant) + ranges_bytes(&meta.log_ranges) + list_bytes(&meta.sources, |_| 0);
-    MAP_ENTRY_BYTES + size_of::<BlockMeta>() + partitions + files + origin
+    // The shards of a window share their ranges.
+    let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.bits();
+    let origin = text_bytes(&meta.tenant) + ranges + list_bytes(&meta.sources, |_| 0);
+    let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.bytes());
+    MAP_ENTRY_BYTES + size_of::<BlockMeta>() + partitions + files + origin + summary
 }
 
-fn ranges_bytes(ranges: &Vec<LogRange>) -> usize {
-    list_bytes(ranges, |range| text_bytes(&range.log))
+fn ranges_bytes(ranges: &[LogRange]) -> usize {
+    size_of_val(ranges) + ranges.iter().map(|range| text_bytes(&range.log)).sum::<usize>()
 }
 
 /// Counts the capacity, because the lists of a parsed block have room for up to four times their items.

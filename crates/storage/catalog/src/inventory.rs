@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, META_FILE, Ulid};
+use flamelake_block::meta::{BlockMeta, FileMeta, META_FILE, Ulid};
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -15,7 +15,11 @@ const CONCURRENT_READS: usize = 16;
 
 /// The size of each file, by block and name.
 #[derive(Debug, Default)]
-pub(crate) struct Inventory(BTreeMap<Ulid, BTreeMap<String, u64>>);
+pub(crate) struct Inventory {
+    files: BTreeMap<Ulid, BTreeMap<String, u64>>,
+    /// Blocks that became live during the listing. They are complete, whichever of their files it shows.
+    fresh: BTreeSet<Ulid>,
+}
 
 /// The result of reading a folder's `block.json`.
 #[derive(Clone, Debug)]
@@ -26,38 +30,50 @@ pub(crate) enum StoredMeta {
     Unreadable(String),
 }
 
+impl StoredMeta {
+    pub(crate) fn read(&self) -> Option<&Arc<BlockMeta>> {
+        match self {
+            Self::Read(meta) => Some(meta),
+            Self::Absent | Self::Unreadable(_) => None,
+        }
+    }
+}
+
 impl Inventory {
     pub(crate) fn blocks(&self) -> impl Iterator<Item = Ulid> + '_ {
-        self.0.keys().copied()
+        self.files.keys().copied()
     }
 
     /// Returns the names of a block's files.
     pub(crate) fn files(&self, block: Ulid) -> impl Iterator<Item = &str> {
-        self.0.get(&block).into_iter().flat_map(BTreeMap::keys).map(String::as_str)
+        self.files.get(&block).into_iter().flat_map(BTreeMap::keys).map(String::as_str)
     }
 
     pub(crate) fn bytes(&self, block: Ulid) -> u64 {
-        self.0.get(&block).map_or(0, |files| files.values().sum())
+        self.files.get(&block).map_or(0, |files| files.values().sum())
     }
 
     /// Corrects a listing that was taken between two states. It may have missed files of the blocks that became live meanwhile, and
     /// may show files that another sweeper has destroyed.
     pub(crate) fn catch_up(&mut self, before: &CatalogState, after: &CatalogState) {
-        self.0.retain(|block, _| after.lists(*block) || !before.removed.contains_key(block));
+        self.files.retain(|block, _| after.lists(*block) || !before.removed.contains_key(block));
         for meta in after.blocks.values().filter(|meta| !before.blocks.contains_key(&meta.ulid)) {
-            let files = meta.files.iter().map(|file| (file.name.clone(), file.bytes));
-            let listed = self.0.entry(meta.ulid).or_default();
-            listed.extend(files);
-            listed.entry(META_FILE.to_owned()).or_default();
+            self.files.entry(meta.ulid).or_default();
+            self.fresh.insert(meta.ulid);
         }
     }
 
     /// Whether all files of the block exist with their full size. The presence of `block.json` is not enough, because a copy in progress
     /// may have started with it.
     pub(crate) fn is_complete(&self, meta: &BlockMeta) -> bool {
-        self.0.get(&meta.ulid).is_some_and(|files| {
-            files.contains_key(META_FILE) && meta.files.iter().all(|file| files.get(&file.name) == Some(&file.bytes))
-        })
+        let is_listed = |files: &BTreeMap<String, u64>| {
+            // An abridged entry names no files, but has the sum of their sizes.
+            let tables = files.iter().filter(|(name, _)| name.ends_with(".parquet"));
+            let has_all_bytes = !meta.files.is_empty() || tables.map(|(_, bytes)| bytes).sum::<u64>() >= meta.bytes;
+            let has_file = |file: &FileMeta| files.get(&file.name) == Some(&file.bytes);
+            files.contains_key(META_FILE) && has_all_bytes && meta.files.iter().all(has_file)
+        };
+        self.fresh.contains(&meta.ulid) || self.files.get(&meta.ulid).is_some_and(is_listed)
     }
 }
 
@@ -76,7 +92,7 @@ impl CatalogStore {
             if let Some((block, name)) = path.filter(|(_, name)| !name.is_empty())
                 && let Ok(block) = Ulid::from_string(block)
             {
-                inventory.0.entry(block).or_default().insert(name.to_owned(), entry.bytes);
+                inventory.files.entry(block).or_default().insert(name.to_owned(), entry.bytes);
             }
         }
         Ok(inventory)
@@ -91,7 +107,7 @@ impl CatalogStore {
         stream::iter(blocks).map(read_meta).buffered(CONCURRENT_READS).try_collect().await
     }
 
-    async fn read_meta(&self, tenant: &TenantId, block: Ulid) -> Result<StoredMeta, CatalogError> {
+    pub(crate) async fn read_meta(&self, tenant: &TenantId, block: Ulid) -> Result<StoredMeta, CatalogError> {
         let bytes = match self.inner.bucket.get(&format!("{}{block}/{META_FILE}", keys::blocks_folder(tenant))).await {
             Ok(bytes) => bytes,
             Err(StorageError::NotFound { .. }) => return Ok(StoredMeta::Absent),

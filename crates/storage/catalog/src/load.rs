@@ -86,6 +86,9 @@ impl CatalogStore {
                 None => self.load_from_checkpoint(tenant, commit_ids, &mut RepairContext::default()).await?,
             };
             self.inner.cache.lock().put(tenant, confirmed.clone());
+            if confirmed.state.is_format_2() {
+                self.inner.gate.skip_delay();
+            }
             self.inner.metrics.load_seconds.observe(clock.monotonic().saturating_sub(started).as_secs_f64());
             Ok(confirmed)
         })

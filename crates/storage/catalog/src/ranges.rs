@@ -1,12 +1,90 @@
-//! Set operations on log ranges, which allow blocks to be compared without reading their tables.
+//! Set operations on log ranges and shards, which allow blocks to be compared without reading their tables.
+
+use std::collections::BTreeMap;
 
 use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 
 /// Whether the block is one of several blocks of a single flush, other than the last. Such a block is never merged. It starts with
 /// `PARTITIONS_MAX` partitions, but a delete can remove some, hence the lower threshold.
-pub(crate) fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
-    meta.level == 0 && meta.partitions.len() > PARTITIONS_MAX / 2
+pub fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
+    meta.level == 0 && meta.partition_count() > PARTITIONS_MAX / 2
+}
+
+/// A set of rows: for some shards, the ranges of logs whose rows of that shard belong to it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rows(Vec<(Shard, Vec<LogRange>)>);
+
+impl Rows {
+    pub(crate) fn new(shard: Shard, ranges: &[LogRange]) -> Self {
+        Self(if ranges.is_empty() { Vec::new() } else { vec![(shard, ranges.to_vec())] })
+    }
+
+    pub(crate) fn of(meta: &BlockMeta) -> Self {
+        Self::new(meta.shard, &meta.log_ranges)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The ranges that have rows of any shard.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = &LogRange> {
+        self.0.iter().flat_map(|(_, ranges)| ranges)
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
+    pub(crate) fn without(self, other: &Self) -> Self {
+        other.0.iter().fold(self, |rest, (shard, ranges)| rest.without_shard(*shard, ranges))
+    }
+
+    pub(crate) fn without_blocks<'a>(self, blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Self {
+        blocks.into_iter().fold(self, |rest, meta| rest.without_shard(meta.shard, &meta.log_ranges))
+    }
+
+    fn without_shard(self, hole: Shard, holes: &[LogRange]) -> Self {
+        let mut rest = Vec::new();
+        for (shard, ranges) in self.0 {
+            if !shard.overlaps(hole) || !any_overlap(&ranges, holes) {
+                rest.push((shard, ranges));
+                continue;
+            }
+            let common = if hole.contains(shard) { shard } else { hole };
+            rest.extend(shard.without(common).map(|beside| (beside, ranges.clone())));
+            rest.extend(Some((common, subtract(&ranges, holes))).filter(|(_, ranges)| !ranges.is_empty()));
+        }
+        Self(rest)
+    }
+}
+
+/// Whether the two lists have rows of a log in common.
+pub(crate) fn any_overlap(a: &[LogRange], b: &[LogRange]) -> bool {
+    a.iter().any(|a| b.iter().any(|b| a.overlaps(b)))
+}
+
+/// Whether the two blocks claim some of the same rows.
+pub(crate) fn share_rows(a: &BlockMeta, b: &BlockMeta) -> bool {
+    a.shard.overlaps(b.shard) && any_overlap(&a.log_ranges, &b.log_ranges)
+}
+
+/// Returns the positions of all pairs of blocks that [share rows](share_rows). A pair can occur more than once. Each shard is compared
+/// only with itself and the larger ones that contain it, because all shards of a window have the same ranges.
+pub(crate) fn sharing_rows(blocks: &[&BlockMeta]) -> Vec<(usize, usize)> {
+    let mut by_shard: BTreeMap<Shard, Vec<usize>> = BTreeMap::new();
+    for (at, meta) in blocks.iter().enumerate() {
+        by_shard.entry(meta.shard).or_default().push(at);
+    }
+    let mut pairs = Vec::new();
+    for (shard, own) in &by_shard {
+        let members = shard.ancestors().filter_map(|larger| by_shard.get(&larger)).chain([own]).flatten();
+        let found = overlapping(members.flat_map(|at| blocks[*at].log_ranges.iter().map(move |range| (*at, range))));
+        pairs.extend(found.into_iter().filter(|(a, b)| blocks[*a].shard == *shard || blocks[*b].shard == *shard));
+    }
+    pairs
 }
 
 /// Returns the parts of `ranges` that are outside all `holes`.
@@ -32,7 +110,7 @@ fn without(range: LogRange, hole: &LogRange) -> Vec<LogRange> {
 
 /// Returns all pairs of owners whose ranges overlap. A pair can occur more than once. After sorting, the scan is nearly linear, because few
 /// blocks overlap.
-pub(crate) fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(usize, usize)> {
+fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(usize, usize)> {
     let mut sorted: Vec<(usize, &LogRange)> = ranges.collect();
     sorted.sort_by_key(|(_, range)| (&range.log, range.from));
     let mut pairs = Vec::new();

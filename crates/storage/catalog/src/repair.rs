@@ -3,12 +3,13 @@
 //! The old chain is sealed first, so that all processes move to the same result. The result is a checkpoint at a much higher version;
 //! the damaged objects stay where they are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
+use flamelake_block::meta::{BlockMeta, LogRange, Ulid, VERSION};
+use flamelake_block::shard::Shard;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
@@ -16,8 +17,8 @@ use tracing::{error, warn};
 
 use crate::cache::ConfirmedState;
 use crate::chain::{Chain, CommitIds, Damage};
-use crate::commit::Seal;
-use crate::ranges::subtract;
+use crate::commit::{FORMAT_MAX, Seal};
+use crate::ranges::Rows;
 use crate::survey::{KeepReason, Survey};
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
@@ -232,6 +233,10 @@ impl CatalogStore {
     }
 
     fn apply_survey(&self, state: &mut CatalogState, survey: &Survey, damage: &Damage, known: &CatalogState) {
+        // The commit that raised the format may be lost.
+        if known.is_format_2() || survey.adoptable.iter().any(|meta| meta.version > VERSION) {
+            state.raise_format(FORMAT_MAX);
+        }
         for block in &survey.displaced {
             // Do not add it to `removed`. As an unlisted block, it is destroyed only with proof.
             state.blocks.remove(block);
@@ -239,11 +244,11 @@ impl CatalogStore {
         for meta in &survey.adoptable {
             state.removed.remove(&meta.ulid);
             state.reasons.remove(&meta.ulid);
-            state.blocks.insert(meta.ulid, Arc::clone(meta));
+            state.insert(meta);
         }
-        let held: Vec<LogRange> = state.blocks.values().flat_map(|meta| meta.log_ranges.iter().cloned()).collect();
         let before = state.covered.clone();
-        let ends = held.iter().chain(&survey.erased).map(|range| (&range.log, &range.to));
+        let held = state.blocks.values().flat_map(|meta| &meta.log_ranges);
+        let ends = held.chain(survey.erased.ranges()).map(|range| (&range.log, &range.to));
         for (log, to) in ends.chain(&known.covered) {
             let covered = state.covered.entry(log.clone()).or_default();
             *covered = (*to).max(*covered);
@@ -253,9 +258,14 @@ impl CatalogStore {
             state.lost.clear();
         } else {
             let skipped = before.into_iter().map(|(log, from)| LogRange { to: state.watermark(&log), log, from });
-            let mut lost: Vec<LogRange> = skipped.filter(|range| range.from < range.to).collect();
-            lost.extend(state.lost.iter().chain(&survey.left_out).cloned());
-            state.lost = subtract(&lost, held.iter().chain(&survey.erased));
+            let whole: Vec<LogRange> =
+                skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
+            let mut lost = Rows::new(Shard::WHOLE, &whole);
+            lost.add(survey.left_out.clone());
+            let lost = lost.without_blocks(state.blocks.values().map(Arc::as_ref)).without(&survey.erased);
+            // Several shards can lack the same range.
+            let mut seen = HashSet::new();
+            state.lost = lost.ranges().filter(|range| seen.insert(*range)).cloned().collect();
         }
         let stored: BTreeSet<Ulid> = survey.inventory.blocks().collect();
         state.unexplained.retain(|block| stored.contains(block) && !state.blocks.contains_key(block));

@@ -7,10 +7,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
+use flamelake_block::meta::{BlockMeta, Ulid};
 
-use crate::erasures::Erasures;
-use crate::ranges::{is_part_of_a_flush, overlapping, subtract};
+use crate::erasures::{EmptiedBlock, Erasures};
+use crate::ranges::{Rows, any_overlap, is_part_of_a_flush, sharing_rows};
 
 /// A block that is compared with the others.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl Selection {
                 selection.choices[at] = Choice::Excluded;
             }
         }
-        selection.decide();
+        selection.decide(trusts_live);
         selection
     }
 
@@ -69,64 +69,113 @@ impl Selection {
     }
 
     /// Returns the rows of a candidate that no selected block holds.
-    pub(crate) fn rows_left_out(&self, at: usize) -> Vec<LogRange> {
-        self.rows_not_held_by(at, Choice::Selected)
+    pub(crate) fn rows_left_out(&self, at: usize) -> Rows {
+        self.rows_not_held_by(at, &[Choice::Selected])
     }
 
-    /// Returns the rows of a candidate that are not held by any rival with the given choice.
-    fn rows_not_held_by(&self, at: usize, choice: Choice) -> Vec<LogRange> {
-        let rivals = self.rivals(at).filter(|rival| self.choices[*rival] == choice);
-        subtract(&self.candidates[at].meta.log_ranges, rivals.flat_map(|rival| &self.candidates[rival].meta.log_ranges))
+    /// Returns the rows of a candidate that are not held by any rival with one of the given choices.
+    fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> Rows {
+        let rivals = self.rivals(at).filter(|rival| choices.contains(&self.choices[*rival]));
+        Rows::of(&self.candidates[at].meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta))
     }
 
     /// Whether a delete replaced the candidate, or rewrote the same rows into a newer block.
+    ///
+    /// A block of a smaller shard than the rewritten one comes from a split that raced with the delete. If the split won, the block may
+    /// hold no deleted row, and is the only home of its rows. So it gives way only if the catalog suggests that the delete won.
     fn holds_deleted_rows(&self, at: usize, erasures: &Erasures) -> bool {
-        let meta = &self.candidates[at].meta;
-        let is_later_rewrite = |rival: &BlockMeta| {
+        let Candidate { meta, is_live, .. } = &self.candidates[at];
+        let is_later_rewrite = |Candidate { meta: rival, is_live: has_won, .. }: &Candidate| {
             matches!(rival.sources[..], [source] if erasures.replaced.contains(&source))
+                && !rival.is_split
                 && rival.ulid > meta.ulid
                 && !meta.sources.contains(&rival.ulid)
+                && (meta.shard.contains(rival.shard) || (*has_won && !is_live))
         };
-        let overlaps = |ranges: &[LogRange]| ranges.iter().any(|a| meta.log_ranges.iter().any(|b| a.overlaps(b)));
-        let is_emptied =
-            |result: Ulid, ranges: &[LogRange]| result > meta.ulid && overlaps(ranges) && !is_part_of_a_flush(meta);
+        let is_emptied = |emptied: &EmptiedBlock| {
+            emptied.result > meta.ulid
+                && (meta.shard.contains(emptied.shard) || (emptied.shard.contains(meta.shard) && !is_live))
+                && any_overlap(&emptied.log_ranges, &meta.log_ranges)
+                && !is_part_of_a_flush(meta)
+        };
         erasures.replaced.contains(&meta.ulid)
-            || self.rivals(at).any(|rival| is_later_rewrite(&self.candidates[rival].meta))
-            || erasures.emptied.iter().any(|emptied| is_emptied(emptied.result, &emptied.log_ranges))
+            || self.rivals(at).any(|rival| is_later_rewrite(&self.candidates[rival]))
+            || erasures.emptied.iter().any(is_emptied)
     }
 
-    fn decide(&mut self) {
-        let mut order: Vec<usize> = (0..self.candidates.len()).collect();
-        // Live blocks first, then the latest id, because the result of a merge or delete has a later id than the blocks that it replaces.
-        order.sort_by_key(|at| (!self.candidates[*at].is_live, Reverse(self.candidates[*at].meta.ulid)));
-        let ranks: BTreeMap<usize, usize> = order.iter().enumerate().map(|(rank, at)| (*at, rank)).collect();
-        // The ranks of the candidates that may have rows that no open rival holds. This changes only when a rival is excluded.
-        let mut unchecked: BTreeSet<usize> = (0..order.len()).collect();
-        let mut ties = order.iter().copied();
-        loop {
-            let next = match unchecked.pop_first() {
-                Some(rank) => Some(order[rank]).filter(|at| !self.rows_not_held_by(*at, Choice::Open).is_empty()),
-                None => match ties.next() {
-                    None => return,
-                    next => next,
-                },
-            };
-            let Some(at) = next.filter(|at| self.choices[*at] == Choice::Open) else { continue };
-            self.choices[at] = Choice::Selected;
-            for &rival in &self.rivals[at] {
-                if self.choices[rival] == Choice::Open {
-                    self.choices[rival] = Choice::Excluded;
-                    unchecked.extend(self.rivals[rival].iter().map(|affected| ranks[affected]));
-                }
+    fn decide(&mut self, trusts_live: bool) {
+        let order = Order::of(&self.candidates);
+        let has_shards = self.candidates.iter().any(|candidate| !candidate.meta.shard.is_whole());
+        self.select_needed(&order, (0..order.by_rank.len()).collect(), &mut Vec::new());
+        for &at in &order.by_rank {
+            if self.choices[at] != Choice::Open {
+                continue;
+            }
+            let mut decided = Vec::new();
+            let affected = self.select(at, &order, &mut decided);
+            self.select_needed(&order, affected, &mut decided);
+            // A shard of an unfinished split looks as good as any other block, but excludes sources whose other shards do not exist.
+            let is_in_doubt = has_shards && !(trusts_live && self.candidates[at].is_live);
+            if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
+                decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
+                self.choices[at] = Choice::Excluded;
+                let affected = self.rivals(at).map(|rival| order.ranks[rival]).collect();
+                self.select_needed(&order, affected, &mut Vec::new());
             }
         }
+    }
+
+    /// Selects the open candidates with rows that no open rival holds. `unchecked` has the ranks of those for which that may be true.
+    fn select_needed(&mut self, order: &Order, mut unchecked: BTreeSet<usize>, decided: &mut Vec<usize>) {
+        while let Some(at) = unchecked.pop_first().map(|rank| order.by_rank[rank]) {
+            if self.choices[at] == Choice::Open && !self.rows_not_held_by(at, &[Choice::Open]).is_empty() {
+                unchecked.extend(self.select(at, order, decided));
+            }
+        }
+    }
+
+    /// Selects a candidate and excludes its rivals, and adds them all to `decided`. Returns the ranks of those that have lost a rival.
+    fn select(&mut self, at: usize, order: &Order, decided: &mut Vec<usize>) -> BTreeSet<usize> {
+        let mut affected = BTreeSet::new();
+        self.choices[at] = Choice::Selected;
+        decided.push(at);
+        for &rival in &self.rivals[at] {
+            if self.choices[rival] == Choice::Open {
+                self.choices[rival] = Choice::Excluded;
+                decided.push(rival);
+                affected.extend(self.rivals[rival].iter().map(|other| order.ranks[*other]));
+            }
+        }
+        affected
+    }
+
+    /// Whether the candidate is excluded, and has rows that no block can still provide.
+    fn is_left_out(&self, at: usize) -> bool {
+        self.choices[at] == Choice::Excluded && !self.rows_not_held_by(at, &[Choice::Open, Choice::Selected]).is_empty()
+    }
+}
+
+/// The order in which candidates are preferred.
+struct Order {
+    by_rank: Vec<usize>,
+    ranks: Vec<usize>,
+}
+
+impl Order {
+    /// Live blocks first, then the latest id, because the result of a merge or delete has a later id than the blocks that it replaces.
+    fn of(candidates: &[Candidate]) -> Self {
+        let mut by_rank: Vec<usize> = (0..candidates.len()).collect();
+        by_rank.sort_by_key(|at| (!candidates[*at].is_live, Reverse(candidates[*at].meta.ulid)));
+        let mut ranks = vec![0; candidates.len()];
+        by_rank.iter().enumerate().for_each(|(rank, at)| ranks[*at] = rank);
+        Self { by_rank, ranks }
     }
 }
 
 fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usize>> {
     let indexed = || candidates.iter().map(|candidate| &candidate.meta).enumerate();
     let by_id: BTreeMap<Ulid, usize> = indexed().map(|(at, meta)| (meta.ulid, at)).collect();
-    let mut pairs = overlapping(indexed().flat_map(|(at, meta)| meta.log_ranges.iter().map(move |range| (at, range))));
+    let mut pairs = sharing_rows(&indexed().map(|(_, meta)| &**meta).collect::<Vec<_>>());
     pairs.retain(|(a, b)| !are_parts_of_one_flush(&candidates[*a].meta, &candidates[*b].meta));
     for (at, meta) in indexed() {
         pairs.extend(meta.sources.iter().filter_map(|source| by_id.get(source)).map(|source| (at, *source)));

@@ -1,18 +1,24 @@
 //! The state of a catalog at one version, and which commits are valid on it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, with_checksum};
+use flamelake_block::meta::{BlockMeta, LogRange, LogRanges, Ulid, with_checksum};
 use serde::{Deserialize, Serialize};
 
-use crate::commit::{Commit, FORMAT, RemovalReason, StoredCommit, check_format};
+use crate::commit::{Commit, FORMAT, FORMAT_MAX, RemovalReason, StoredCommit, check_format};
+use crate::entry::entry_of;
 use crate::marks::OpenMark;
 use crate::ranges::subtract;
+
+/// A new shard is compared with this many of the newest blocks, to share its list of log ranges with one of them.
+const RANGES_COMPARED: usize = 64;
 
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
+    /// 1, or 2 if its entries are abridged and its blocks can be shards. It never decreases.
+    pub format: u32,
     /// Increases by one with each commit, and jumps at a repair.
     pub version: u64,
     /// The id of the commit or repair that made this version, if it is known. After a loss, two states can have the same version.
@@ -38,6 +44,7 @@ pub struct CatalogState {
 impl Default for CatalogState {
     fn default() -> Self {
         Self {
+            format: FORMAT,
             version: 0,
             id: None,
             marks: BTreeSet::new(),
@@ -90,6 +97,29 @@ pub enum InvalidCommit {
 }
 
 impl CatalogState {
+    /// Whether all members can read blocks of version 2, so that the compactor writes them.
+    pub fn is_format_2(&self) -> bool {
+        self.format >= FORMAT_MAX
+    }
+
+    /// Moves the state to `format`, unless it is there already.
+    pub(crate) fn raise_format(&mut self, format: u32) {
+        if format > self.format {
+            self.format = format;
+            self.blocks.values_mut().for_each(|meta| *meta = entry_of(meta));
+        }
+    }
+
+    /// Makes a block live, with an entry in the catalog's format.
+    pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
+        let mut entry = if self.is_format_2() { entry_of(meta) } else { Arc::clone(meta) };
+        let mut newest = self.blocks.values().rev().take(if meta.shard.is_whole() { 0 } else { RANGES_COMPARED });
+        if let Some(other) = newest.find(|other| other.log_ranges == meta.log_ranges) {
+            Arc::make_mut(&mut entry).log_ranges = other.log_ranges.clone();
+        }
+        self.blocks.insert(meta.ulid, entry);
+    }
+
     /// Returns the watermark of a log, or 0 for an unknown log.
     pub fn watermark(&self, log: &str) -> u64 {
         self.covered.get(log).copied().unwrap_or(0)
@@ -171,14 +201,18 @@ impl CatalogState {
 
     fn apply_unchecked(&mut self, stored: &StoredCommit) {
         let commit = &stored.commit;
+        self.raise_format(stored.format);
         for block in &commit.remove {
             self.blocks.remove(block);
             self.removed.insert(*block, stored.at_ms);
             self.reasons.extend(commit.reason.map(|reason| (*block, reason)));
         }
         for meta in &commit.add {
-            self.lost = subtract(&self.lost, &meta.log_ranges);
-            self.blocks.insert(meta.ulid, Arc::clone(meta));
+            // A shard holds only some rows of its ranges. A repair finds out whether other shards hold the rest.
+            if meta.shard.is_whole() {
+                self.lost = subtract(&self.lost, &meta.log_ranges);
+            }
+            self.insert(meta);
         }
         for (key, (_, to)) in &commit.covered {
             self.set_position(key, *to);
@@ -199,11 +233,13 @@ impl CatalogState {
 
     /// Serialises the state as a checkpoint.
     pub(crate) fn to_checkpoint(&self) -> Vec<u8> {
-        let Self { version, id, blocks, mut covered, marks, floor, removed, lost, reasons, unexplained } = self.clone();
+        let Self { format, version, id, blocks, mut covered, marks, floor, removed, lost, reasons, unexplained } =
+            self.clone();
         covered.extend(marks.iter().map(|mark| (mark.key(), 1)));
-        let blocks = blocks.into_values().collect();
+        let (blocks, shards): (Vec<_>, Vec<_>) = blocks.into_values().partition(|meta| meta.shard.is_whole());
+        let shards = ShardGroup::of(&shards);
         let checkpoint =
-            Checkpoint { format: FORMAT, version, id, blocks, covered, floor, removed, lost, reasons, unexplained };
+            Checkpoint { format, version, id, blocks, shards, covered, floor, removed, lost, reasons, unexplained };
         with_checksum(&serde_json::to_vec(&checkpoint).expect("strings and numbers only"))
     }
 
@@ -211,9 +247,12 @@ impl CatalogState {
     pub(crate) fn from_checkpoint(bytes: &[u8]) -> Result<Self, String> {
         check_format(bytes)?;
         let checkpoint: Checkpoint = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        let Checkpoint { version, id, blocks, covered, floor, removed, lost, reasons, unexplained, .. } = checkpoint;
-        let blocks = blocks.into_iter().map(|meta| (meta.ulid, meta)).collect();
-        let mut state = Self { version, id, blocks, floor, removed, lost, reasons, unexplained, ..Self::default() };
+        let Checkpoint { format, version, id, blocks, shards, covered, floor, removed, lost, reasons, unexplained } =
+            checkpoint;
+        let blocks = blocks.into_iter().chain(shards.into_iter().flat_map(ShardGroup::into_entries));
+        let blocks = blocks.map(|meta| (meta.ulid, meta)).collect();
+        let mut state =
+            Self { format, version, id, blocks, floor, removed, lost, reasons, unexplained, ..Self::default() };
         covered.iter().for_each(|(key, to)| state.set_position(key, *to));
         Ok(state)
     }
@@ -226,6 +265,8 @@ struct Checkpoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     id: Option<Ulid>,
     blocks: Vec<Arc<BlockMeta>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    shards: Vec<ShardGroup>,
     covered: BTreeMap<String, u64>,
     floor: Ulid,
     removed: BTreeMap<Ulid, i64>,
@@ -235,4 +276,34 @@ struct Checkpoint {
     reasons: BTreeMap<Ulid, RemovalReason>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     unexplained: BTreeSet<Ulid>,
+}
+
+/// Shards with the same log ranges. The ranges are stored once, because with hundreds of ingesters they are most of an entry.
+#[derive(Serialize, Deserialize)]
+struct ShardGroup {
+    log_ranges: LogRanges,
+    /// The entries, without ranges of their own.
+    blocks: Vec<BlockMeta>,
+}
+
+impl ShardGroup {
+    fn of(shards: &[Arc<BlockMeta>]) -> Vec<Self> {
+        let (mut groups, mut by_address, mut by_content) = (Vec::new(), HashMap::new(), HashMap::new());
+        for meta in shards {
+            // Most lists are shared, and an address is cheaper to compare.
+            let at = *by_address.entry(meta.log_ranges.as_ptr()).or_insert_with(|| {
+                *by_content.entry(&meta.log_ranges).or_insert_with(|| {
+                    groups.push(Self { log_ranges: meta.log_ranges.clone(), blocks: Vec::new() });
+                    groups.len() - 1
+                })
+            });
+            groups[at].blocks.push(BlockMeta { log_ranges: LogRanges::default(), ..BlockMeta::clone(meta) });
+        }
+        groups
+    }
+
+    fn into_entries(self) -> impl Iterator<Item = Arc<BlockMeta>> {
+        let Self { log_ranges, blocks } = self;
+        blocks.into_iter().map(move |meta| Arc::new(BlockMeta { log_ranges: log_ranges.clone(), ..meta }))
+    }
 }

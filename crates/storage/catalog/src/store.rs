@@ -11,8 +11,10 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::cache::Cache;
+use crate::gate::Gate;
 use crate::grace::Countdowns;
 use crate::metrics::Metrics;
+use crate::roster_cache::RosterCache;
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
 /// Reads and writes the catalogs of all tenants in a bucket. It is cheap to clone, and clones share one cache.
@@ -30,6 +32,8 @@ pub(crate) struct Inner {
     pub(crate) metrics: Metrics,
     pub(crate) cache: Mutex<Cache>,
     pub(crate) countdowns: Mutex<Countdowns>,
+    pub(crate) rosters: Mutex<RosterCache>,
+    pub(crate) gate: Gate,
 }
 
 impl CatalogStore {
@@ -38,9 +42,21 @@ impl CatalogStore {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
         let store_time = StoreTime::new(Arc::clone(&clock));
-        Self {
-            inner: Arc::new(Inner { bucket, clock, store_time, config, metrics, cache, countdowns: Mutex::default() }),
-        }
+        let (rosters, gate, countdowns) = (Mutex::new(RosterCache::new(&config)), Gate::default(), Mutex::default());
+        Self { inner: Arc::new(Inner { bucket, clock, store_time, config, metrics, cache, countdowns, rosters, gate }) }
+    }
+
+    /// Lets this store move catalogs to format 2. `common_format` returns the highest format that all members of the cluster read.
+    #[must_use]
+    pub fn with_members(self, common_format: impl Fn() -> u32 + Send + Sync + 'static) -> Self {
+        self.inner.gate.set_members(Box::new(common_format));
+        self
+    }
+
+    /// Whether catalogs may be [moved](Self::upgrade) to format 2 now. `catalog.upgrade-delay` counts from the first call that finds
+    /// all members ready, so call it regularly.
+    pub fn is_gate_open(&self) -> bool {
+        self.inner.gate.check(&self.inner.config, &self.inner.clock)
     }
 
     /// Returns the cached state without sending a request. It may be outdated.
@@ -51,6 +67,9 @@ impl CatalogStore {
     /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;
+        if names.is_empty() {
+            self.inner.gate.skip_delay();
+        }
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
 

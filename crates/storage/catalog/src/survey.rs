@@ -2,6 +2,7 @@
 //!
 //! The sweeper, the repair and `catalog verify` all act on this one classification. A survey does not write anything.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use flamelake_model::TenantId;
 
 use crate::erasures::Erasures;
 use crate::inventory::{Inventory, StoredMeta};
-use crate::ranges::{is_part_of_a_flush, subtract};
+use crate::ranges::{Rows, is_part_of_a_flush, share_rows, subtract};
 use crate::select::{Candidate, Selection};
 use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
 
@@ -67,15 +68,15 @@ pub(crate) struct Survey {
     /// Live blocks that an adoptable block or a delete has replaced.
     pub(crate) displaced: Vec<Ulid>,
     /// Rows of displaced blocks that no other block holds.
-    pub(crate) left_out: Vec<LogRange>,
+    pub(crate) left_out: Rows,
     /// Live blocks with missing files.
     pub(crate) incomplete: Vec<Ulid>,
     pub(crate) garbage: BTreeMap<Ulid, GarbageReason>,
     /// The duplicates among the garbage, each with the blocks that should hold its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
     pub(crate) kept: BTreeMap<Ulid, KeepReason>,
-    /// Log ranges whose rows were all removed by deletes.
-    pub(crate) erased: Vec<LogRange>,
+    /// The rows of blocks that deletes have emptied.
+    pub(crate) erased: Rows,
 }
 
 impl CatalogStore {
@@ -94,6 +95,7 @@ impl CatalogStore {
             return Ok(Survey { inventory, ..Survey::default() });
         }
         let (mut found, erasures) = futures::try_join!(self.read_metas(tenant, unlisted), self.read_erasures(tenant))?;
+        let state = &*self.with_services_of_flushes(tenant, state, &found).await?;
         let mut unusable = Vec::new();
         if is_whole {
             let survey = Survey::new(state, inventory, &found, erasures.clone(), trusts_live, &[]);
@@ -110,6 +112,26 @@ impl CatalogStore {
         let sources = inventory.blocks().filter(|block| state.removed.contains_key(block)).filter(was_merged).collect();
         found.extend(self.read_metas(tenant, sources).await?);
         Ok(Survey::new(state, inventory, &found, erasures, trusts_live, &unusable))
+    }
+
+    /// Restores the partitions of the abridged entries that may belong to a flush of several blocks. Only their services show that they
+    /// are not rivals.
+    async fn with_services_of_flushes<'a>(
+        &self,
+        tenant: &TenantId,
+        state: &'a CatalogState,
+        found: &BTreeMap<Ulid, StoredMeta>,
+    ) -> Result<Cow<'a, CatalogState>, CatalogError> {
+        let all = state.blocks.values().chain(found.values().filter_map(StoredMeta::read));
+        let parts: Vec<_> = all.filter(|meta| is_part_of_a_flush(meta)).collect();
+        let is_beside =
+            |meta: &&Arc<BlockMeta>| meta.summary.is_some() && parts.iter().any(|part| share_rows(meta, part));
+        let beside = state.blocks.values().filter(is_beside).map(|meta| meta.ulid).collect();
+        let mut state = Cow::Borrowed(state);
+        for meta in self.read_metas(tenant, beside).await?.values().filter_map(StoredMeta::read) {
+            state.to_mut().blocks.insert(meta.ulid, Arc::clone(meta));
+        }
+        Ok(state)
     }
 }
 
@@ -142,7 +164,7 @@ impl Survey {
                 None => drop(survey.garbage.insert(*block, GarbageReason::Unfinished)),
             }
         }
-        Self { erased: erasures.ranges, ..survey }
+        Self { erased: erasures.rows, ..survey }
     }
 
     fn candidates(
@@ -151,10 +173,7 @@ impl Survey {
         found: &BTreeMap<Ulid, StoredMeta>,
         unusable: &[Ulid],
     ) -> Vec<Candidate> {
-        let read = found.values().filter_map(|description| match description {
-            StoredMeta::Read(meta) => Some(meta),
-            StoredMeta::Absent | StoredMeta::Unreadable(_) => None,
-        });
+        let read = found.values().filter_map(StoredMeta::read);
         let has_missing_successor =
             |meta: &BlockMeta| self.incomplete.iter().chain(unusable).any(|live| share_rows(meta, &state.blocks[live]));
         let others = read.filter(|meta| !state.removed.contains_key(&meta.ulid) || has_missing_successor(meta));
@@ -185,14 +204,14 @@ impl Survey {
             self.adoptable.extend((!is_live).then(|| Arc::clone(meta)));
             return;
         }
-        let erased = if is_part_of_a_flush(meta) { &[][..] } else { &erasures.ranges };
-        let left_out = subtract(&selection.rows_left_out(at), erased);
+        let left_out = selection.rows_left_out(at);
+        let left_out = if is_part_of_a_flush(meta) { left_out } else { left_out.without(&erasures.rows) };
         let has_selected_rival = selection.rivals(at).any(|rival| selection.is_selected(rival));
         let is_replaced = left_out.is_empty() && (has_selected_rival || selection.is_erased(at));
         if *is_live {
             if is_replaced || has_selected_rival {
                 self.displaced.push(meta.ulid);
-                self.left_out.extend(left_out);
+                self.left_out.add(left_out);
             }
         } else if state.removed.contains_key(&meta.ulid) {
             self.kept.extend((!is_replaced).then_some((meta.ulid, KeepReason::SuccessorMissing)));
@@ -234,8 +253,4 @@ impl Survey {
         let unfinished = self.garbage.iter().filter(|(_, garbage)| **garbage == GarbageReason::Unfinished);
         unfinished.map(|(block, _)| *block).collect()
     }
-}
-
-fn share_rows(a: &BlockMeta, b: &BlockMeta) -> bool {
-    a.log_ranges.iter().any(|a| b.log_ranges.iter().any(|b| a.overlaps(b)))
 }

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flamelake_block::meta::VERSION;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
 
 use crate::cache::ConfirmedState;
 use crate::chain::CommitIds;
-use crate::commit::{Commit, FORMAT, StoredCommit};
+use crate::commit::{Commit, FORMAT, FORMAT_MAX, StoredCommit};
+use crate::entry::entry_of;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
 
@@ -78,6 +80,21 @@ impl CatalogStore {
         })
     }
 
+    /// Moves a tenant's catalog to format 2 for good. Call it only while [the gate is open](Self::is_gate_open).
+    pub async fn upgrade(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+        let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
+        Ok(Arc::clone(outcome.state()))
+    }
+
+    /// Whether a commit on this state is written in format 2.
+    fn needs_format_2(&self, state: &CatalogState, commit: &Commit) -> bool {
+        state.is_format_2()
+            || commit.upgrades
+            // The catalog had format 2 when the block was written, and was lost since.
+            || commit.add.iter().any(|meta| meta.version > VERSION)
+            || (state.version == 0 && self.inner.gate.is_open_at_once(&self.inner.config))
+    }
+
     async fn commit_until_resolved(&self, tenant: &TenantId, commit: Commit) -> Result<CommitOutcome, CatalogError> {
         let mut stored =
             StoredCommit { format: FORMAT, version: 0, id: self.new_id(), after: None, at_ms: self.now_ms(), commit };
@@ -99,6 +116,10 @@ impl CatalogStore {
                 return Err(error);
             }
             (stored.version, stored.after) = (confirmed.state.version + 1, confirmed.state.id);
+            if stored.format < FORMAT_MAX && self.needs_format_2(&confirmed.state, &stored.commit) {
+                stored.format = FORMAT_MAX;
+                stored.commit.add.iter_mut().for_each(|meta| *meta = entry_of(meta));
+            }
             has_put = true;
             match self.put_next(tenant, &confirmed, &stored).await {
                 Ok(Some(state)) => return Ok(CommitOutcome::Committed(state)),
@@ -137,27 +158,18 @@ impl CatalogStore {
         state.apply(stored).map_err(|reason| CatalogError::Broken { key, reason })?;
         let state = Arc::new(state);
         self.inner.cache.lock().put(tenant, ConfirmedState { state: Arc::clone(&state), ..confirmed.clone() });
-        self.checkpoint_if_due(tenant, &state).await;
+        // After an upgrade, readers should not have to fetch the large checkpoint of format 1.
+        if stored.commit.upgrades || self.is_checkpoint_due(&state) {
+            self.write_checkpoint(tenant, &state).await;
+        }
         Ok(Some(state))
-    }
-
-    async fn checkpoint_if_due(&self, tenant: &TenantId, state: &CatalogState) {
-        if !state.version.is_multiple_of(self.inner.config.checkpoint_every.max(1)) {
-            return;
-        }
-        let key = keys::checkpoint(tenant, state.version);
-        let put = self.inner.bucket.put_if_absent(&key, Bytes::from(state.to_checkpoint())).await;
-        if let Err(error) = put {
-            // This is not fatal: readers use the previous checkpoint until the next one is written.
-            tracing::warn!(%tenant, key, error = &error as &dyn std::error::Error, "a checkpoint of the catalog was not written");
-        }
     }
 }
 
 /// Determines the outcome of a commit from the state alone. Returns `None` if the commit is valid and should be attempted.
 fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
     let done = || Some(CommitOutcome::AlreadyDone(Arc::clone(state)));
-    if commit.is_empty() || is_done_by_blocks(state, commit) {
+    if commit.is_empty() || (commit.upgrades && state.is_format_2()) || is_done_by_blocks(state, commit) {
         return done();
     }
     let coverage = |log: &String, (from, to): &(u64, u64)| match state.position(log) {

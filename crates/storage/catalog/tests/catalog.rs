@@ -38,7 +38,7 @@ fn faulty_bucket() -> (Bucket, Faults) {
 fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {
     let ranges = vec![serde_json::to_value(LogRange { log: LOG.to_owned(), from, to }).unwrap()];
     let meta = serde_json::json!({
-        "version": 1, "ulid": ulid, "tenant": "t", "min_time_ns": from, "max_time_ns": to, "bytes": 1, "level": 0,
+        "version": 1, "ulid": ulid, "tenant": "t", "min_time_ns": from, "max_time_ns": to, "bytes": 0, "level": 0,
         "log_ranges": ranges, "sources": [], "partitions": [], "files": [],
     });
     Arc::new(serde_json::from_value(meta).unwrap())
@@ -187,7 +187,7 @@ async fn a_checkpoint_stands_above_damage() {
 async fn what_a_later_version_wrote_is_not_damage() {
     let bucket = Bucket::in_memory();
     six_flushes(&bucket).await;
-    bucket.put(&key(6), Bytes::from_static(b"{\"format\": 2}")).await.unwrap();
+    bucket.put(&key(6), Bytes::from_static(b"{\"format\": 3}")).await.unwrap();
     let error = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::DataLoss);
     assert!(error.to_string().contains(&key(6)) && error.to_string().contains("upgrade"), "{error}");

@@ -71,7 +71,7 @@ async fn compactor(catalog: CatalogStore, mut random: StdRng) {
         if sources.len() < 2 {
             continue;
         }
-        let ranges: Vec<LogRange> = sources.iter().flat_map(|meta| meta.log_ranges.clone()).collect();
+        let ranges: Vec<LogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
         let remove = sources.iter().map(|meta| meta.ulid).collect();
         let commit = Commit { add: vec![block(catalog.next_block_id(&state), &ranges)], remove, ..Commit::default() };
         let _ = catalog.commit(&tenant(), commit).await;
@@ -152,6 +152,7 @@ proptest! {
     fn commits_survive_their_encoding(version in any::<u64>(), at_ms in any::<i64>(), from in 0u64..100, floor in any::<Option<u128>>()) {
         let covered = BTreeMap::from([(LOG.to_owned(), (from, from + 1))]);
         let commit = Commit {
+            upgrades: false,
             add: vec![block(Ulid::from_parts(version, 2), &[])],
             remove: vec![Ulid::from_parts(3, 4)],
             reason: Some(flamelake_catalog::RemovalReason::Merged),

@@ -84,10 +84,10 @@ impl Installation {
             max_time_ns: 1,
             bytes: 1,
             level: u32::from(!sources.is_empty()),
-            log_ranges: vec![LogRange { log: LOG.to_owned(), from, to }],
+            log_ranges: vec![LogRange { log: LOG.to_owned(), from, to }].into(),
             sources: sources.to_vec(),
-            partitions: Vec::new(),
             files: vec![table],
+            ..BlockMeta::default()
         };
         self.bucket.put(&file(ulid, "samples.parquet"), Bytes::from_static(b"x")).await.unwrap();
         self.bucket.put(&file(ulid, "block.json"), meta.to_json().into()).await.unwrap();

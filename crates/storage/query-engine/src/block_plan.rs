@@ -153,7 +153,7 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
         | PartialQuery::LabelValues { selection, .. }
         | PartialQuery::Series { selection, .. } => {
             let filter = SeriesFilter::for_labels(query, selection);
-            return needs_series(query, &filter).then(|| (Needs::default(), filter));
+            return needs_series(query).then(|| (Needs::default(), filter));
         }
         PartialQuery::Functions(index_query) => {
             let needs = Needs { functions: true, ..Needs::default() };

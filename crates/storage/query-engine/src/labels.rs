@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::query::{PartialQuery, Selection};
-use flamelake_model::{Label, Labels, ProfileType, empty_profile, label_name};
+use flamelake_model::service_list::{labels_of, listed_labels};
+use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_strings};
 use crate::select::{SeriesFilter, select};
-use crate::{PartitionInfo, ProfileSource, SourceError};
+use crate::{ProfileSource, SourceError};
 
 /// Returns the label names of the matching series.
 pub(crate) async fn names(
@@ -34,7 +35,7 @@ pub(crate) async fn values(
         return Ok(BTreeSet::new());
     }
     let filter = SeriesFilter::for_labels(query, selection);
-    if !needs_series(query, &filter) {
+    if !needs_series(query) {
         let sets = summaries(source, &filter, &[name.to_owned()])?;
         return Ok(sets.iter().filter_map(|set| set.get(name)).map(str::to_owned).collect());
     }
@@ -54,7 +55,7 @@ pub(crate) async fn series(
     label_names: &[String],
 ) -> Result<BTreeSet<Labels>, SourceError> {
     let filter = SeriesFilter::for_labels(query, selection);
-    if !needs_series(query, &filter) {
+    if !needs_series(query) {
         return summaries(source, &filter, label_names);
     }
     let mut sets = BTreeSet::new();
@@ -71,15 +72,9 @@ pub(crate) async fn series(
 }
 
 /// Whether a label query has to read series, because the partition summaries are not enough.
-pub(crate) fn needs_series(query: &PartialQuery, filter: &SeriesFilter<'_>) -> bool {
-    let is_known = match query {
-        PartialQuery::LabelValues { name, .. } => is_annotation(name) || (filter.accepts_all() && is_summarised(name)),
-        PartialQuery::Series { label_names, .. } => {
-            filter.accepts_all() && !label_names.is_empty() && label_names.iter().all(|name| is_summarised(name))
-        }
-        _ => false,
-    };
-    !is_known
+pub(crate) fn needs_series(query: &PartialQuery) -> bool {
+    let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
+    !is_hidden && listed_labels(query).is_none()
 }
 
 async fn collect_strings(
@@ -112,12 +107,6 @@ fn reduce(labels: &Labels, names: &[String]) -> Labels {
     Labels::from_pairs(names.filter_map(|name| labels.get(name).map(|value| (name, value))))
 }
 
-/// Whether the label can be derived from a partition's summary, that is, from its service name or a profile type id.
-fn is_summarised(name: &str) -> bool {
-    use label_name::{NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT};
-    [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT].contains(&name)
-}
-
 /// The fast path for the requests that Grafana sends all the time. It does not read any series.
 fn summaries(
     source: &dyn ProfileSource,
@@ -127,7 +116,7 @@ fn summaries(
     let mut sets = BTreeSet::new();
     for partition in source.partitions().iter().filter(|partition| filter.admits(partition)) {
         for type_id in &partition.profile_types {
-            let set = reduce(&summary(partition, type_id), names);
+            let set = labels_of(&partition.service_name, type_id, names);
             if !set.is_empty() {
                 sets.insert(set);
             }
@@ -135,21 +124,6 @@ fn summaries(
         check_label_sets(sets.len())?;
     }
     Ok(sets)
-}
-
-fn summary(partition: &PartitionInfo, type_id: &str) -> Labels {
-    let service =
-        [label_name::SERVICE_NAME, label_name::SERVICE_NAME_PRIVATE].map(|name| (name, &*partition.service_name));
-    let parts = ProfileType::parse(type_id).ok();
-    let named = parts.iter().flat_map(|parts| {
-        [
-            (label_name::PROFILE_TYPE, type_id),
-            (label_name::NAME, parts.name.as_str()),
-            (label_name::TYPE, parts.sample_type.as_str()),
-            (label_name::UNIT, parts.sample_unit.as_str()),
-        ]
-    });
-    Labels::from_pairs(service.into_iter().chain(named))
 }
 
 /// Returns the labels that have the same value in both sets.

@@ -45,11 +45,6 @@ impl<'a> SeriesFilter<'a> {
         Self { stripped, sample_labels, processes: query.processes(), ..Self::for_labels(query, selection) }
     }
 
-    /// Whether the query has neither matchers nor a profile type, so that every series in the range matches.
-    pub(crate) fn accepts_all(&self) -> bool {
-        self.type_id.is_none() && self.selection.selector.is_empty()
-    }
-
     /// Whether the query selects only by service, so that a partition matches completely or not at all.
     pub(crate) fn matches_whole_partitions(&self) -> bool {
         self.type_id.is_none() && self.selects_only_by_service()

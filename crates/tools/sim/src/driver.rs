@@ -23,6 +23,7 @@ use tracing_subscriber::{Layer, Registry};
 
 use crate::clock::ProcessClock;
 use crate::endpoints::{Front, ShutdownMode};
+use crate::layout::Layout;
 use crate::ledger::{DATA_LOSS_PREFIX, Ledger};
 use crate::life::{ProcessContext, outcome_name};
 use crate::mistake::{Mistake, RETENTION};
@@ -30,6 +31,7 @@ use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::PlantedBug;
 use crate::process::Process;
 use crate::release::Release;
+use crate::report::Report;
 use crate::step::{EtcdFault, ProcessKind, Step, Weather};
 use crate::world::{EPOCH_NS, Event, ProcessId, World, panic_text};
 
@@ -45,35 +47,6 @@ const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
 /// A run with more events is assumed to be in an endless loop, and fails.
 const EVENTS_MAX: u64 = 2_000_000;
-
-/// The result of one simulation run.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// The seed that reproduces the run.
-    pub seed: u64,
-    /// The guarantees that were violated. Empty if the run passed.
-    pub failures: Vec<String>,
-    /// The lines of the trace. Empty unless the run was traced.
-    pub trace: Vec<String>,
-    /// A hash of the trace, without the log messages of the processes. Identical runs have the same hash.
-    pub hash: u64,
-    /// The number of trace lines that the hash covers.
-    pub lines: u64,
-    /// The number of events that were handled.
-    pub events: u64,
-    /// The duration of the run in simulated time.
-    pub took: Duration,
-    /// The number of frames that were acknowledged.
-    pub acknowledged: u64,
-    /// The number of frames whose push failed or had an unknown outcome.
-    pub refused: u64,
-    /// The number of queries that succeeded.
-    pub answered: u64,
-    /// The number of queries that failed.
-    pub unanswered: u64,
-    /// The number of partial answers that one ingester served from the log of an unreachable ingester.
-    pub stand_in_answers: u64,
-}
 
 /// Runs the simulation for one seed.
 pub fn run(seed: u64, plant: PlantedBug) -> Report {
@@ -186,7 +159,7 @@ struct FinalCheck {
 
 impl Driver {
     fn new(world: Arc<World>, seed: u64) -> Self {
-        let Plan { steps, names } = draw(&mut StdRng::seed_from_u64(seed ^ 0x706c_616e));
+        let Plan { steps, names } = draw(&mut StdRng::seed_from_u64(seed ^ 0x706c_616e), Layout(seed));
         for (at, step) in steps {
             world.schedule(at, Event::Step(step));
         }
@@ -226,6 +199,7 @@ impl Driver {
             process.kill();
         }
         let (took, stand_in_answers) = (self.world.now(), self.world.stand_in_answers());
+        let written = self.world.objects.lock().written;
         let (failures, trace, hash, lines) = self.world.finish();
         PANICS.take();
         let ledger = self.ledger.lock();
@@ -242,6 +216,7 @@ impl Driver {
             answered: ledger.answered,
             unanswered: ledger.unanswered,
             stand_in_answers,
+            written,
         }
     }
 
@@ -507,7 +482,7 @@ impl Driver {
         let mut encoded = Vec::new();
         for (number, service) in frames {
             let name = format!("{tenant}-{number}");
-            encoded.push(frame(&name, *number, service));
+            encoded.push(frame(&name, *number, &Layout(self.world.seed()).service(service, *number)));
             self.ledger.lock().record_push(tenant, &name);
             names.push(name);
         }

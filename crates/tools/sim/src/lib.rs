@@ -15,6 +15,8 @@ mod process;
 mod clock;
 mod remote;
 mod release;
+mod layout;
+mod report;
 mod life;
 mod ledger;
 mod plant;
@@ -22,5 +24,6 @@ mod plan;
 mod mistake;
 mod driver;
 
-pub use driver::{Report, run, run_traced};
+pub use driver::{run, run_traced};
 pub use plant::PlantedBug;
+pub use report::{Report, Written};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
-use flamelake_catalog::{CatalogConfig, CatalogStore};
+use flamelake_catalog::{CatalogConfig, CatalogStore, FORMAT_MAX};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, Lifecycle};
-use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, OwnsAll};
+use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_distributor::{Distributors, RouteDeps, RoutedIngesters};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use ulid::Ulid;
 
 use crate::endpoints::{Endpoints, Front, Service, ShutdownMode};
+use crate::layout::{Duties, Layout, common_format};
 use crate::mistake::ORPHAN_GRACE;
 use crate::release::Release;
 use crate::remote::SimRemote;
@@ -65,7 +66,8 @@ struct Storage {
 }
 
 impl ProcessContext {
-    fn storage(&self) -> Storage {
+    /// `members` returns the highest format that all members read.
+    fn storage(&self, members: impl Fn() -> u32 + Send + Sync + 'static) -> Storage {
         let registry = Registry::new();
         let (world, name) = (Arc::clone(&self.world), self.name.clone());
         let store = Arc::new(SimStore { world, process: self.process, name });
@@ -81,9 +83,11 @@ impl ProcessContext {
             delete_delay: DELETE_DELAY,
             orphan_grace: ORPHAN_GRACE,
             checkpoint_every: 4,
+            upgrade_delay: Duration::from_secs(10),
             ..CatalogConfig::default()
         };
-        let catalog = Arc::new(CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry));
+        let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
+        let catalog = Arc::new(catalog.with_members(common_format(&self.world, self.release, members)));
         Storage { bucket, catalog, registry }
     }
 
@@ -112,6 +116,7 @@ impl ProcessContext {
             zone: String::new(),
             log_url: roles.contains(&Role::Ingester).then(|| "bucket".to_owned()),
             opens_marks: roles.contains(&Role::Ingester) && self.release == Release::Current,
+            storage_format: (self.release == Release::Current).then_some(FORMAT_MAX),
         };
         let remote = SimRemote {
             world: Arc::clone(&self.world),
@@ -135,7 +140,9 @@ impl ProcessContext {
         let mut life = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Ingester]).await?;
         life.ring(&cluster);
-        let Storage { bucket, catalog, registry } = self.storage();
+        let members = Arc::downgrade(&cluster.members());
+        let Storage { bucket, catalog, registry } =
+            self.storage(move || members.upgrade().map_or(1, |members| members.storage_format()));
         let journal =
             JournalConfig { url: "bucket".to_owned(), tombstone_keep: TOMBSTONE_KEEP, ..JournalConfig::default() };
         let logs = open_log_store(&journal, &bucket, Arc::clone(&self.clock), &registry).map_err(text)?;
@@ -167,7 +174,7 @@ impl ProcessContext {
         let mut life = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
         life.ring(&cluster);
-        let Storage { bucket, catalog, registry } = self.storage();
+        let Storage { bucket, catalog, registry } = self.storage(|| 1);
         let routes = RouteDeps {
             members: cluster.members(),
             clock: Arc::clone(&self.clock),
@@ -200,9 +207,10 @@ impl ProcessContext {
 
     /// Runs a compactor, which merges blocks and sweeps the bucket.
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        // It owns all tenants, so it only reads the ring, to find the ingesters.
+        // Its duties are fixed, so it only reads the ring, to find the ingesters and the releases of the members.
         let cluster = self.cluster(&[Role::Compactor]).await?;
-        let Storage { bucket, catalog, registry } = self.storage();
+        let (ring, layout) = (cluster.handle(), Layout(self.world.seed()));
+        let Storage { bucket, catalog, registry } = self.storage(move || ring.snapshot().storage_format());
         let config = CompactorConfig {
             cleanup_interval: Duration::from_secs(20),
             compaction_interval: Duration::from_secs(15),
@@ -211,7 +219,7 @@ impl ProcessContext {
             ..CompactorConfig::default()
         };
         let planted = self.world.plant.sweep(bucket.clone(), Arc::clone(&catalog), Arc::clone(&self.clock));
-        let (ownership, clock) = (Arc::new(OwnsAll), Arc::clone(&self.clock));
+        let (ownership, clock) = (Arc::new(Duties::of(layout, &self.name)), Arc::clone(&self.clock));
         let deps = CompactorDeps {
             bucket,
             catalog,
@@ -221,7 +229,7 @@ impl ProcessContext {
             clock,
             registry,
         };
-        let compactor = Compactor::new(config, deps).map_err(text)?;
+        let compactor = Compactor::new(layout.compactor_config(config), deps).map_err(text)?;
         let token = CancellationToken::new();
         tokio::select! {
             biased;

@@ -95,6 +95,9 @@ struct Totals {
     acknowledged: AtomicU64,
     answered: AtomicU64,
     unanswered: AtomicU64,
+    upgrades: AtomicU64,
+    splits: AtomicU64,
+    further_splits: AtomicU64,
     done: AtomicU64,
 }
 
@@ -140,6 +143,9 @@ fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
         totals.unanswered.load(Ordering::Relaxed),
         played as f64 / seconds * 60.0
     );
+    let [upgrades, splits, further] =
+        [&totals.upgrades, &totals.splits, &totals.further_splits].map(|count| count.load(Ordering::Relaxed));
+    let _ = writeln!(out, "{upgrades} upgrades of catalogs, {splits} splits into shards, {further} of them of shards");
     failed.is_empty() && played == count
 }
 
@@ -153,6 +159,9 @@ fn work(next: &AtomicU64, end: u64, plant: PlantedBug, totals: &Totals, failed: 
         totals.acknowledged.fetch_add(report.acknowledged, Ordering::Relaxed);
         totals.answered.fetch_add(report.answered, Ordering::Relaxed);
         totals.unanswered.fetch_add(report.unanswered, Ordering::Relaxed);
+        totals.upgrades.fetch_add(report.written.upgrades, Ordering::Relaxed);
+        totals.splits.fetch_add(report.written.splits, Ordering::Relaxed);
+        totals.further_splits.fetch_add(report.written.further_splits, Ordering::Relaxed);
         totals.done.fetch_add(1, Ordering::Relaxed);
         if let Some(first) = report.failures.first() {
             // Report the failure now, so that the user need not wait for the remaining seeds.

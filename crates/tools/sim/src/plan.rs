@@ -6,6 +6,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
+use crate::layout::{Layout, SECOND_COMPACTOR};
 use crate::mistake::Mistake;
 use crate::step::{EtcdFault, ProcessKind, Step, Weather};
 use crate::world::{ETCD, STORE};
@@ -29,13 +30,14 @@ fn seconds(rng: &mut StdRng, from: f64, to: f64) -> Duration {
 }
 
 /// Generates a random plan.
-pub(crate) fn draw(rng: &mut StdRng) -> Plan {
+pub(crate) fn draw(rng: &mut StdRng, layout: Layout) -> Plan {
     let ingesters: Vec<String> = (0..rng.random_range(2..=3)).map(|at| format!("i{at}")).collect();
     let fronts: Vec<String> = (0..2).map(|at| format!("f{at}")).collect();
     let mut names: Vec<(String, ProcessKind)> =
         ingesters.iter().map(|name| (name.clone(), ProcessKind::Ingester)).collect();
     names.extend(fronts.iter().map(|name| (name.clone(), ProcessKind::Front)));
     names.push(("c0".to_owned(), ProcessKind::Compactor));
+    names.extend(layout.has_two_compactors().then(|| (SECOND_COMPACTOR.to_owned(), ProcessKind::Compactor)));
     let mut steps: Vec<(Duration, Step)> = Vec::new();
     for (name, kind) in &names {
         steps.push((seconds(rng, 0.0, 0.5), Step::Start(name.clone(), *kind)));

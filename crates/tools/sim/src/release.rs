@@ -24,10 +24,10 @@ pub(crate) enum Release {
 }
 
 impl Release {
-    /// Every second run mixes both releases.
+    /// Every second run mixes both releases, until a catalog has format 2. No member can be rolled back after that.
     pub(crate) fn draw(world: &World) -> Self {
         let is_old = world.seed().is_multiple_of(2) && world.draw(|rng| rng.random_bool(OLD_CHANCE));
-        if is_old { Self::WithoutMarks } else { Self::Current }
+        if is_old && !world.objects.lock().written.has_format_2 { Self::WithoutMarks } else { Self::Current }
     }
 
     /// In a third of the runs, the threshold is so low that tenants grow to more ingesters and shrink again.

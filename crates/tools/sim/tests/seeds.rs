@@ -14,6 +14,9 @@ fn promises_are_kept() {
     let reports = in_parallel(1..=seeds());
     let stand_in_answers: u64 = reports.iter().map(|report| report.stand_in_answers).sum();
     assert!(stand_in_answers > SEEDS, "ingesters answered for each other only {stand_in_answers} times");
+    let runs_with = |count: fn(&Report) -> u64| reports.iter().filter(|report| count(report) > 0).count() as u64;
+    assert!(runs_with(|report| report.written.upgrades) > seeds() / 10, "few runs move catalogs to format 2");
+    assert!(runs_with(|report| report.written.further_splits) > seeds() / 20, "few runs change the number of shards");
     let failed: Vec<Report> = reports.into_iter().filter(|report| !report.failures.is_empty()).collect();
     let failures: Vec<String> =
         failed.iter().map(|report| format!("SEED={} make sim: {}", report.seed, report.failures.join("; "))).collect();

@@ -26,6 +26,7 @@ pub mod forest;
 pub mod process;
 mod selection;
 pub mod query;
+pub mod service_list;
 mod answer;
 pub mod time_series;
 pub mod coverage;

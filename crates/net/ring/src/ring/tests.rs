@@ -28,6 +28,7 @@ pub(crate) fn instance(id: &str, log_url: Option<&str>) -> Instance {
         zone: String::new(),
         log_url: log_url.map(str::to_owned),
         opens_marks: false,
+        storage_format: None,
     }
 }
 

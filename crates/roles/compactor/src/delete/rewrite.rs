@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, Needs};
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, RemovalReason};
+use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, NamedServices, RemovalReason};
 use flamelake_model::{TenantId, TimestampNs, label_name};
 use tracing::info;
 
@@ -116,23 +116,23 @@ impl Compactor {
     ) -> Result<(), DeleteError> {
         let ulid = self.deps.catalog.next_block_id_after(state, &[source.ulid]);
         let job = MergeJob {
-            ulid,
+            ulids: &[ulid],
             level: source.level,
+            is_format_2: state.is_format_2(),
             sources: &[source.ulid],
             rows_bytes_max: self.config.rows_bytes_max(),
             predicate: Some(predicate),
         };
-        let MergeOutput { block, uploads, counts } = merge(&self.deps.bucket, tenant, job).await?;
-        let rest = Some(block).filter(|block| !block.meta.partitions.is_empty());
-        let bytes = source.bytes.saturating_sub(rest.as_ref().map_or(0, |block| block.meta.bytes));
-        match &rest {
-            Some(block) => uploads.finish(block).await?,
-            None => folder.put_emptied(&EmptiedBlock::new(source, ulid)).await?,
-        }
+        let MergeOutput { mut blocks, counts } = merge(&self.deps.bucket, tenant, job).await?;
+        let rest = match blocks.pop().filter(|merged| !merged.block.meta.partitions.is_empty()) {
+            Some(merged) => Some(merged.upload().await?),
+            None => folder.put_emptied(&EmptiedBlock::new(source, ulid)).await.map(|()| None)?,
+        };
+        let bytes = source.bytes.saturating_sub(rest.as_ref().map_or(0, |meta| meta.bytes));
         folder
             .put_removed(&RemovedRows::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes))
             .await?;
-        let add: Vec<Arc<BlockMeta>> = rest.into_iter().map(|block| Arc::new(block.meta)).collect();
+        let add = Vec::from_iter(rest);
         let commit =
             Commit { add, remove: vec![source.ulid], reason: Some(RemovalReason::Deleted), ..Commit::default() };
         match self.deps.catalog.commit(tenant, commit).await? {
@@ -145,12 +145,14 @@ impl Compactor {
                 info!(%tenant, delete = %folder.id, block = %source.ulid, profiles, samples, bytes, "block rewritten");
             }
             // Another process has rewritten the block and recorded the same counts.
-            CommitOutcome::AlreadyDone(_) => {}
-            CommitOutcome::Invalid { state, .. } | CommitOutcome::Rebuild { state, .. } => {
+            CommitOutcome::AlreadyDone(state) if !was_merged(&state, source.ulid) => {}
+            CommitOutcome::AlreadyDone(state)
+            | CommitOutcome::Invalid { state, .. }
+            | CommitOutcome::Rebuild { state, .. } => {
                 self.metrics.lost_races_total.inc();
                 // If a merge that started before the delete has consumed the block, its result is rewritten instead, so drop this record.
                 // If another process has rewritten the block, the record is correct.
-                if state.blocks.values().any(|meta| meta.sources.len() > 1 && meta.sources.contains(&source.ulid)) {
+                if was_merged(&state, source.ulid) {
                     folder.delete_rewrite_records(source.ulid).await?;
                 }
             }
@@ -170,9 +172,19 @@ impl Compactor {
     }
 }
 
+/// Whether a merge or a split has replaced the block.
+fn was_merged(state: &CatalogState, block: Ulid) -> bool {
+    state.reasons.get(&block) == Some(&RemovalReason::Merged)
+        || state.blocks.values().any(|meta| (meta.sources.len() > 1 || meta.is_split) && meta.sources.contains(&block))
+}
+
 /// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type cannot exclude a block, because the
 /// entry does not list the types of empty profiles.
 fn may_hold(meta: &BlockMeta, predicate: &DeletePredicate) -> bool {
+    if meta.summary.is_some() {
+        return predicate.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
+            && NamedServices::of(&predicate.selector).may_be_in(meta);
+    }
     meta.partitions.iter().any(|part| {
         predicate.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
             && predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name)

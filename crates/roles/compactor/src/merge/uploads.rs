@@ -40,7 +40,7 @@ impl Uploads {
     }
 
     /// Uploads the remainder of every file. The block is complete once this succeeds.
-    pub(crate) async fn finish(mut self, block: &FinishedBlock) -> Result<(), MergeError> {
+    pub(super) async fn finish(mut self, block: &FinishedBlock) -> Result<(), MergeError> {
         let stored = self.store_rest(block).await;
         if stored.is_err() {
             self.abort().await;
@@ -67,7 +67,7 @@ impl Uploads {
     }
 
     /// Aborts the unfinished uploads.
-    pub(crate) async fn abort(self) {
+    pub(super) async fn abort(self) {
         for (file, upload) in self.begun {
             if let Err(error) = upload.abort().await {
                 let error = &error as &dyn std::error::Error;

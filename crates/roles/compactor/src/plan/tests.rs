@@ -6,8 +6,13 @@ use super::*;
 
 const HOUR: i64 = 3_600_000_000_000;
 
-const LIMITS: PlanLimits =
-    PlanLimits { windows_ns: [2 * HOUR, 24 * HOUR], grace_ns: HOUR / 2, blocks_max: 4, bytes_max: 1000 };
+const LIMITS: PlanLimits = PlanLimits {
+    windows_ns: [2 * HOUR, 24 * HOUR],
+    grace_ns: HOUR / 2,
+    blocks_max: 4,
+    bytes_max: 1000,
+    services_max: 1024,
+};
 
 fn block(id: u128, level: u32, min_time_ns: i64, max_time_ns: i64, bytes: u64) -> BlockMeta {
     BlockMeta {
@@ -18,10 +23,7 @@ fn block(id: u128, level: u32, min_time_ns: i64, max_time_ns: i64, bytes: u64) -
         max_time_ns,
         bytes,
         level,
-        log_ranges: Vec::new(),
-        sources: Vec::new(),
-        partitions: Vec::new(),
-        files: Vec::new(),
+        ..BlockMeta::default()
     }
 }
 

@@ -14,15 +14,15 @@ use rand::rngs::StdRng;
 use crate::check;
 use crate::world::{Rows, START_MS, TYPES, World, random_block, without};
 
-const KIND: &str = TYPES[0];
-const POD: &str = "p1";
-const LONG: Duration = Duration::from_secs(25 * 3600);
+pub(crate) const KIND: &str = TYPES[0];
+pub(crate) const POD: &str = "p1";
+pub(crate) const LONG: Duration = Duration::from_secs(25 * 3600);
 
-fn range() -> TimeRange {
+pub(crate) fn range() -> TimeRange {
     TimeRange::new(TimestampMs(START_MS + 10_000), TimestampMs(START_MS + 50_000)).unwrap()
 }
 
-fn request() -> DeleteRequest {
+pub(crate) fn request() -> DeleteRequest {
     let range = range();
     let selector = format!("{{pod={POD:?}}}");
     DeleteRequest::parse(&selector, Some(KIND), Some(range.start()), Some(range.end())).unwrap()
@@ -43,7 +43,7 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
 }
 
 /// Advances the delete and sweeps until the receipt exists.
-async fn finish(world: &World, id: Ulid) -> DeleteStatus {
+pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteStatus {
     for _ in 0..10 {
         let left = world.compactor.work_on_deletes(&world.tenant).await.unwrap();
         let status = world.compactor.show_delete(&world.tenant, id).await.unwrap().unwrap();

@@ -5,6 +5,7 @@
 mod deletes;
 mod marks;
 mod rounds;
+mod shards;
 mod world;
 
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::{IngesterAdminApi, Member, SingleIngester};
@@ -174,6 +174,13 @@ impl World {
         }
     }
 
+    /// Like [`another_compactor`](Self::another_compactor), in a cluster whose members all read the format that `format` holds.
+    pub(crate) fn compactor_among(&self, format: &Arc<AtomicU32>) -> Compactor {
+        let format = Arc::clone(format);
+        let catalog = catalog(&self.bucket, &self.clock).with_members(move || format.load(Ordering::Relaxed));
+        self.compactor_on(catalog, CompactorConfig::default(), Arc::new(OwnsAll), Arc::new(Arc::new(Limits::default())))
+    }
+
     /// A compactor in a process of its own, which shares only the bucket and the clock.
     pub(crate) fn another_compactor(
         &self,
@@ -181,10 +188,20 @@ impl World {
         ownership: Arc<dyn Ownership>,
         limits: Arc<dyn LimitsSource>,
     ) -> Compactor {
+        self.compactor_on(catalog(&self.bucket, &self.clock), config, ownership, limits)
+    }
+
+    fn compactor_on(
+        &self,
+        catalog: CatalogStore,
+        config: CompactorConfig,
+        ownership: Arc<dyn Ownership>,
+        limits: Arc<dyn LimitsSource>,
+    ) -> Compactor {
         let ingester = Member { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
         let deps = CompactorDeps {
             bucket: self.bucket.clone(),
-            catalog: Arc::new(catalog(&self.bucket, &self.clock)),
+            catalog: Arc::new(catalog),
             ownership,
             ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ingester)),
             limits,
@@ -251,6 +268,11 @@ impl World {
         block.meta
     }
 
+    /// Moves the tenant's catalog to format 2.
+    pub(crate) async fn upgrade(&self) {
+        self.catalog.upgrade(&self.tenant).await.unwrap();
+    }
+
     /// Commits a block of these rows, which covers the next ten log rows.
     pub(crate) async fn add(&self, rows: Vec<Rows>, level: u32) {
         let catalog = catalog(&self.bucket, &self.clock);
@@ -290,13 +312,22 @@ impl World {
 
     /// The answers to all test queries, as lines of text.
     pub(crate) async fn answers(&self) -> Vec<String> {
+        self.answers_to(queries()).await
+    }
+
+    /// The answers to the label queries and to one query of each kind, which takes much less time with many services.
+    pub(crate) async fn some_answers(&self) -> Vec<String> {
+        self.answers_to(queries().into_iter().take(7).chain(queries().into_iter().skip(56).take(4)).collect()).await
+    }
+
+    async fn answers_to(&self, queries: Vec<PartialQuery>) -> Vec<String> {
         let state = self.state().await;
         let mut readers = Vec::new();
         for block in state.blocks.keys() {
             readers.push(BlockReader::open(self.bucket.clone(), &self.tenant, *block).await.unwrap());
         }
         let mut lines = Vec::new();
-        for (number, query) in queries().into_iter().enumerate() {
+        for (number, query) in queries.into_iter().enumerate() {
             let mut merger = Merger::new(&query);
             for reader in &readers {
                 merger.add(execute(reader, &query).await.unwrap()).unwrap();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
-    Compactor, CompactorDeps, Ownership, OwnsAll, compactor_service, delete_routes, status_routes,
+    Compactor, CompactorDeps, Ownership, OwnsAll, Seat, compactor_service, delete_routes, status_routes,
 };
 use flamelake_model::TenantId;
 use flamelake_ring::Role;
@@ -49,6 +49,10 @@ struct OwnedByRing(Arc<RingMembers>);
 impl Ownership for OwnedByRing {
     fn owns(&self, tenant: &TenantId) -> bool {
         self.0.merges_blocks_of(tenant)
+    }
+
+    fn seat(&self) -> Option<Seat> {
+        self.0.compactor_seat().filter(|(_, count)| *count > 1).map(|(index, count)| Seat { index, count })
     }
 
     fn is_ready(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_catalog::CatalogStore;
+use flamelake_catalog::{CatalogStore, FORMAT_MAX};
 use flamelake_debuginfo::{Debuginfod, Symboliser, SymboliserDeps};
 use flamelake_object_storage::Bucket;
 use flamelake_ring::Role;
@@ -48,6 +48,14 @@ async fn open(deps: &Deps<'_>) -> anyhow::Result<(Store, Option<Debuginfod>)> {
     }
     let config = deps.settings.catalog.clone();
     let catalog = CatalogStore::new(bucket.clone(), Arc::clone(deps.clock), config, deps.registry);
+    let catalog = match (deps.cluster.is_alone(), deps.cluster.members()) {
+        (true, _) => catalog.with_members(|| FORMAT_MAX),
+        (false, members) => {
+            // The members lead to the local ingester, and so back to this catalog.
+            let members = Arc::downgrade(&members);
+            catalog.with_members(move || members.upgrade().map_or(1, |members| members.storage_format()))
+        }
+    };
     let symbolizer = &deps.settings.symbolizer;
     let symboliser_deps =
         || SymboliserDeps { bucket: bucket.clone(), clock: Arc::clone(deps.clock), registry: deps.registry.clone() };

@@ -32,10 +32,8 @@ fn block(number: u64, services: u16) -> (Ulid, Arc<BlockMeta>) {
         max_time_ns: 0,
         bytes: 0,
         level: 0,
-        log_ranges: Vec::new(),
-        sources: Vec::new(),
         partitions: (0..services).map(partition).collect(),
-        files: Vec::new(),
+        ..BlockMeta::default()
     };
     (meta.ulid, Arc::new(meta))
 }

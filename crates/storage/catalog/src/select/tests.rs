@@ -1,5 +1,7 @@
 //! Tests of the selection, with blocks written in a short text notation.
 
+use flamelake_block::meta::LogRange;
+use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 use proptest::prelude::*;
 
@@ -128,5 +130,80 @@ proptest! {
         let selected = select(&[], &[live, others].concat(), &Erasures::default());
         let rows: Vec<u64> = selected.iter().flat_map(|meta| meta.log_ranges[0].from..meta.log_ranges[0].to).collect();
         prop_assert_eq!(rows.iter().collect::<BTreeSet<_>>().len(), rows.len());
+    }
+}
+
+/// A result of a split, in the notation of [`block`].
+fn shard(bits: u8, index: u32, text: &str) -> Arc<BlockMeta> {
+    Arc::new(BlockMeta { shard: Shard::new(bits, index).unwrap(), is_split: true, ..BlockMeta::clone(&block(text)) })
+}
+
+#[test]
+fn an_unfinished_split_gives_way() {
+    let sources = [block("1: 0-5"), block("2: 5-9")];
+    let halves = [shard(1, 0, "3: 0-9 of 1+2"), shard(1, 1, "4: 0-9 of 1+2")];
+    let unfinished = [shard(2, 0, "5: 0-9 of 1+2")];
+    let none = Erasures::default();
+    assert_eq!(select(&[], &[&sources[..], &unfinished].concat(), &none), sources);
+    assert_eq!(select(&[], &[&sources[..], &halves, &unfinished].concat(), &none), halves);
+}
+
+#[test]
+fn a_split_that_raced_with_a_delete_is_not_its_rewrite() {
+    let replaced = Erasures { replaced: [id(1)].into(), ..Erasures::default() };
+    // The delete won, although the shards have later ids.
+    let rewritten = [block("2: 0-5 of 1")];
+    assert_eq!(select(&rewritten, &[shard(1, 0, "3: 0-5 of 1"), shard(1, 1, "4: 0-5 of 1")], &replaced), rewritten);
+    // The split won, and only one of its shards had matching rows. The first rewrite left its record behind.
+    let replaced = Erasures { replaced: [id(1), id(2)].into(), ..Erasures::default() };
+    let again = Arc::new(BlockMeta { is_split: false, ..BlockMeta::clone(&shard(1, 0, "5: 0-5 of 2")) });
+    let kept = [shard(1, 1, "3: 0-5 of 1"), again];
+    let others = [block("1: 0-5"), shard(1, 0, "2: 0-5 of 1"), block("4: 0-5 of 1")];
+    assert_eq!(select(&[], &[&kept[..], &others].concat(), &replaced), kept);
+}
+
+#[test]
+fn an_emptied_shard_erases_its_sources_and_not_its_neighbour() {
+    let (gone, neighbour) = (shard(1, 0, "2: 0-5 of 1"), shard(1, 1, "3: 0-5 of 1"));
+    let emptied = vec![EmptiedBlock::new(&gone, id(4))];
+    let erasures = Erasures { replaced: [id(2)].into(), emptied, ..Erasures::default() };
+    assert_eq!(select(&[], &[block("1: 0-5"), gone, Arc::clone(&neighbour)], &erasures), [neighbour]);
+}
+
+proptest! {
+    /// Blocks are merged and split. Some jobs stop after a few of their results, and the oldest removed blocks are destroyed.
+    #[test]
+    fn a_lost_catalog_of_shards_gets_each_row_back_once(
+        jobs in proptest::collection::vec((any::<u8>(), any::<u8>(), 0..3_u8, proptest::option::weighted(0.4, 1..5_usize)), 0..10),
+        destroyed in 0..12_usize,
+    ) {
+        let mut live: Vec<_> = (1..=5).map(|number| block(&format!("{number}: {}-{number}", number - 1))).collect();
+        let (mut removed, mut orphans, mut next) = (Vec::new(), Vec::new(), 100);
+        for (first, others, more, stops_after) in jobs {
+            let first = Arc::clone(&live[usize::from(first) % live.len()]);
+            let same = live.iter().filter(|meta| meta.shard == first.shard).enumerate();
+            let sources: Vec<_> = same.filter(|(at, meta)| others >> at & 1 == 1 || **meta == first).map(|(_, meta)| Arc::clone(meta)).collect();
+            let ranges: Vec<LogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
+            let results = first.shard.split(more).map(|shard| {
+                next += 1;
+                let sources = sources.iter().map(|meta| meta.ulid).collect();
+                Arc::new(BlockMeta { ulid: id(next), level: 1, shard, log_ranges: ranges.clone().into(), sources, ..BlockMeta::default() })
+            });
+            match stops_after {
+                Some(count) => orphans.extend(results.take(count)),
+                None => {
+                    live.extend(results);
+                    live.retain(|meta| !sources.contains(meta));
+                    removed.push(sources);
+                }
+            }
+        }
+        let others: Vec<_> = removed.into_iter().skip(destroyed).flatten().chain(orphans).collect();
+        prop_assert_eq!(&select(&live, &others, &Erasures::default()), &live);
+
+        let selected = select(&[], &[live, others].concat(), &Erasures::default());
+        let rows = |meta: &Arc<BlockMeta>| meta.log_ranges.len() << (Shard::BITS_MAX - meta.shard.bits());
+        prop_assert_eq!(selected.iter().map(rows).sum::<usize>(), 5 << Shard::BITS_MAX);
+        prop_assert!(sharing_rows(&selected.iter().map(AsRef::as_ref).collect::<Vec<_>>()).is_empty());
     }
 }

@@ -16,6 +16,7 @@ use object_store::{
 };
 use rand::Rng;
 
+use crate::report::Written;
 use crate::world::{Event, ProcessId, STORE, World};
 
 /// The delay of a late or repeated request. It exceeds the request timeout, but is far shorter than any grace period.
@@ -26,6 +27,7 @@ const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 pub(crate) struct Objects {
     objects: BTreeMap<String, Object>,
     deleted: BTreeSet<String>,
+    pub(crate) written: Written,
 }
 
 #[derive(Clone)]
@@ -209,6 +211,7 @@ impl ObjectStore for SimStore {
             if is_create && objects.deleted.contains(&key) {
                 world.trace(&name, || format!("writes a deleted name again: {key}"));
             }
+            objects.written.count(&key, &bytes);
             objects.objects.insert(key.clone(), Object { bytes: bytes.clone(), modified_ms });
             Ok(())
         })

@@ -1,0 +1,177 @@
+//! Plans merges and splits for a catalog of format 2 (docs/design/shards.md#merging).
+//!
+//! Each window gets a number of shards from its size. Blocks of larger shards are split towards it, and the blocks of each shard are merged
+//! until no neighbours in time fit together. A split makes shards smaller and a merge makes blocks fewer, so compaction terminates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::shard::Shard;
+use flamelake_catalog::is_part_of_a_flush;
+
+use super::{Job, PlanLimits, groups};
+
+/// One job writes at most 2 to the power of this many blocks. More would be so small that requests cost more than a second pass.
+const SPLIT_BITS_MAX: u8 = 4;
+/// A merged block of a whole day rests if it has more than `1 / RESTING_SHARE` of the bytes of a job.
+const RESTING_SHARE: u64 = 16;
+
+/// A job, with the number of its results and its place among the compactors.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Task {
+    /// The sources, which all belong to one shard. A split can have a single one.
+    pub job: Job,
+    /// The job writes 2 to the power of this many blocks, one for each part of its shard.
+    pub split_bits: u8,
+    /// Modulo the number of compactors, this says which of them runs the job.
+    pub lane: usize,
+}
+
+impl From<Job> for Task {
+    fn from(job: Job) -> Self {
+        Self { job, split_bits: 0, lane: 0 }
+    }
+}
+
+/// The blocks whose newest rows are in one window, by shard and in the order of their oldest rows.
+struct Window<'a> {
+    number: i64,
+    level: u32,
+    is_complete: bool,
+    shards: BTreeMap<Shard, Vec<&'a BlockMeta>>,
+}
+
+/// Returns tasks that share no block: level 1 before level 2, and the oldest window first. Blocks in `set_aside` are ignored.
+///
+/// The lane of a block does not depend on other blocks. So `compactors` processes that plan at different versions rarely take the same one.
+pub fn plan_shards<'a>(
+    blocks: impl IntoIterator<Item = &'a BlockMeta>,
+    set_aside: &BTreeSet<Ulid>,
+    limits: &PlanLimits,
+    compactors: usize,
+    now_ns: i64,
+) -> Vec<Task> {
+    let is_free = |block: &&BlockMeta| !set_aside.contains(&block.ulid) && !is_part_of_a_flush(block);
+    let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(is_free).collect();
+    blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
+    let (mut tasks, mut busy_days) = (Vec::new(), BTreeSet::new());
+    for window in windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns) {
+        let own = window.tasks(limits, compactors, now_ns);
+        if !own.is_empty() {
+            let days = window.shards.values().flatten().map(|block| block.max_time_ns.div_euclid(limits.windows_ns[1]));
+            busy_days.extend(days);
+        }
+        tasks.extend(own);
+    }
+    // A day waits for its short windows. Otherwise each of them would have the day written again.
+    for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !busy_days.contains(&day.number)) {
+        tasks.extend(day.tasks(limits, compactors, now_ns));
+    }
+    tasks
+}
+
+/// Returns the Unix time in nanoseconds after `now_ns` until which the plan for these blocks stays the same.
+pub(crate) fn next_change_ns<'a>(
+    blocks: impl IntoIterator<Item = &'a BlockMeta>,
+    limits: &PlanLimits,
+    now_ns: i64,
+) -> i64 {
+    let changes = |block: &BlockMeta| {
+        let completion = |window_ns| limits.completion_ns(block.max_time_ns.div_euclid(window_ns), window_ns);
+        limits.windows_ns.map(completion).into_iter().chain(rest_ends_ns(block, limits))
+    };
+    blocks.into_iter().flat_map(changes).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
+}
+
+/// Until when a large block of a day is left alone, so that a trickle of late profiles does not have it written again in every round.
+fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
+    let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
+    let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;
+    rests.then(|| written_ns.saturating_add(limits.windows_ns[0]))
+}
+
+fn windows<'a>(
+    blocks: impl IntoIterator<Item = &'a BlockMeta>,
+    level: u32,
+    limits: &PlanLimits,
+    now_ns: i64,
+) -> impl Iterator<Item = Window<'a>> {
+    let window_ns = limits.windows_ns[level as usize - 1];
+    let mut windows = BTreeMap::new();
+    for block in blocks {
+        let number = block.max_time_ns.div_euclid(window_ns);
+        let is_complete = now_ns >= limits.completion_ns(number, window_ns);
+        let window = windows.entry(number).or_insert(Window { number, level, is_complete, shards: BTreeMap::new() });
+        window.shards.entry(block.shard).or_default().push(block);
+    }
+    windows.into_values()
+}
+
+impl Window<'_> {
+    fn tasks(&self, limits: &PlanLimits, compactors: usize, now_ns: i64) -> Vec<Task> {
+        let (bits, mut tasks) = (self.bits(limits), Vec::new());
+        for (shard, blocks) in &self.shards {
+            // Consecutive shards and windows go to different compactors.
+            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
+            let task = |blocks, split_bits, lane| Task { job: Job { level: self.level, blocks }, split_bits, lane };
+            if shard.bits() < bits {
+                let split_bits = (bits - shard.bits()).min(SPLIT_BITS_MAX);
+                for seat in 0..compactors {
+                    let is_own = |block: &&BlockMeta| block.ulid.random() % compactors as u128 == seat as u128;
+                    let own: Vec<&BlockMeta> = blocks.iter().copied().filter(is_own).collect();
+                    tasks.extend(self.splits(&own, limits).into_iter().map(|group| task(group, split_bits, seat)));
+                }
+            } else if !shard.ancestors().any(|larger| self.shards.contains_key(&larger)) {
+                tasks.extend(self.merges(blocks, limits, now_ns).into_iter().map(|group| task(group, 0, lane)));
+            }
+        }
+        tasks
+    }
+
+    /// Groups the blocks of a shard that is too large. While the window is open, only full groups are split.
+    fn splits(&self, blocks: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
+        let mut groups = groups(blocks, limits);
+        groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
+        // A split holds one service at a time, so it can also take a block that is too large for any group.
+        groups.extend(blocks.iter().filter(|block| block.bytes >= limits.bytes_max).map(|block| vec![block.ulid]));
+        groups
+    }
+
+    /// Groups the blocks of a shard that has its final size. While the window is open, only full groups of new blocks are merged.
+    fn merges(&self, blocks: &[&BlockMeta], limits: &PlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
+        let is_ready = |block: &&BlockMeta| match self.is_complete {
+            true => rest_ends_ns(block, limits).is_none_or(|end_ns| end_ns <= now_ns),
+            false => block.level == 0,
+        };
+        let mut groups = groups(&blocks.iter().copied().filter(is_ready).collect::<Vec<_>>(), limits);
+        groups.retain(|group| group.len() >= if self.is_complete { 2 } else { limits.blocks_max });
+        groups
+    }
+
+    /// The window has 2 to the power of this many shards. Shards are never joined, so the number does not fall.
+    fn bits(&self, limits: &PlanLimits) -> u8 {
+        let needed = |size: u64, max: u64, share: u64| match size > max {
+            true => (size.div_ceil((max / share).max(1)) - 1).checked_ilog2().map_or(0, |bits| bits + 1),
+            false => 0,
+        };
+        let bytes = self.shards.values().flatten().map(|block| block.bytes).fold(0, u64::saturating_add);
+        let services = self.services() as u64;
+        let services_max = limits.services_max.min(limits.partitions_max() / 2) as u64;
+        let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
+        // A service is never divided, so more shards would be empty.
+        let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::BITS_MAX.into());
+        self.shards.keys().map(|shard| shard.bits()).fold(wanted.min(useful) as u8, u8::max)
+    }
+
+    /// A lower bound of the number of services. It becomes exact as the blocks are merged.
+    fn services(&self) -> usize {
+        let mut by_bits = [0; Shard::BITS_MAX as usize + 1];
+        for (shard, blocks) in &self.shards {
+            by_bits[usize::from(shard.bits())] += blocks.iter().map(|block| block.services()).max().unwrap_or(0);
+        }
+        by_bits.into_iter().max().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests;

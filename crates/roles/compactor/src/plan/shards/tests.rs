@@ -1,0 +1,151 @@
+//! Plays plans on blocks that have only metadata.
+
+use flamelake_block::meta::PartitionMeta;
+use proptest::prelude::*;
+
+use super::*;
+
+const HOUR: i64 = 3_600_000_000_000;
+const LIMITS: PlanLimits =
+    PlanLimits { windows_ns: [2 * HOUR, 24 * HOUR], grace_ns: 0, blocks_max: 4, bytes_max: 1 << 30, services_max: 64 };
+
+#[derive(Default)]
+struct Store {
+    live: BTreeMap<Ulid, BlockMeta>,
+    written: u128,
+    jobs_by_seat: [usize; 3],
+}
+
+impl Store {
+    /// Adds a block in which each service has the given bytes, which `samples` stands for.
+    fn add(&mut self, services: impl IntoIterator<Item = (String, u64)>, meta: BlockMeta) {
+        let partition = |(service_name, samples)| PartitionMeta {
+            part: 0,
+            service_name,
+            profile_types: Vec::new(),
+            min_time_ns: 0,
+            max_time_ns: 0,
+            series: 1,
+            profiles: 1,
+            samples,
+            native_build_ids: Vec::new(),
+            tables: Default::default(),
+        };
+        self.written += 1;
+        let meta =
+            BlockMeta { ulid: Ulid(self.written), partitions: services.into_iter().map(partition).collect(), ..meta };
+        self.live.insert(meta.ulid, BlockMeta { bytes: meta.samples(), ..meta });
+    }
+
+    fn flush(&mut self, hour: i64, services: std::ops::Range<usize>, bytes: u64) {
+        let meta = BlockMeta { min_time_ns: hour * HOUR, max_time_ns: hour * HOUR, ..BlockMeta::default() };
+        self.add(services.map(|number| (number.to_string(), bytes)), meta);
+    }
+
+    fn plan(&self, hour: i64) -> Vec<Task> {
+        plan_shards(self.live.values(), &BTreeSet::new(), &LIMITS, 3, hour * HOUR)
+    }
+
+    fn run(&mut self, Task { job, split_bits, lane }: Task) {
+        self.jobs_by_seat[lane % 3] += 1;
+        // The `unwrap` fails if two tasks share a block.
+        let sources: Vec<BlockMeta> = job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
+        assert!(sources.iter().all(|source| source.shard == sources[0].shard) && sources.len() <= LIMITS.blocks_max);
+        assert!(sources.len() == 1 || sources.iter().map(|source| source.bytes).sum::<u64>() <= LIMITS.bytes_max);
+        assert!(split_bits <= SPLIT_BITS_MAX && (split_bits > 0 || sources.len() > 1));
+        let min_time_ns = sources.iter().map(|source| source.min_time_ns).min().unwrap();
+        let max_time_ns = sources.iter().map(|source| source.max_time_ns).max().unwrap();
+        for shard in sources[0].shard.split(split_bits) {
+            let mut services = BTreeMap::new();
+            for part in sources.iter().flat_map(|source| &source.partitions) {
+                if shard.contains(Shard::of_service(&part.service_name)) {
+                    *services.entry(part.service_name.clone()).or_default() += part.samples;
+                }
+            }
+            let (level, is_split) = (job.level, split_bits > 0);
+            self.add(services, BlockMeta { level, shard, is_split, min_time_ns, max_time_ns, ..BlockMeta::default() });
+        }
+    }
+
+    fn settle(&mut self, hour: i64) {
+        for _ in 0..100 {
+            let tasks = self.plan(hour);
+            if tasks.is_empty() {
+                return;
+            }
+            tasks.into_iter().for_each(|task| self.run(task));
+        }
+        panic!("plans do not come to an end");
+    }
+
+    /// The numbers of blocks and of partitions.
+    fn counts(&self) -> (usize, usize) {
+        (self.live.len(), self.live.values().map(BlockMeta::partition_count).sum())
+    }
+}
+
+#[test]
+fn a_day_of_many_ingesters_ends_with_one_partition_per_service() {
+    for (services, bytes, blocks) in [(6, 1, 1), (60, 1, 1), (600, 1, 64), (60, 3 << 20, 16)] {
+        let mut store = Store::default();
+        for (hour, ingester) in (0..24).flat_map(|hour| (0..6).map(move |ingester| (hour, ingester))) {
+            store.flush(hour, ingester * services / 6..(ingester + 1) * services / 6, bytes);
+        }
+        store.settle(30);
+        assert_eq!(store.counts(), (blocks, services), "{services} services of {bytes} bytes");
+        let jobs: usize = store.jobs_by_seat.iter().sum();
+        assert!(store.jobs_by_seat.iter().all(|own| own * 5 >= jobs), "{:?}", store.jobs_by_seat);
+    }
+}
+
+#[test]
+fn one_huge_service_is_divided_by_time() {
+    let mut store = Store::default();
+    (0..24).for_each(|hour| store.flush(hour, 0..1, 200 << 20));
+    store.settle(30);
+    assert_eq!(store.counts(), (6, 6));
+}
+
+#[test]
+fn an_open_window_waits_for_full_groups() {
+    for services in [8, 600] {
+        let mut store = Store::default();
+        (0..3).for_each(|_| store.flush(0, 0..services / 3, 1));
+        assert_eq!(store.plan(1), []);
+        (0..9).for_each(|_| store.flush(0, 0..services / 3, 1));
+        assert_eq!(store.plan(1).iter().map(|task| task.job.blocks.len()).collect::<Vec<_>>(), [4; 3]);
+    }
+}
+
+#[test]
+fn a_large_day_rests_before_late_rows_are_merged_into_it() {
+    let mut store = Store::default();
+    let day = BlockMeta { ulid: Ulid::from_parts(30 * 3_600_000, 0), level: 2, bytes: 1 << 29, ..BlockMeta::default() };
+    store.live.insert(day.ulid, day);
+    store.flush(5, 0..1, 1);
+    assert_eq!((store.plan(31).len(), store.plan(32).len()), (0, 1));
+    assert_eq!(next_change_ns(store.live.values(), &LIMITS, 31 * HOUR), 32 * HOUR);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    /// The tenant grows and shrinks, so windows get different numbers of shards. Blocks arrive late too.
+    #[test]
+    fn plans_end_and_keep_every_byte(
+        flushes in proptest::collection::vec((0..50_i64, 0..100_usize, 0..150_usize, 0..25_u32, any::<bool>()), 0..20),
+    ) {
+        let (mut store, mut bytes) = (Store::default(), 0);
+        for (step, (hour, first, count, size, merges)) in (0..).zip(flushes) {
+            store.flush(hour, first..first + count, 1 << size);
+            bytes += (count as u64) << size;
+            if merges {
+                store.settle(step * 4);
+            }
+        }
+        store.settle(100);
+        prop_assert_eq!(store.live.values().map(|block| block.bytes).sum::<u64>(), bytes);
+        let bits: BTreeSet<_> = store.live.values().map(|block| (block.max_time_ns / (24 * HOUR), block.shard.bits())).collect();
+        prop_assert_eq!(bits.iter().map(|(day, _)| day).collect::<BTreeSet<_>>().len(), bits.len(), "one number of shards per day");
+    }
+}

@@ -1,0 +1,96 @@
+//! Shares the merges of a large tenant among all compactors (docs/design/shards.md#which-compactor-merges).
+//!
+//! The owner of the tenant puts a notice into the bucket, so that the others need not watch every catalog. All of this only divides work:
+//! if two processes run the same job, the catalog accepts one result.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flamelake_block::meta::Ulid;
+use flamelake_catalog::{CatalogError, CatalogState};
+use flamelake_model::TenantId;
+use parking_lot::Mutex;
+
+use crate::Compactor;
+use crate::plan::Task;
+
+const FOLDER: &str = "shared-merges/";
+/// A tenant without shards is shared if its jobs have as many blocks as this many full ones.
+const BACKLOG_JOBS: usize = 4;
+
+/// The tenants that have a notice.
+#[derive(Debug, Default)]
+pub(crate) struct SharedTenants(Mutex<BTreeMap<TenantId, Option<Wait>>>);
+
+/// Since when this process has had nothing to do while the same job of another compactor came first.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    first_block: Ulid,
+    since: Duration,
+}
+
+impl SharedTenants {
+    pub(crate) fn contains(&self, tenant: &TenantId) -> bool {
+        self.0.lock().contains_key(tenant)
+    }
+}
+
+impl Compactor {
+    /// Reads the notices, and returns their tenants. A compactor that works alone sends no request.
+    pub(crate) async fn list_shared_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
+        let notices =
+            if self.deps.ownership.seat().is_some() { self.deps.bucket.list(FOLDER).await? } else { Vec::new() };
+        let tenants: Vec<TenantId> =
+            notices.iter().filter_map(|notice| TenantId::parse(notice.key.strip_prefix(FOLDER)?).ok()).collect();
+        let mut shared = self.shared.0.lock();
+        *shared = tenants.iter().map(|tenant| (tenant.clone(), shared.get(tenant).copied().flatten())).collect();
+        Ok(tenants)
+    }
+
+    /// Whether this process may merge blocks of the tenant now.
+    pub(crate) fn merges_for(&self, tenant: &TenantId) -> bool {
+        self.deps.ownership.owns(tenant) || (self.shared.contains(tenant) && self.deps.ownership.seat().is_some())
+    }
+
+    /// Has the owner put the notice when there is work for several compactors, and remove it when all work is done.
+    pub(crate) async fn update_notice(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+        tasks: &[Task],
+    ) -> Result<(), CatalogError> {
+        if !self.deps.ownership.owns(tenant) || self.deps.ownership.seat().is_none() {
+            return Ok(());
+        }
+        let has_shards = |task: &Task| task.split_bits > 0 || !state.blocks[&task.job.blocks[0]].shard.is_whole();
+        let blocks: usize = tasks.iter().map(|task| task.job.blocks.len()).sum();
+        let is_large = tasks.iter().any(has_shards) || blocks / BACKLOG_JOBS >= self.config.blocks_per_merge_max.max(2);
+        let (key, is_shared) = (format!("{FOLDER}{tenant}"), self.shared.contains(tenant));
+        if is_shared && (tasks.is_empty() || !state.is_format_2()) {
+            self.deps.bucket.delete(&key).await?;
+            self.shared.0.lock().remove(tenant);
+        } else if !is_shared && is_large && state.is_format_2() {
+            self.deps.bucket.put(&key, Bytes::new()).await?;
+            self.shared.0.lock().insert(tenant.clone(), None);
+        }
+        Ok(())
+    }
+
+    /// Returns the first of the tasks that this process should run.
+    pub(crate) fn own_task(&self, tenant: &TenantId, mut tasks: Vec<Task>) -> Option<Task> {
+        let mut shared = self.shared.0.lock();
+        let (Some(wait), Some(seat)) = (shared.get_mut(tenant), self.deps.ownership.seat()) else {
+            return tasks.into_iter().next();
+        };
+        if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
+            return Some(tasks.swap_remove(at));
+        }
+        // Later jobs wait for this one. Its compactor may be stuck, or may have set one of its blocks aside without telling anyone.
+        let (first, now) = (tasks.into_iter().next()?, self.deps.clock.monotonic());
+        let first_block = first.job.blocks[0];
+        let since = wait.filter(|wait| wait.first_block == first_block).map_or(now, |wait| wait.since);
+        *wait = Some(Wait { first_block, since });
+        (now.saturating_sub(since) >= self.config.first_window / 2).then_some(first)
+    }
+}

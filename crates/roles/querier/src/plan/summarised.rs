@@ -1,0 +1,115 @@
+//! Completes a plan for blocks whose catalog entries do not list their partitions (docs/design/shards.md#queries).
+//!
+//! Most queries need nothing more. Lists of services, and queries that may be too large, read the rosters of these blocks.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+
+use flamelake_catalog::{Service, Ulid};
+use flamelake_model::merge::Bounds;
+use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
+use flamelake_model::service_list::{labels_of, listed_labels};
+use flamelake_model::{Labels, StatusError};
+use futures::stream::{self, StreamExt as _};
+
+use super::{BlockFilter, Catalog, Plan};
+use crate::merge::off_reactor;
+
+/// Maximum number of rosters that one query reads concurrently.
+const ROSTERS_CONCURRENT: usize = 16;
+
+impl Plan {
+    /// Answers what the rosters can answer, and refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
+    pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
+        if !self.summarised.is_empty() {
+            let query = self.ingesters.query.clone();
+            match listed_labels(&query) {
+                Some(names) => self.list_services(catalog, &query, names).await?,
+                None => self.count_rows(catalog, &query, samples_max).await,
+            }
+        }
+        self.within(samples_max)
+    }
+
+    /// Adds the rows of the summarised blocks, unless even all their rows are within the limit. It stops as soon as the limit is exceeded.
+    async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
+        let (filter, tenant) = (BlockFilter::new(query), &self.ingesters.tenant);
+        let all = self.summarised.iter().map(|block| filter.work.rows(block.profiles(), block.samples()));
+        if samples_max == 0 || all.fold(self.rows, u64::saturating_add) <= samples_max {
+            return;
+        }
+        let blocks: Vec<Ulid> = self.summarised.iter().map(|block| block.ulid).collect();
+        let mut rosters = stream::iter(blocks).map(|block| catalog.roster(tenant, block)).buffered(ROSTERS_CONCURRENT);
+        let mut rows = self.rows as f64;
+        while rows.round() <= samples_max as f64
+            && let Some(roster) = rosters.next().await
+        {
+            for part in roster.as_deref().unwrap_or_default() {
+                let (Service { name, profile_types }, own) =
+                    (&*part.service, filter.work.rows(part.profiles, part.samples));
+                rows += filter.rows_in(name, profile_types, (part.min_time_ns, part.max_time_ns), own);
+            }
+        }
+        self.rows = rows.round() as u64;
+    }
+
+    /// Lists the labels `names` of the summarised blocks, and takes these blocks from the store-gateways.
+    async fn list_services(
+        &mut self,
+        catalog: &dyn Catalog,
+        query: &PartialQuery,
+        names: &[String],
+    ) -> Result<(), StatusError> {
+        let (filter, tenant) = (BlockFilter::new(query), &self.ingesters.tenant);
+        let read = |blocks: Vec<Ulid>| async move { (catalog.roster(tenant, blocks[0]).await, blocks) };
+        let mut rosters = stream::iter(self.blocks_with_equal_lists(&filter)).map(read).buffered(ROSTERS_CONCURRENT);
+        let (mut services, mut addresses, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
+        while let Some((roster, blocks)) = rosters.next().await {
+            let Some(roster) = roster else { continue };
+            for part in roster.iter().filter(|part| filter.overlaps(part.min_time_ns, part.max_time_ns)) {
+                // Comparing addresses is faster. An address is noted only while `services` keeps it from being used again.
+                let address = Arc::as_ptr(&part.service).addr();
+                if !addresses.contains(&address) && services.insert(Arc::clone(&part.service)) {
+                    addresses.insert(address);
+                }
+            }
+            answered.extend(blocks.iter().map(Ulid::to_string));
+            flamelake_runtime::pause().await;
+        }
+        drop(rosters);
+        let (names, wants_values) = (names.to_vec(), matches!(query, PartialQuery::LabelValues { .. }));
+        let result = off_reactor(move || list(&services, &names, wants_values)).await??;
+        self.known = Some(PartialAnswer { result, stats: QueryStats::default() });
+        self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
+        self.gateways.take_if(|gateways| gateways.blocks.is_empty());
+        Ok(())
+    }
+
+    /// Groups the summarised blocks so that one roster stands for each group: they have the same services, and are within the range.
+    fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
+        let (mut inside, mut cut): (BTreeMap<&str, Vec<Ulid>>, _) = (BTreeMap::new(), Vec::new());
+        for block in &self.summarised {
+            match &block.summary {
+                Some(summary) if filter.from.0 <= block.min_time_ns && block.max_time_ns <= filter.to.0 => {
+                    inside.entry(&summary.digest).or_default().push(block.ulid);
+                }
+                _ => cut.push(vec![block.ulid]),
+            }
+        }
+        inside.into_values().chain(cut).collect()
+    }
+}
+
+fn list(services: &HashSet<Arc<Service>>, names: &[String], wants_values: bool) -> Result<PartialResult, StatusError> {
+    let mut sets = BTreeSet::new();
+    for service in services {
+        let all = service.profile_types.iter().map(|id| labels_of(&service.name, id, names));
+        sets.extend(all.filter(|set| !set.is_empty()));
+        Bounds::of_process().check_labels(sets.len())?;
+    }
+    if !wants_values {
+        return Ok(PartialResult::LabelSets(sets));
+    }
+    let value = |set: &Labels| set.get(&names[0]).map(str::to_owned);
+    Ok(PartialResult::Strings(sets.iter().filter_map(value).collect()))
+}

@@ -1,0 +1,128 @@
+//! Shards: the parts into which the hash of their names divides a tenant's services (docs/design/shards.md#shards).
+//!
+//! A shard is a prefix of the hash. So two shards either have no service in common, or one contains the other.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The services whose hash begins with the `bits` binary digits of `index`. The default is the shard of all services.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "StoredShard")]
+pub struct Shard {
+    bits: u8,
+    index: u32,
+}
+
+#[derive(Deserialize)]
+struct StoredShard {
+    bits: u8,
+    index: u32,
+}
+
+impl TryFrom<StoredShard> for Shard {
+    type Error = String;
+
+    fn try_from(StoredShard { bits, index }: StoredShard) -> Result<Self, String> {
+        Self::new(bits, index).ok_or_else(|| format!("there is no shard {index} with {bits} bits"))
+    }
+}
+
+impl Shard {
+    /// The shard of all services.
+    pub const WHOLE: Self = Self { bits: 0, index: 0 };
+    /// A tenant has at most 2 to the power of this many shards.
+    pub const BITS_MAX: u8 = 16;
+
+    /// Returns `None` unless `index` is below 2 to the power of `bits`, and `bits` is at most [`BITS_MAX`](Self::BITS_MAX).
+    pub fn new(bits: u8, index: u32) -> Option<Self> {
+        (bits <= Self::BITS_MAX && index >> bits == 0).then_some(Self { bits, index })
+    }
+
+    /// The smallest shard that holds a service. The hash is part of the format.
+    pub fn of_service(name: &str) -> Self {
+        Self { bits: Self::BITS_MAX, index: (xxh3_64(name.as_bytes()) >> (64 - Self::BITS_MAX)) as u32 }
+    }
+
+    /// The length of the prefix.
+    pub fn bits(self) -> u8 {
+        self.bits
+    }
+
+    /// The prefix as a number.
+    pub fn index(self) -> u32 {
+        self.index
+    }
+
+    /// Whether this is the shard of all services.
+    pub fn is_whole(&self) -> bool {
+        self.bits == 0
+    }
+
+    /// Whether every service of `other` belongs to this shard.
+    pub fn contains(self, other: Self) -> bool {
+        self.bits <= other.bits && other.index >> (other.bits - self.bits) == self.index
+    }
+
+    /// Whether a service can belong to both shards.
+    pub fn overlaps(self, other: Self) -> bool {
+        self.contains(other) || other.contains(self)
+    }
+
+    /// The shards that contain this one and are larger, the smallest first.
+    pub fn ancestors(self) -> impl Iterator<Item = Self> {
+        (1..=self.bits).map(move |up| Self { bits: self.bits - up, index: self.index >> up })
+    }
+
+    /// Divides the shard by up to `more` further bits. The parts are in ascending order.
+    pub fn split(self, more: u8) -> impl Iterator<Item = Self> {
+        let more = more.min(Self::BITS_MAX - self.bits);
+        (0..1_u32 << more).map(move |low| Self { bits: self.bits + more, index: self.index << more | low })
+    }
+
+    /// The shards that remain of this one without `part`, which it must contain.
+    pub fn without(self, part: Self) -> impl Iterator<Item = Self> {
+        let path = [part].into_iter().chain(part.ancestors()).take_while(move |step| step.bits > self.bits);
+        path.map(|step| Self { index: step.index ^ 1, ..step })
+    }
+}
+
+impl fmt::Display for Shard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{}/{}", self.index, 1_u32 << self.bits))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// These numbers must never change, or queries would look for a service in the wrong blocks.
+    #[test]
+    fn services_stay_where_they_are() {
+        assert_eq!(["", "checkout"].map(|name| Shard::of_service(name).index()), [0x2d06, 0xc959]);
+    }
+
+    #[test]
+    fn parts_hold_each_service_once() {
+        let (shard, part) = (Shard::new(1, 1).unwrap(), Shard::new(4, 0b1010).unwrap());
+        for service in (0..500).map(|number| Shard::of_service(&number.to_string())) {
+            let count = |parts: Vec<Shard>| parts.iter().filter(|part| part.contains(service)).count();
+            let expected = usize::from(shard.contains(service));
+            assert_eq!(count(shard.split(3).collect()), expected);
+            assert_eq!(count(shard.without(part).chain([part]).collect()), expected);
+            assert_eq!(service.split(4).collect::<Vec<_>>(), [service]);
+        }
+    }
+
+    #[test]
+    fn impossible_shards_are_refused() {
+        let parse = |text| serde_json::from_str::<Shard>(text).ok();
+        assert_eq!(parse(r#"{"bits":2,"index":3}"#).unwrap().to_string(), "3/4");
+        assert_eq!(
+            [r#"{"bits":2,"index":4}"#, r#"{"bits":17,"index":0}"#, r#"{"bits":99,"index":0}"#].map(parse),
+            [None; 3]
+        );
+    }
+}

@@ -1,0 +1,114 @@
+//! What a catalog keeps in the place of a block's partitions (docs/design/shards.md#the-catalog-lists-blocks).
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// With these two numbers, the filter accepts about 1 in 120 of the names that it does not hold.
+const BITS_PER_NAME: usize = 10;
+const PROBES: u64 = 7;
+/// Services and profile types share the filter, and differ by the seed of their hash.
+const SERVICE_SEED: u64 = 1;
+const TYPE_SEED: u64 = 2;
+
+/// The totals of a block's partitions, and a filter of their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// Number of partitions.
+    pub partitions: usize,
+    /// Number of distinct services.
+    pub services: usize,
+    /// Number of distinct profile types. It is 0 if all profiles are empty.
+    pub types: usize,
+    /// Number of profiles.
+    pub profiles: u64,
+    /// Number of samples.
+    pub samples: u64,
+    /// A hash of the services with their profile types. Blocks with the same digest add the same entries to a list of services.
+    pub digest: String,
+    /// The services and profile types.
+    pub filter: NameFilter,
+}
+
+/// A Bloom filter. It accepts every name that it was built from, and few others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct NameFilter(Box<[u8]>);
+
+impl NameFilter {
+    pub(crate) fn new(services: &[&str], types: &[&str]) -> Self {
+        let mut filter = Self(vec![0; ((services.len() + types.len()) * BITS_PER_NAME).div_ceil(8).max(8)].into());
+        for (names, seed) in [(services, SERVICE_SEED), (types, TYPE_SEED)] {
+            for name in names {
+                for bit in probes(name, seed, filter.0.len()) {
+                    filter.0[bit / 8] |= 1 << (bit % 8);
+                }
+            }
+        }
+        filter
+    }
+
+    /// Whether the block may hold the service.
+    pub fn may_have_service(&self, name: &str) -> bool {
+        self.accepts(name, SERVICE_SEED)
+    }
+
+    /// Whether the block may hold the profile type.
+    pub fn may_have_type(&self, id: &str) -> bool {
+        self.accepts(id, TYPE_SEED)
+    }
+
+    /// The size of the filter.
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    fn accepts(&self, name: &str, seed: u64) -> bool {
+        probes(name, seed, self.0.len()).all(|bit| self.0[bit / 8] & (1 << (bit % 8)) != 0)
+    }
+}
+
+/// The bits of a name in a filter of `bytes` bytes, which must not be 0.
+fn probes(name: &str, seed: u64, bytes: usize) -> impl Iterator<Item = usize> + use<> {
+    let hash = xxh3_64_with_seed(name.as_bytes(), seed);
+    let (first, step) = (hash >> 32, hash & 0xffff_ffff | 1);
+    (0..PROBES).map(move |probe| ((first + probe * step) % (bytes as u64 * 8)) as usize)
+}
+
+impl TryFrom<String> for NameFilter {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let bytes = BASE64.decode(text).ok().filter(|bytes| !bytes.is_empty());
+        bytes.map(|bytes| Self(bytes.into())).ok_or("the filter is empty or is not Base64")
+    }
+}
+
+impl From<NameFilter> for String {
+    fn from(filter: NameFilter) -> Self {
+        BASE64.encode(filter.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_accepts_its_names_and_few_others() {
+        let names: Vec<String> = (0..10_200).map(|number| format!("service-{number}")).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let (own, others) = names.split_at(200);
+        let filter = NameFilter::try_from(String::from(NameFilter::new(own, &["cpu"]))).unwrap();
+        assert!(own.iter().all(|name| filter.may_have_service(name)) && filter.may_have_type("cpu"));
+        assert!(others.iter().filter(|name| filter.may_have_service(name)).count() < 200);
+        assert!(NameFilter::try_from(String::new()).is_err());
+    }
+
+    /// Stored filters would hide blocks from queries if this text changed.
+    #[test]
+    fn the_stored_form_stays() {
+        assert_eq!(String::from(NameFilter::new(&["checkout"], &["cpu"])), "mqRBAAQCAVA=");
+    }
+}

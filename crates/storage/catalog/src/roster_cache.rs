@@ -1,0 +1,98 @@
+//! Rosters, which are the partitions of a block in a compact form, and their cache. A service that is in many blocks is stored once.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_block::meta::{PartitionMeta, Ulid};
+use flamelake_model::TenantId;
+
+use crate::CatalogConfig;
+use crate::footprint::text_bytes;
+
+/// Rosters may use `1 / CACHE_SHARE` of `catalog.cache-bytes-max`.
+const CACHE_SHARE: usize = 4;
+/// What a map and an allocation add to a roster or a service.
+const OVERHEAD_BYTES: usize = 128;
+/// A full cache is emptied at most this often. Evicting single rosters would leave none for a query that needs more than fit.
+const FULL_FOR: Duration = Duration::from_secs(15 * 60);
+
+/// The partitions of a block.
+pub type Roster = Arc<[RosterEntry]>;
+
+/// What planning needs to know of one partition.
+#[derive(Clone, Debug)]
+pub struct RosterEntry {
+    /// Equal services of cached rosters share one allocation.
+    pub service: Arc<Service>,
+    /// Time of the earliest profile, in nanoseconds.
+    pub min_time_ns: i64,
+    /// Time of the latest profile, in nanoseconds.
+    pub max_time_ns: i64,
+    /// Number of profiles.
+    pub profiles: u64,
+    /// Number of samples.
+    pub samples: u64,
+}
+
+/// A service with the profile types that it has in a partition.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct Service {
+    /// Value of the label `service_name`.
+    pub name: String,
+    /// Distinct profile type ids, sorted.
+    pub profile_types: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct RosterCache {
+    rosters: HashMap<(TenantId, Ulid), Roster>,
+    services: HashSet<Arc<Service>>,
+    bytes: usize,
+    bytes_max: usize,
+    emptied_at: Duration,
+}
+
+impl RosterCache {
+    pub(crate) fn new(config: &CatalogConfig) -> Self {
+        let bytes_max = config.cache_bytes_max.as_usize() / CACHE_SHARE;
+        Self { rosters: HashMap::new(), services: HashSet::new(), bytes: 0, bytes_max, emptied_at: Duration::ZERO }
+    }
+
+    pub(crate) fn get(&self, tenant: &TenantId, block: Ulid) -> Option<Roster> {
+        self.rosters.get(&(tenant.clone(), block)).cloned()
+    }
+
+    /// Returns the roster of these partitions, and keeps it if there is room. `now` is a time on the monotonic clock.
+    pub(crate) fn add(&mut self, tenant: &TenantId, block: Ulid, parts: Vec<PartitionMeta>, now: Duration) -> Roster {
+        if self.bytes >= self.bytes_max && now.saturating_sub(self.emptied_at) >= FULL_FOR {
+            (self.rosters, self.services, self.bytes, self.emptied_at) = (HashMap::new(), HashSet::new(), 0, now);
+        }
+        let has_room = self.bytes < self.bytes_max;
+        let entry = |part: PartitionMeta| {
+            let PartitionMeta {
+                service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
+            } = part;
+            let service = self.share(Service { name, profile_types }, has_room);
+            RosterEntry { service, min_time_ns, max_time_ns, profiles, samples }
+        };
+        let roster: Roster = parts.into_iter().map(entry).collect();
+        if has_room && self.rosters.insert((tenant.clone(), block), Arc::clone(&roster)).is_none() {
+            self.bytes += OVERHEAD_BYTES + size_of_val(&*roster);
+        }
+        roster
+    }
+
+    fn share(&mut self, service: Service, has_room: bool) -> Arc<Service> {
+        if let Some(known) = self.services.get(&service) {
+            return Arc::clone(known);
+        }
+        let service = Arc::new(service);
+        if has_room {
+            let texts = service.profile_types.iter().chain([&service.name]);
+            self.bytes += OVERHEAD_BYTES + texts.map(|text| size_of::<String>() + text_bytes(text)).sum::<usize>();
+            self.services.insert(Arc::clone(&service));
+        }
+        service
+    }
+}

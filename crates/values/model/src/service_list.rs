@@ -1,0 +1,33 @@
+//! Lists of services and profile types: the label queries that the names in a partition's metadata can answer, without any series.
+
+use crate::query::PartialQuery;
+use crate::{Labels, ProfileType, label_name};
+
+/// Returns the labels that the query lists, if it selects everything in its range and all of them follow from a service and a type.
+pub fn listed_labels(query: &PartialQuery) -> Option<&[String]> {
+    use label_name::{NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT};
+    let (selection, names) = match query {
+        PartialQuery::LabelValues { selection, name } => (selection, std::slice::from_ref(name)),
+        PartialQuery::Series { selection, label_names } => (selection, label_names.as_slice()),
+        _ => return None,
+    };
+    let is_known =
+        |name: &String| [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT].contains(&name.as_str());
+    let selects_all = selection.profile_type.is_none() && selection.selector.is_empty();
+    (selects_all && !names.is_empty() && names.iter().all(is_known)).then_some(names)
+}
+
+/// Returns those of the labels `names` that all series of a service and a profile type have.
+pub fn labels_of(service: &str, type_id: &str, names: &[String]) -> Labels {
+    let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_PRIVATE].map(|name| (name, service));
+    let parts = ProfileType::parse(type_id).ok();
+    let named = parts.iter().flat_map(|parts| {
+        [
+            (label_name::PROFILE_TYPE, type_id),
+            (label_name::NAME, parts.name.as_str()),
+            (label_name::TYPE, parts.sample_type.as_str()),
+            (label_name::UNIT, parts.sample_unit.as_str()),
+        ]
+    });
+    Labels::from_pairs(service.into_iter().chain(named).filter(|(name, _)| names.iter().any(|wanted| wanted == name)))
+}
