@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_distributor::read_file;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, is_compressed};
+use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, is_compressed, packed_capture};
 use flamelake_rpc::{RequestMemory, gunzip};
 use flamelake_tenant_documents::AdHocPprof;
 
@@ -40,6 +40,9 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         }
     }
     // The memory estimate is based on the size of the file, so another layer of compression would defeat it.
+    if let Some(capture) = packed_capture(&plain) {
+        return Err(capture.to_string());
+    }
     if is_compressed(&plain) {
         return Err("the file is packed by Zstandard or LZ4, or too often: unpack it, or pack it by gzip".to_owned());
     }

@@ -4,8 +4,9 @@
 use flamelake_pprof::DecodeError;
 
 use crate::folded::split;
+use crate::frame_table::SourcePosition;
 use crate::skipped::SkippedParts;
-use crate::stacks::{ROOT, SourcePosition, Stacks};
+use crate::stacks::{ROOT, Stacks};
 use crate::text::{lines, short};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};

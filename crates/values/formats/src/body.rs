@@ -8,15 +8,15 @@ use flamelake_pprof::Tables;
 use flamelake_pprof::inflate::Inflater;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::detect::{DetectError, structured};
+use crate::detect::{DetectError, packed_capture, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
 use crate::text_type::TextType;
 use crate::unpack::{is_zstd_or_lz4, unpacked};
 use crate::window::move_into_window;
 use crate::{
-    DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, cpuprofile, flamebearer, folded, jfr,
-    multipart, perf_script, pprof, speedscope, stackprof, tree,
+    DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, callgrind, cpuprofile, firefox, flamebearer,
+    folded, go_text, jemalloc, jfr, multipart, perf_script, pprof, pstats, speedscope, stackprof, tree,
 };
 
 const FORM: &str = "multipart/form-data";
@@ -145,7 +145,10 @@ fn decode_file(
             Err(_) => Err(refused),
         });
     }
-    let plain = unpacked(body, limits.body_bytes_max)?;
+    // Captures are often too large to unpack, or unfinished.
+    let plain = unpacked(body, limits.body_bytes_max).map_err(|refused| {
+        packed_capture(body).map_or(refused, |capture| FormatError::malformed(capture.to_string()))
+    })?;
     match stated {
         Some(format @ (Format::Folded | Format::Lines)) => read(text_format(format, &plain)?, &plain),
         Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
@@ -210,6 +213,12 @@ fn read(
         Format::Stackprof => stackprof::series(body, source, limits).map(DecodedBody::from),
         Format::Flamebearer => flamebearer::series(&text(), source, limits).map(DecodedBody::from),
         Format::PerfScript => perf_script::series(&text(), source, limits),
+        Format::ChromeTrace => cpuprofile::trace::series(body, source, limits),
+        Format::Firefox => firefox::series(body, source, limits),
+        Format::Callgrind => callgrind::series(&text(), source, limits),
+        Format::Pstats => pstats::series(body, source, limits).map(DecodedBody::from),
+        Format::GoText => go_text::series(&text(), source, limits),
+        Format::Jemalloc => jemalloc::series(&text(), source, limits),
         Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source),
         Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source),
         Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source),

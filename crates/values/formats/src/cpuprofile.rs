@@ -6,17 +6,19 @@
 
 mod nested;
 mod times;
+pub(crate) mod trace;
 
 use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use flamelake_pprof::DecodeError;
+use flamelake_pprof::{DecodeError, Tables};
 use serde::Deserialize;
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 
+use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, IntegerVisitor, Number, Rounder, Text};
-use crate::stacks::{ROOT, SourcePosition, Stacks};
+use crate::stacks::{ROOT, Stacks};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
@@ -148,15 +150,29 @@ pub(crate) fn series(
     }
     // Old files give the start and end in seconds rather than microseconds.
     let second = if flat.is_some() { 1e6 } else { 1.0 };
+    let (service, _) = TextType::split_suffix(&source.app.app);
+    let tables = tables(&file, second, body.len(), source, limits)?;
+    Ok(tables.map(|(name, tables)| source.series_of_app(service, name, &[], tables)).into_iter().collect())
+}
+
+/// Returns `__name__` and the profile, or `None` if it is empty. `second` converts the file's start and end to microseconds, and `bytes` is
+/// its size.
+fn tables(
+    file: &File<'_>,
+    second: f64,
+    bytes: usize,
+    source: &RequestParams,
+    limits: DecodeLimits,
+) -> Result<Option<(&'static str, Tables)>, FormatError> {
     let (start, end) = (file.start_time.map(|at| at.0 * second), file.end_time.map(|at| at.0 * second));
     let is_heap = file.nodes.iter().any(|node| node.self_size.is_some());
     let values = match file.samples.as_deref() {
         _ if is_heap => file.nodes.iter().map(|node| node.self_size.unwrap_or_default().0).collect(),
-        Some(samples) if !samples.is_empty() => values_from_samples(&file, samples, start, end)?,
+        Some(samples) if !samples.is_empty() => values_from_samples(file, samples, start, end)?,
         _ => values_from_hits(&file.nodes, start, end),
     };
     let (kind, per_value) = if is_heap { ("inuse_space", 1.0) } else { ("wall", NS_PER_US) };
-    let mut stacks = Stacks::new(limits, body.len());
+    let mut stacks = Stacks::new(limits, bytes);
     let nodes = Tree::of(&file.nodes)?.nodes(&file.nodes, &mut stacks)?;
     let mut rounder = Rounder::default();
     for (mut node, value) in nodes.into_iter().zip(values).filter(|(_, value)| *value > 0.0) {
@@ -165,16 +181,14 @@ pub(crate) fn series(
         }
         stacks.add(node, rounder.round(value * per_value))?;
     }
-    let (service, _) = TextType::split_suffix(&source.app.app);
     let kind = TextType::of_suffix(kind)?;
     let (mut head, _) = kind.head(source, Some((INTERVAL_US * NS_PER_US) as i64));
     if let Some(start_ns) = start.map(|start| (start * NS_PER_US) as i64) {
         let end_ns = end.map_or(start_ns, |end| (end * NS_PER_US) as i64);
         head.time_nanos = source.time_of((start_ns, end_ns)).0;
-        head.duration_nanos = if end_ns > start_ns { end_ns - start_ns } else { head.duration_nanos };
+        head.duration_nanos = if end_ns > start_ns { end_ns.saturating_sub(start_ns) } else { head.duration_nanos };
     }
-    let tables = stacks.into_tables(&head, 1)?;
-    Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)).into_iter().collect())
+    Ok(stacks.into_tables(&head, 1)?.map(|tables| (kind.name, tables)))
 }
 
 fn not_cpuprofile(error: impl fmt::Display) -> FormatError {

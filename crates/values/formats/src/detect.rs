@@ -1,12 +1,14 @@
 //! Detects the format of a file from its decompressed content, never from its name. Every route and command uses this one detector.
 
+mod captures;
 mod foreign;
 mod json;
 mod protobuf;
 
+pub use self::captures::INSTRUMENTS;
 use crate::text::{is_text, lines, text};
 use crate::unpack::first_bytes;
-use crate::{Format, austin, folded, perf_script, tree};
+use crate::{Format, austin, callgrind, folded, go_text, jemalloc, perf_script, pstats, tree};
 
 /// Why a file is not in a supported format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,7 +57,11 @@ impl Format {
         if body.starts_with(JFR_MAGIC) || first_bytes::<{ JFR_MAGIC.len() }>(body) == JFR_MAGIC {
             return Ok(Self::Jfr);
         }
-        if let Some(foreign) = foreign::binary(body) {
+        if pstats::is_recognised(body) {
+            return Ok(Self::Pstats);
+        }
+        if let Some(foreign) = captures::binary(body).or_else(|| packed_capture(body)).or_else(|| foreign::binary(body))
+        {
             return Err(foreign);
         }
         if is_text(body) {
@@ -63,6 +69,11 @@ impl Format {
         }
         protobuf::format(body).or_else(|| tree::format(body)).ok_or(DetectError::Unknown)
     }
+}
+
+/// Recognises the captures that memray and heaptrack compress with LZ4 or Zstandard, without unpacking more than their beginning.
+pub fn packed_capture(body: &[u8]) -> Option<DetectError> {
+    captures::binary(&first_bytes::<{ captures::MAGIC_BYTES }>(body))
 }
 
 fn of_text(text: &str) -> Result<Format, DetectError> {
@@ -74,9 +85,13 @@ fn of_text(text: &str) -> Result<Format, DetectError> {
 
 /// Detects the text formats that can be recognised from their beginning. `None` if the text may be plain stacks.
 pub(crate) fn structured(text: &str) -> Option<Result<Format, DetectError>> {
-    let found = json::format(text).or_else(|| foreign::text(text).map(Err));
     let is_found = |is_recognised: fn(&str) -> bool, format| is_recognised(text).then_some(Ok(format));
-    found
+    // A panic comes first, because a log of any kind may precede it.
+    is_found(go_text::is_recognised, Format::GoText)
+        .or_else(|| json::format(text))
+        .or_else(|| captures::text(text).or_else(|| foreign::text(text)).map(Err))
+        .or_else(|| is_found(callgrind::is_recognised, Format::Callgrind))
+        .or_else(|| is_found(jemalloc::is_recognised, Format::Jemalloc))
         .or_else(|| is_found(perf_script::is_recognised, Format::PerfScript))
         .or_else(|| is_found(austin::is_recognised, Format::Folded))
 }

@@ -67,6 +67,8 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         counted += 1;
         twice += usize::from(ends_in_count(stack));
         negative += usize::from(value < 0);
+        // heaptrack ends each frame with a semicolon, the last one too.
+        let stack = stack.strip_suffix(';').filter(|rest| !rest.is_empty()).unwrap_or(stack);
         folded.stacks.add_folded(unquoted(stack).as_bytes(), value)?;
     }
     if counted > 0 && counted == twice {
@@ -240,6 +242,11 @@ mod tests {
         ] {
             assert_eq!(sum(text), Ok((right, Vec::new())), "{text}");
         }
+    }
+
+    #[test]
+    fn a_semicolon_at_the_end_is_not_a_frame() {
+        assert_eq!(crate::shown::shown("main;load; 4\n"), crate::shown::shown("main;load 4\n"));
     }
 
     #[test]

@@ -23,6 +23,18 @@ pub enum Format {
     Stackprof,
     /// The text output of `perf script`.
     PerfScript,
+    /// A trace of Chrome's Performance panel.
+    ChromeTrace,
+    /// The processed format of the Firefox Profiler, which samply writes too.
+    Firefox,
+    /// The format of Valgrind's callgrind, which Xdebug writes too.
+    Callgrind,
+    /// The files of Python's cProfile.
+    Pstats,
+    /// Go's profiles as text, and its dumps of goroutines.
+    GoText,
+    /// The heap files of jemalloc.
+    Jemalloc,
     /// A flame graph as JSON, the format in which ad hoc profiles are downloaded.
     Flamebearer,
     /// OTLP profiles, protobuf.
@@ -33,7 +45,7 @@ pub enum Format {
 
 impl Format {
     /// All formats.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 19] = [
         Self::Pprof,
         Self::Jfr,
         Self::Folded,
@@ -44,6 +56,12 @@ impl Format {
         Self::CpuProfile,
         Self::Stackprof,
         Self::PerfScript,
+        Self::ChromeTrace,
+        Self::Firefox,
+        Self::Callgrind,
+        Self::Pstats,
+        Self::GoText,
+        Self::Jemalloc,
         Self::Flamebearer,
         Self::Otlp,
         Self::OtlpJson,
@@ -62,6 +80,12 @@ impl Format {
             Self::CpuProfile => "cpuprofile",
             Self::Stackprof => "stackprof",
             Self::PerfScript => "perf-script",
+            Self::ChromeTrace => "chrome-trace",
+            Self::Firefox => "firefox",
+            Self::Callgrind => "callgrind",
+            Self::Pstats => "pstats",
+            Self::GoText => "go-text",
+            Self::Jemalloc => "jemalloc",
             Self::Flamebearer => "flamebearer",
             Self::Otlp => "otlp",
             Self::OtlpJson => "otlp-json",

@@ -14,26 +14,35 @@ mod text;
 mod json;
 mod skipped;
 mod window;
+mod frame_table;
 mod stacks;
+mod rows;
+mod heap_samples;
+mod call_graph;
 mod text_type;
 mod austin;
+mod callgrind;
 mod cpuprofile;
+mod firefox;
 mod flamebearer;
 mod folded;
+mod go_text;
+mod jemalloc;
 mod jfr;
 pub mod otlp;
 mod perf_script;
 mod pprof;
+mod pstats;
 mod speedscope;
 mod stackprof;
 mod tree;
 
 use flamelake_model::label_name;
-use flamelake_pprof::{DecodeError, RejectReason, Tables};
+use flamelake_pprof::{DecodeError, ProfileHead, RejectReason, Tables};
 
 pub use app_name::{AppName, quoted_value};
 pub use body::{decode, stated_format};
-pub use detect::DetectError;
+pub use detect::{DetectError, INSTRUMENTS, packed_capture};
 pub use format::Format;
 pub use pprof::{is_average, pprof_name};
 pub use series::{Content, DecodedBody, PushSeries, RawProfile};
@@ -97,6 +106,12 @@ pub struct RequestParams {
 }
 
 impl RequestParams {
+    /// The service that the request names, for reports about a body that could not be decoded.
+    pub fn service(&self) -> &str {
+        let stated = self.app.labels.get(label_name::SERVICE_NAME).filter(|name| !name.is_empty());
+        stated.map_or_else(|| text_type::TextType::split_suffix(&self.app.app).0, String::as_str)
+    }
+
     /// Nanoseconds between two samples; `None`: values are not scaled.
     pub(crate) fn period_ns(&self) -> Option<i64> {
         (self.sample_rate > 0).then(|| 1_000_000_000 / i64::from(self.sample_rate))
@@ -104,6 +119,11 @@ impl RequestParams {
 
     pub(crate) fn duration_ns(&self) -> i64 {
         self.until_ns.saturating_sub(self.from_ns).max(0)
+    }
+
+    /// A header that has only the time and duration of the request.
+    pub(crate) fn head(&self) -> ProfileHead {
+        ProfileHead { time_nanos: self.from_ns, duration_nanos: self.duration_ns(), ..ProfileHead::default() }
     }
 
     /// Start and duration of a profile whose file states its first and last moment. The query string takes precedence over the file. A
@@ -206,3 +226,5 @@ mod shown;
 mod tests;
 #[cfg(test)]
 mod real_files;
+#[cfg(test)]
+mod recorded;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::shown::{decoded, own_costs};
 use crate::tests::{frames, limits, source};
 use crate::{Format, decode};
 
@@ -21,5 +22,18 @@ fn real_json_files_have_their_totals() {
         let decoded = decode(&Bytes::from(body), "", None, &source("s"), limits()).unwrap();
         let seen: i64 = decoded.series.iter().flat_map(frames).flat_map(|frame| frame.sample_values).sum();
         assert_eq!(seen, total, "{file}");
+    }
+}
+
+#[test]
+fn real_traces_have_their_totals() {
+    for (file, kind, total) in [
+        ("chrome-trace/chrome116.json.gz", "wall:wall:nanoseconds", 269_531_000),
+        ("firefox/samply-ls.json.gz", "wall:wall:nanoseconds", 3_270_750_000),
+        ("firefox/samply-ls.json.gz", "process_cpu:cpu:nanoseconds", 153_216_000),
+    ] {
+        let path = format!("field/files/{file}");
+        let Some(body) = flamelake_testkit::shared_file("real_traces_have_their_totals", &path) else { continue };
+        assert_eq!(own_costs(&decoded(body).unwrap().series)[kind].values().sum::<i64>(), total, "{file}");
     }
 }

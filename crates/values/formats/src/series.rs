@@ -1,8 +1,10 @@
 //! The result of decoding any format: series of profiles that have not been validated yet.
 
 use bytes::Bytes;
-use flamelake_pprof::Tables;
+use flamelake_pprof::{DecodeError, Tables};
 use xxhash_rust::xxh3::xxh3_128;
+
+use crate::DecodeLimits;
 
 /// The result of decoding a request body.
 #[derive(Debug, Default)]
@@ -21,6 +23,36 @@ pub struct DecodedBody {
 impl From<Vec<PushSeries>> for DecodedBody {
     fn from(series: Vec<PushSeries>) -> Self {
         Self { series, ..Self::default() }
+    }
+}
+
+/// The series of one file. Their total size is limited, because threads or events that share their stacks can multiply a small file.
+#[derive(Debug)]
+pub(crate) struct SeriesList {
+    series: Vec<PushSeries>,
+    bytes: u64,
+    bytes_max: usize,
+}
+
+impl SeriesList {
+    /// All profiles together may be this many times as large as one, but no larger than a body.
+    const PER_PROFILE_MAX: usize = 8;
+
+    pub(crate) fn new(limits: DecodeLimits) -> Self {
+        let bytes_max = limits.bytes_max.saturating_mul(Self::PER_PROFILE_MAX).min(limits.body_bytes_max);
+        Self { series: Vec::new(), bytes: 0, bytes_max: bytes_max.max(limits.bytes_max) }
+    }
+
+    pub(crate) fn push(&mut self, series: PushSeries) -> Result<(), DecodeError> {
+        self.bytes += series.profiles.iter().map(|profile| profile.content.bytes()).sum::<u64>();
+        self.series.push(series);
+        if self.bytes > self.bytes_max as u64 { Err(DecodeError::TooLarge { limit: self.bytes_max }) } else { Ok(()) }
+    }
+}
+
+impl From<SeriesList> for DecodedBody {
+    fn from(list: SeriesList) -> Self {
+        list.series.into()
     }
 }
 

@@ -1,9 +1,12 @@
 //! Renders decoded series as text, so that a test can show an input file next to what is stored.
 
-use flamelake_pprof::frame::Frame;
+use std::collections::BTreeMap;
 
-use super::tests::frames;
-use crate::PushSeries;
+use flamelake_pprof::frame::Frame;
+use flamelake_pprof::unnamed_frame;
+
+use super::tests::{frames, limits, source};
+use crate::{DecodedBody, PushSeries};
 
 /// Renders `service name:type:unit [profile_name]`, then one line per stack, root first, with frames as `function file:line`.
 pub(crate) fn render(series: &[PushSeries]) -> String {
@@ -38,4 +41,35 @@ fn render_frame(series: &PushSeries, frame: &Frame) -> String {
         .collect();
     stacks.sort();
     out + &stacks.concat() + "\n"
+}
+
+/// The own cost of each function, by `name:type:unit`, summed over all series. Frames without a function are named as in a flame graph.
+pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<String, i64>> {
+    let mut costs: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
+    for frame in series.iter().flat_map(frames) {
+        let text = |at: u32| frame.strings.get(at);
+        for (stack, values) in frame.sample_stacks.iter().zip(frame.sample_values.chunks(frame.sample_types.len())) {
+            let leaf = &frame.locations[frame.stack(*stack)[0] as usize];
+            let function = match frame.location_lines(leaf).first() {
+                Some(line) => text(frame.functions[line.function as usize].name).to_owned(),
+                None => unnamed_frame(text(frame.mappings[leaf.mapping as usize].filename), leaf.address),
+            };
+            for (kind, value) in frame.sample_types.iter().zip(values).filter(|(_, value)| **value != 0) {
+                let kind = format!("{}:{}:{}", text(frame.name), text(kind.kind), text(kind.unit));
+                *costs.entry(kind).or_default().entry(function.clone()).or_default() += value;
+            }
+        }
+    }
+    costs
+}
+
+/// Decodes a file of any format, as `/ingest` does.
+pub(crate) fn decoded(file: impl AsRef<[u8]>) -> Result<DecodedBody, String> {
+    let body = bytes::Bytes::copy_from_slice(file.as_ref());
+    crate::decode(&body, "", None, &source("s"), limits()).map_err(|refused| refused.to_string())
+}
+
+/// Renders a file of any format, followed by the messages about what was skipped, or returns its refusal.
+pub(crate) fn shown(file: impl AsRef<[u8]>) -> String {
+    decoded(file).map_or_else(|refused| refused, |decoded| render(&decoded.series) + &decoded.skipped.join("\n"))
 }

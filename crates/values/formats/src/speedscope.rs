@@ -14,8 +14,9 @@ use flamelake_pprof::{DecodeError, ProfileHead};
 use serde::Deserialize;
 
 use self::samples::Samples;
+use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
-use crate::stacks::{NO_STACK, ROOT, SourcePosition, Stacks};
+use crate::stacks::{NO_STACK, ROOT, Stacks};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
@@ -24,11 +25,16 @@ const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
 const BODY_PER_PROFILE_MAX: usize = 16;
 /// Maximum number of profiles that differ in name or type. Each becomes a separate series.
 const PROFILES_MAX: usize = 1000;
+const ALLOCATIONS: &str = "allocations";
+/// dotnet-trace and PerfView end every stack with one of these frames. They are left out, because they would take all own cost.
+const PSEUDO_FRAMES: [&str; 3] = ["CPU_TIME", "UNMANAGED_CODE_TIME", "BLOCKED_TIME"];
 
 #[derive(Debug, Deserialize)]
 struct File<'a> {
     #[serde(rename = "$schema", default)]
     schema: String,
+    #[serde(default, borrow)]
+    exporter: Text<'a>,
     #[serde(borrow)]
     shared: Option<Shared<'a>>,
     #[serde(default, borrow)]
@@ -83,6 +89,14 @@ impl Profile<'_> {
         self.start.unwrap_or_default().0
     }
 
+    /// The unit of the weights. The format has none for allocations, so memory profilers write `none`, which otherwise means CPU samples.
+    fn unit(&self, exporter: &str) -> &str {
+        let unit = self.unit.0.trim();
+        let is_count = unit.is_empty() || unit.eq_ignore_ascii_case("none");
+        let is_memory = exporter.starts_with("memray") || self.name.0.trim().eq_ignore_ascii_case(ALLOCATIONS);
+        if is_count && is_memory { ALLOCATIONS } else { unit }
+    }
+
     /// Samplers such as py-spy count from 0 to the sum of a thread's samples. The recording then lasted at least as long as its busiest
     /// thread, or as the request says.
     fn omits_idle_time(&self) -> bool {
@@ -109,6 +123,7 @@ impl Measure {
             "milliseconds" => ("nanoseconds", "wall", 1e6),
             "seconds" => ("nanoseconds", "wall", 1e9),
             "bytes" => ("bytes", "bytes", 1.0),
+            ALLOCATIONS => ("count", "alloc_objects", 1.0),
             "none" | "" => {
                 let kind = stated.map_or_else(|| TextType::of_suffix("cpu"), Ok)?;
                 let factor = kind.head(source, source.period_ns()).1 as f64;
@@ -128,7 +143,7 @@ impl Measure {
         if !self.timed {
             return self.kind.head(source, source.period_ns()).0;
         }
-        ProfileHead { period: 0, ..self.kind.head(source, Some(1)).0 }
+        self.kind.exact_head(source)
     }
 
     fn read(
@@ -196,7 +211,7 @@ pub(crate) fn series(
     let mut known = HashMap::new();
     let mut longest_ns = if source.has_time { source.duration_ns() } else { 0 };
     for profile in &file.profiles {
-        let measure = Measure::of(&profile.unit.0, stated, source)?;
+        let measure = Measure::of(profile.unit(&file.exporter.0), stated, source)?;
         if measure.timed && profile.omits_idle_time() {
             longest_ns = longest_ns.max((profile.end.unwrap_or_default().0 * measure.factor) as i64);
         }
@@ -262,6 +277,9 @@ impl Frames<'_> {
             let text = format!("frame {frame} is not among the {} shared frames", self.frames.len());
             return Err(FormatError::malformed(text));
         };
+        if parent != ROOT && PSEUDO_FRAMES.contains(&&*found.name.0) {
+            return Ok(parent);
+        }
         if *number == 0 {
             let line = (found.line.unwrap_or_default().0 as i64).max(0);
             *number = stacks.frame_at(SourcePosition {

@@ -9,8 +9,9 @@ use std::fmt;
 use flamelake_pprof::{DecodeError, ProfileHead};
 use serde::Deserialize;
 
+use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
-use crate::stacks::{ROOT, SourcePosition, Stacks};
+use crate::stacks::{ROOT, Stacks};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 

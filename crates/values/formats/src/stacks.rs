@@ -1,8 +1,9 @@
 //! A tree of stack frames with one value per stack. Equal stacks are merged as they are added.
 
-use flamelake_pprof::{DecodeError, FunctionRow, ProfileHead, Tables, TablesBuilder};
+use flamelake_pprof::{DecodeError, ProfileHead, Tables};
 use hashbrown::HashMap;
 
+use crate::frame_table::{FrameTable, SourcePosition};
 use crate::{DecodeLimits, FormatError};
 
 /// The frame for samples without a stack. The pprof decoder uses the same name.
@@ -26,18 +27,6 @@ struct Node {
     value: i64,
 }
 
-/// A function and its position in the source code.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SourcePosition<'a> {
-    pub(crate) function: &'a str,
-    /// The source file. Empty = unknown.
-    pub(crate) file: &'a str,
-    /// First line of the function; 0 = unknown.
-    pub(crate) start_line: i64,
-    /// The sampled line; 0 = unknown.
-    pub(crate) line: i64,
-}
-
 /// Accumulates stacks and converts them to [`Tables`]. The limits of the resulting profile also bound its memory.
 #[derive(Debug)]
 pub(crate) struct Stacks {
@@ -45,10 +34,7 @@ pub(crate) struct Stacks {
     nodes: Vec<Node>,
     /// The children that do not fit into their parent's list, by parent and frame.
     children: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
-    tables: TablesBuilder,
-    /// Ids of the functions that have a file or a start line. `lines` holds their frame ids by line.
-    functions: HashMap<(u32, u32, i64), u64, foldhash::fast::RandomState>,
-    lines: HashMap<(u64, i64), u32, foldhash::fast::RandomState>,
+    pub(crate) frames: FrameTable,
     stacks: usize,
     /// Total depth of all stacks.
     locations: usize,
@@ -61,18 +47,16 @@ pub(crate) struct Stacks {
 impl Stacks {
     /// Creates an empty tree, with capacity estimated from the size of the body in bytes.
     pub(crate) fn new(limits: DecodeLimits, body: usize) -> Self {
-        let mut tables = TablesBuilder::new(limits.bytes_max);
+        let mut table = FrameTable::new(limits.bytes_max);
         let frames = (body / FRAME_BYTES).min(FRAMES_RESERVED_MAX);
-        tables.reserve(frames, frames * FRAME_BYTES);
+        table.tables.reserve(frames, frames * FRAME_BYTES);
         let mut nodes = Vec::with_capacity(frames + 1);
         nodes.push(Node { parent: ROOT, frame: 0, depth: 0, child: ROOT, sibling: ROOT, value: 0 });
         Self {
             limits,
             nodes,
             children: HashMap::default(),
-            tables,
-            functions: HashMap::default(),
-            lines: HashMap::default(),
+            frames: table,
             stacks: 0,
             locations: 0,
             last: Vec::new(),
@@ -184,7 +168,7 @@ impl Stacks {
             let text = "the counts add up to more than a profile holds: if they are nanoseconds already, set the sample rate to 1000000000";
             return Err(FormatError::malformed(text));
         }
-        self.tables.reserve_samples(self.stacks, self.locations);
+        self.frames.tables.reserve_samples(self.stacks, self.locations);
         let (mut stack, mut left_over) = (Vec::new(), 0);
         for node in self.nodes.iter().filter(|node| node.value > 0) {
             stack.clear();
@@ -202,9 +186,9 @@ impl Stacks {
                 left_over = exact - whole * i128::from(parts);
                 i64::try_from(whole).unwrap_or(i64::MAX)
             };
-            self.tables.sample(stack.iter().copied(), &[value], std::iter::empty())?;
+            self.frames.tables.sample(stack.iter().copied(), &[value], std::iter::empty())?;
         }
-        Ok(Some(self.tables.finish(head)?))
+        Ok(Some(self.frames.finish(head)?))
     }
 
     /// The sum of all values.
@@ -215,32 +199,12 @@ impl Stacks {
 
     /// Interns a frame by name and returns its id.
     pub(crate) fn frame(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
-        // The size limit of the tables keeps ids within 32 bits.
-        self.tables.location(name, 0).map(|frame| frame as u32)
+        self.frames.named(name)
     }
 
-    /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
+    /// Interns a frame with a source position.
     pub(crate) fn frame_at(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
-        let SourcePosition { function, file, start_line, line } = position;
-        if file.is_empty() && start_line == 0 {
-            return self.tables.location(function.as_bytes(), line).map(|frame| frame as u32);
-        }
-        let (name, filename) = (self.tables.text(function.as_bytes())?, self.tables.text(file.as_bytes())?);
-        let function = match self.functions.get(&(name, filename, start_line)) {
-            Some(known) => *known,
-            None => {
-                let row = FunctionRow { name, filename, start_line, ..FunctionRow::default() };
-                let new = self.tables.function(row)?;
-                self.functions.insert((name, filename, start_line), new);
-                new
-            }
-        };
-        if let Some(known) = self.lines.get(&(function, line)) {
-            return Ok(*known);
-        }
-        let new = self.tables.address(0, 0, std::iter::once((function, line)))? as u32;
-        self.lines.insert((function, line), new);
-        Ok(new)
+        self.frames.at(position)
     }
 
     fn too_large(&self) -> DecodeError {

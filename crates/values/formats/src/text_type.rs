@@ -59,17 +59,18 @@ impl TextType {
 
     /// Returns the profile's header and the factor for its values. For time profiles, `scale` is the number of nanoseconds per count.
     pub(crate) fn head(self, source: &RequestParams, scale: Option<i64>) -> (ProfileHead, i64) {
-        let mut head = ProfileHead {
-            sample_types: vec![(self.kind.to_owned(), self.unit.to_owned())],
-            time_nanos: source.from_ns,
-            duration_nanos: source.duration_ns(),
-            ..ProfileHead::default()
-        };
+        let sample_types = vec![(self.kind.to_owned(), self.unit.to_owned())];
+        let mut head = ProfileHead { sample_types, ..source.head() };
         let Some((scaled, period)) = self.scaled.zip(scale) else { return (head, 1) };
         head.sample_types = vec![(scaled.to_owned(), "nanoseconds".to_owned())];
         head.period_type = ("cpu".to_owned(), "nanoseconds".to_owned());
         head.period = period;
         (head, period)
+    }
+
+    /// The header for times that were measured and not sampled, and so have no period.
+    pub(crate) fn exact_head(self, source: &RequestParams) -> ProfileHead {
+        ProfileHead { period: 0, ..self.head(source, Some(1)).0 }
     }
 }
 

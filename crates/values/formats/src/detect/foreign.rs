@@ -8,7 +8,6 @@ fn foreign(what: &'static str, advice: &'static str) -> DetectError {
 
 const UNPACK: &str = "unpack it first";
 const ITS_PROFILE: &str = "send the profile that it was made of";
-const PY_SPY: &str = "send a profile of py-spy, for example";
 const PERF_SCRIPT: &str = "send the output of `perf script`";
 
 /// Recognises binary files by their magic bytes.
@@ -38,10 +37,6 @@ pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
     // Match the full magic of POSIX and GNU tar, because `ustar` alone also occurs in a function called `mustard`.
     if body.get(257..).is_some_and(|at| at.starts_with(b"ustar\0") || at.starts_with(b"ustar  \0")) {
         return Some(foreign("a tar archive", UNPACK));
-    }
-    // Python's marshal format: a dictionary whose keys are tuples of file, line and function.
-    if let [b'{' | 0xfb, b')' | 0xa9, 3, ..] = body {
-        return Some(foreign("a file of cProfile, which holds no stacks", PY_SPY));
     }
     // The header consists of machine words: 0, 3, 0, the period in microseconds, 0.
     let is_old = |words: &[&[u8]]| words.iter().enumerate().all(|(at, word)| is_word(word, [0, 3, 0][at]));
@@ -88,7 +83,8 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
     if begins(&["<svg", "<?xml", "<!doctype"]) {
         return Some(foreign("an XML file, perhaps a drawn flame graph", ITS_PROFILE));
     }
-    if begins(&["heap profile:"]) && start.lines().next().is_some_and(|line| line.ends_with("@ heapprofile")) {
+    // Go's heap profiles begin in the same way, but they have been recognised before.
+    if begins(&["heap profile:"]) {
         return Some(foreign("a heap profile of gperftools", "convert it with `pprof -proto`"));
     }
     if begins(&["# HELP ", "# TYPE "]) {
@@ -99,15 +95,6 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
     }
     if is_log(start) {
         return Some(foreign("a log file", "send a profile"));
-    }
-    if begins(&["goroutine profile:", "heap profile:", "threadcreate profile:", "--- mutex:", "--- contention:"]) {
-        return Some(foreign("a Go profile as text", "fetch it without ?debug=1"));
-    }
-    if begins(&["heap_v2/"]) {
-        return Some(foreign("a heap profile of jemalloc", "convert it with `jeprof --collapsed`"));
-    }
-    if begins(&["# callgrind format", "version: 1", "positions: ", "events: "]) && start.contains("fn=") {
-        return Some(foreign("a file in the format of callgrind", "send folded stacks or pprof"));
     }
     None
 }
@@ -145,16 +132,17 @@ pub(super) fn report(text: &str) -> Option<DetectError> {
             "a report of gprof, which holds no stacks",
             "record with `perf record`, and send the output of `perf script`",
         ),
-        ("Ordered by: ", "a report of cProfile, which holds no stacks", PY_SPY),
+        (
+            "Ordered by: ",
+            "a report of cProfile, which holds no stacks",
+            "send the file that `python -m cProfile -o FILE` writes",
+        ),
         ("--- Execution profile ---", "a report of async-profiler", "write it with `-o collapsed`"),
         ("Python v", "a dump of py-spy", "record with `py-spy record --format raw`"),
         ("Full thread dump ", "a thread dump of a JVM", "send a recording of the Java Flight Recorder"),
         ("Analysis of sampling ", "a report of sample", "fold it with stackcollapse-sample.awk"),
     ];
     let head = || text.lines().filter(|line| !line.trim().is_empty()).take(HEAD_LINES);
-    if head().next().is_some_and(|line| line.starts_with("goroutine ") && line.ends_with("]:")) {
-        return Some(foreign("a dump of goroutines", "fetch /debug/pprof/goroutine without ?debug=2"));
-    }
     // bpftrace prints maps keyed by stack as `@[` or `@counts[`.
     if head().any(|line| line.starts_with('@') && line.ends_with('[')) {
         return Some(foreign("output of bpftrace", "fold it with stackcollapse-bpftrace.pl"));

@@ -5,10 +5,16 @@ use std::fmt;
 use serde::de::{Deserializer as _, Error as _, IgnoredAny, MapAccess, Visitor};
 
 use super::DetectError;
-use crate::Format;
+use crate::{Format, cpuprofile};
 
-const TRACE: DetectError =
-    DetectError::Foreign { what: "a trace of events, not a profile", advice: "record a CPU profile (.cpuprofile)" };
+const TRACE: DetectError = DetectError::Foreign {
+    what: "a trace of events without CPU samples",
+    advice: "record a CPU profile (.cpuprofile), or a trace with JavaScript samples in Chrome's Performance panel",
+};
+const GECKO: DetectError = DetectError::Foreign {
+    what: "a profile of Firefox in the unprocessed Gecko format",
+    advice: "open it in the Firefox Profiler, and send the file that it saves",
+};
 
 /// Returns `None` if the text is not JSON.
 pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
@@ -17,7 +23,7 @@ pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
     let is_object = start.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with(['"', '}']));
     let is_list = start.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['{', ']']));
     if is_list {
-        return Some(Err(TRACE));
+        return Some(check_content(Format::ChromeTrace, text));
     }
     if !is_object {
         return None;
@@ -25,7 +31,16 @@ pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
     let mut keys = Keys::default();
     // The visitor aborts with an error once the format is known. In a damaged file, the keys read so far still count.
     let _ = serde_json::Deserializer::from_str(start).deserialize_map(&mut keys);
-    Some(keys.format())
+    Some(keys.format().and_then(|format| check_content(format, text)))
+}
+
+/// Refuses the files that have the keys of a format, but not its content.
+fn check_content(format: Format, text: &str) -> Result<Format, DetectError> {
+    match format {
+        Format::ChromeTrace if !cpuprofile::trace::has_samples(text) => Err(TRACE),
+        Format::Firefox if !text.contains("\"preprocessedProfileVersion\"") => Err(GECKO),
+        format => Ok(format),
+    }
 }
 
 /// Skips leading comments and code fences, which come along when JSON is copied from a web page. The JSON parser will reject them, but the
@@ -76,6 +91,8 @@ impl Keys {
         match () {
             () if has("resourceProfiles") || has("resource_profiles") => Some(Format::OtlpJson),
             () if has("flamebearer") => Some(Format::Flamebearer),
+            () if has("traceEvents") => Some(Format::ChromeTrace),
+            () if has("meta") && has("threads") => Some(Format::Firefox),
             () if has("shared") && has("profiles") => Some(Format::Speedscope),
             () if has("nodes") && (has("samples") || has("timeDeltas") || has("startTime")) => Some(Format::CpuProfile),
             () if has("frames") && has("mode") && (has("interval") || has("samples")) => Some(Format::Stackprof),
@@ -91,11 +108,7 @@ impl Keys {
             // Old Chrome files have their tree under `head`. Debuggers save the whole response, which has the key `profile`.
             None if self.has("head") || self.has("profile") => Ok(Format::CpuProfile),
             None if self.has("dictionary") => Ok(Format::OtlpJson),
-            None if self.has("traceEvents") => Err(TRACE),
             None if self.has("snapshot") => foreign("a heap snapshot of V8", "record a CPU profile (.cpuprofile)"),
-            None if self.has("meta") && self.has("threads") => {
-                foreign("a profile of the Firefox Profiler", "send folded stacks, pprof or the output of `perf script`")
-            }
             None => foreign("JSON, but no profile of a known format", "see docs/ingest.md for the formats"),
         }
     }

@@ -183,3 +183,23 @@ fn the_file_says_when_and_how_often() {
     assert_eq!(head(now - 7200.0, &silent), at(asked));
     assert_eq!(head(now - 7.0, &source("s")), at(asked), "the request says when");
 }
+
+#[test]
+fn allocations_are_counted_and_never_time() {
+    let allocations = sampled_in("none", "[[0],[0,1]]", "[40,9]");
+    let memray = file(&allocations).replacen('{', r#"{"exporter":"memray@1.21.0","#, 1);
+    let expected = "s memory:alloc_objects:count t\n  a 40\n  a;b 9\n";
+    for name in ["s", "s.cpu"] {
+        assert_eq!(render(&series(memray.as_bytes(), &source(name), limits()).unwrap()), expected);
+    }
+    let named = read("s", &allocations.replace(r#""name":"t""#, r#""name":"Allocations""#)).unwrap();
+    assert!(named.starts_with("s memory:alloc_objects:count Allocations"), "{named}");
+}
+
+#[test]
+fn the_pseudo_frames_of_dotnet_trace_have_no_cost() {
+    let events = [('O', 0.0, 0), ('O', 0.0, 1), ('C', 2.0, 1), ('O', 2.0, 2), ('C', 3.0, 2), ('C', 3.0, 0)];
+    let text = file(&evented_of(&events)).replacen(r#""b""#, r#""CPU_TIME""#, 1);
+    let text = text.replacen(r#""run""#, r#""UNMANAGED_CODE_TIME""#, 1);
+    assert_eq!(crate::shown::shown(text), "s wall:wall:nanoseconds t\n  a 3000000\n");
+}

@@ -1,0 +1,177 @@
+//! Estimates stacks for profilers that record only the own cost of each function and the cost of each pair of caller and callee.
+//!
+//! A function is placed below each of its callers, with the share of its cost that this caller caused. If the caller has several places, the
+//! share is divided among them by their size. This assumes that a call costs the same from wherever its caller was called.
+//!
+//! Invariants:
+//! - The own cost of each function is exact, and so is the total.
+//! - A stack has each function at most once: calls that close a circle are left out.
+//! - There are at most [`PLACES_MAX`] more places than functions and calls. Places that would be too small are merged into the larger
+//!   ones below the same caller.
+
+use flamelake_pprof::DecodeError;
+
+use crate::DecodeLimits;
+use crate::stacks::{ROOT, Stacks};
+
+/// The number of paths through a graph grows exponentially, so only about this many are kept.
+const PLACES_MAX: usize = 20_000;
+
+/// A function. `name` and `file` are positions in a list of texts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Function {
+    pub(crate) name: usize,
+    pub(crate) file: usize,
+    /// First line; 0 = unknown.
+    pub(crate) line: i64,
+}
+
+/// All calls of one function by another. Both are positions in the list of functions.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call {
+    pub(crate) caller: usize,
+    pub(crate) callee: usize,
+    /// The cost of the callee and of all that it called. Only its ratio to the other calls of the callee matters.
+    pub(crate) weight: f64,
+}
+
+/// The costs of one kind.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CallGraph {
+    /// The own cost of each function.
+    pub(crate) own: Vec<i64>,
+    /// For each function, the weight of its calls that have no recorded caller.
+    pub(crate) outside: Vec<f64>,
+    pub(crate) calls: Vec<Call>,
+}
+
+/// A node of the stacks, and the share of its function's cost that it holds.
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    node: u32,
+    share: f64,
+}
+
+/// The callers of a function with their shares, which add up to 1. `None` is the root.
+type Callers = Vec<(Option<usize>, f64)>;
+
+impl CallGraph {
+    pub(crate) fn into_stacks(
+        mut self,
+        functions: &[Function],
+        texts: &[impl AsRef<str>],
+        limits: DecodeLimits,
+    ) -> Result<Stacks, DecodeError> {
+        let usable = |weight: f64| if weight.is_finite() { weight.clamp(0.0, 1e30) } else { 0.0 };
+        self.calls.iter_mut().for_each(|call| call.weight = usable(call.weight));
+        self.outside.iter_mut().for_each(|weight| *weight = usable(*weight));
+        self.calls.sort_by(|a, b| a.caller.cmp(&b.caller).then(b.weight.total_cmp(&a.weight)));
+        let order = self.callers_first();
+        let callers = self.callers(&order);
+        let totals = self.totals(&order, &callers);
+        let smallest = totals.iter().sum::<f64>() / PLACES_MAX.min(limits.samples_max / 2).max(1) as f64;
+        let mut stacks = Stacks::new(limits, 0);
+        let mut places: Vec<Vec<Place>> = vec![Vec::new(); order.len()];
+        for at in order.into_iter().filter(|at| totals[*at] > 0.0) {
+            let Function { name, file, line } = functions[at];
+            let name = stacks.frames.listed_text(name, texts[name].as_ref())?;
+            let file = stacks.frames.listed_text(file, texts[file].as_ref())?;
+            let frame = stacks.frames.of_texts(name, file, line, line)?;
+            let mut own_places = Vec::new();
+            for (caller, share) in &callers[at] {
+                let above = caller.map(|caller| &places[caller][..]).filter(|above| !above.is_empty());
+                let above = above.unwrap_or(&[Place { node: ROOT, share: 1.0 }]);
+                let large = above.partition_point(|place| place.share * share * totals[at] >= smallest);
+                let kept = &above[..large.max(1)];
+                let sum: f64 = kept.iter().map(|place| place.share).sum();
+                for place in kept {
+                    let share = if sum > 0.0 { share * (place.share / sum) } else { *share };
+                    own_places.push(Place { node: stacks.child_of(place.node, frame)?, share });
+                }
+            }
+            own_places.sort_by(|a, b| b.share.total_cmp(&a.share));
+            divide(self.own[at], &own_places, &mut stacks)?;
+            places[at] = own_places;
+        }
+        Ok(stacks)
+    }
+
+    /// Orders the functions so that only calls that close a circle lead backwards. The search starts at the entries of the program and
+    /// follows the heaviest calls first, so that these are kept.
+    fn callers_first(&self) -> Vec<usize> {
+        let mut incoming = vec![None; self.own.len()];
+        for call in self.calls.iter().filter(|call| call.caller != call.callee) {
+            *incoming[call.callee].get_or_insert(0.0) += call.weight;
+        }
+        let mut starts: Vec<usize> = (0..self.own.len()).collect();
+        let is_entry = |at: usize| incoming[at].is_none() || self.outside[at] > 0.0;
+        let weight = |at: usize| if is_entry(at) { self.outside[at] } else { incoming[at].unwrap_or_default() };
+        starts.sort_by(|a, b| is_entry(*b).cmp(&is_entry(*a)).then(weight(*b).total_cmp(&weight(*a))));
+        let first_call = |caller: usize| self.calls.partition_point(|call| call.caller < caller);
+        let (mut is_seen, mut order, mut path) = (vec![false; starts.len()], Vec::new(), Vec::new());
+        for start in starts {
+            if !std::mem::replace(&mut is_seen[start], true) {
+                path.push((start, first_call(start)));
+            }
+            while let Some((at, next)) = path.pop() {
+                let Some(call) = self.calls.get(next).filter(|call| call.caller == at) else {
+                    order.push(at);
+                    continue;
+                };
+                path.push((at, next + 1));
+                if !std::mem::replace(&mut is_seen[call.callee], true) {
+                    path.push((call.callee, first_call(call.callee)));
+                }
+            }
+        }
+        order.reverse();
+        order
+    }
+
+    fn callers(&self, order: &[usize]) -> Vec<Callers> {
+        let mut rank = vec![0; order.len()];
+        order.iter().enumerate().for_each(|(position, at)| rank[*at] = position);
+        let mut all: Vec<Callers> = vec![Vec::new(); order.len()];
+        for call in self.calls.iter().filter(|call| rank[call.caller] < rank[call.callee]) {
+            all[call.callee].push((Some(call.caller), call.weight));
+        }
+        for (callers, outside) in all.iter_mut().zip(&self.outside) {
+            if callers.is_empty() || *outside > 0.0 {
+                callers.push((None, *outside));
+            }
+            let (sum, count) = (callers.iter().map(|(_, weight)| weight).sum::<f64>(), callers.len() as f64);
+            callers.iter_mut().for_each(|(_, weight)| *weight = if sum > 0.0 { *weight / sum } else { 1.0 / count });
+            callers.retain(|(_, share)| *share > 0.0);
+        }
+        all
+    }
+
+    /// The cost of each function together with what it calls.
+    fn totals(&self, order: &[usize], callers: &[Callers]) -> Vec<f64> {
+        let mut totals: Vec<f64> = self.own.iter().map(|own| (*own).max(0) as f64).collect();
+        for at in order.iter().rev() {
+            for (caller, share) in &callers[*at] {
+                if let Some(caller) = caller {
+                    totals[*caller] += totals[*at] * share;
+                }
+            }
+        }
+        totals
+    }
+}
+
+/// Divides an own cost among the places of its function. The largest place is the first, and gets what rounding leaves.
+fn divide(own: i64, places: &[Place], stacks: &mut Stacks) -> Result<(), DecodeError> {
+    let Some((largest, others)) = places.split_first().filter(|_| own > 0) else { return Ok(()) };
+    let (mut share, mut given) = (0.0, 0);
+    for place in others {
+        share += place.share;
+        let until_here = ((own as f64 * share).round() as i64).clamp(given, own);
+        stacks.add(place.node, until_here - given)?;
+        given = until_here;
+    }
+    stacks.add(largest.node, own - given)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,88 @@
+//! Decodes the callgrind format, as Valgrind's manual specifies it. Valgrind, Xdebug and several converters write it.
+//!
+//! A file has the own costs of functions and the costs of calls, for one or more events. Each event becomes a profile, whose stacks
+//! [`call_graph`](crate::call_graph) estimates.
+
+mod events;
+mod parser;
+
+use self::parser::Costs;
+use crate::call_graph::{Call, CallGraph};
+use crate::series::SeriesList;
+use crate::text::lines;
+use crate::text_type::TextType;
+use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+
+/// The line `events:` must be among this many lines at the start.
+const HEADER_LINES_MAX: usize = 200;
+/// The calls of a function may cost this share less than the function itself without making it an entry, because writers round costs.
+const ROUNDING: f64 = 0.01;
+
+/// Whether the text begins with a header that names its events.
+pub(crate) fn is_recognised(text: &str) -> bool {
+    let lines = lines(text).map(|(_, line)| line.trim()).filter(|line| !line.is_empty());
+    let lines = lines.take(HEADER_LINES_MAX).filter(|line| !line.starts_with(['#', '=', '`']));
+    lines.map_while(parser::header).any(|(key, _)| key.eq_ignore_ascii_case("events"))
+        && memchr::memmem::find(text.as_bytes(), b"fn=").is_some()
+}
+
+/// Decodes one series per event.
+pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+    let (costs, mut skipped) = parser::parse(text, limits)?;
+    let (service, _) = TextType::split_suffix(&source.app.app);
+    let entries = find_entries(&costs);
+    let mut series = SeriesList::new(limits);
+    for (column, measure) in events::measures(&costs.events, &costs.creator, source)?.into_iter().enumerate() {
+        let graph = graph(&costs, column, &entries);
+        let negative = graph.own.iter().filter(|own| **own < 0).count();
+        if negative > 0 {
+            let event = crate::text::short(&costs.events[column].name);
+            skipped.report(format!("{negative} negative own costs of the event {event} were left out"));
+        }
+        let stacks = graph.into_stacks(&costs.functions, &costs.texts, limits)?;
+        if let Some(tables) = stacks.into_tables(&measure.head, measure.factor)? {
+            series.push(source.series_of_app(service, measure.name, &[], tables))?;
+        }
+    }
+    Ok(DecodedBody { skipped: skipped.messages(), ..series.into() })
+}
+
+/// For each function, the cost that its recorded callers do not explain, and the cost that they do.
+fn balances(costs: &Costs<'_>, column: usize) -> Vec<(f64, f64)> {
+    let mut balances: Vec<_> = costs.own.iter().map(|own| (cost(own, column) as f64, 0.0)).collect();
+    for (caller, callee, inclusive) in costs.calls.iter().filter(|(caller, callee, _)| caller != callee) {
+        let inclusive = cost(inclusive, column) as f64;
+        balances[*caller].0 += inclusive;
+        balances[*callee].0 -= inclusive;
+        balances[*callee].1 += inclusive;
+    }
+    balances
+}
+
+/// Whether each function was also called from outside the recording. Only the first event decides, because the memory costs of Xdebug do
+/// not add up.
+fn find_entries(costs: &Costs<'_>) -> Vec<bool> {
+    balances(costs, 0).into_iter().map(|(unexplained, called)| unexplained > called * ROUNDING + 1.0).collect()
+}
+
+fn graph(costs: &Costs<'_>, column: usize, entries: &[bool]) -> CallGraph {
+    let outside = balances(costs, column).into_iter().zip(entries);
+    let call = |(caller, callee, inclusive): &(usize, usize, Vec<i64>)| Call {
+        caller: *caller,
+        callee: *callee,
+        weight: cost(inclusive, column) as f64,
+    };
+    CallGraph {
+        own: costs.own.iter().map(|own| cost(own, column)).collect(),
+        outside: outside.map(|((unexplained, _), is_entry)| if *is_entry { unexplained } else { 0.0 }).collect(),
+        calls: costs.calls.iter().map(call).collect(),
+    }
+}
+
+/// Costs that a line omits at its end are 0.
+fn cost(costs: &[i64], column: usize) -> i64 {
+    costs.get(column).copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,232 @@
+//! Decodes the CPU profiles in a trace of Chrome's Performance panel, in the Trace Event Format.
+//!
+//! The event `Profile` begins the profile of a page or a worker, and `ProfileChunk` events with the same process and id carry its nodes and
+//! samples. Together they form a `.cpuprofile`. All other events are skipped as they are read, so they take no memory.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fmt;
+
+use flamelake_pprof::DecodeError;
+use serde::Deserialize;
+use serde::de::{DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+use super::{BODY_PER_PROFILE_MAX, File, Node, SampledNode};
+use crate::json::{self, Integer, Number, Text};
+use crate::series::SeriesList;
+use crate::text_type::TextType;
+use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+
+/// Maximum number of profiles in a trace. Each becomes a series.
+const PROFILES_MAX: usize = 1000;
+
+/// An event. Its parts are parsed only if it is needed, because other events use the same keys for other types.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Event<'a> {
+    #[serde(borrow)]
+    name: Text<'a>,
+    #[serde(borrow)]
+    pid: Option<&'a RawValue>,
+    #[serde(borrow)]
+    tid: Option<&'a RawValue>,
+    #[serde(borrow)]
+    id: Option<&'a RawValue>,
+    #[serde(borrow)]
+    ts: Option<&'a RawValue>,
+    #[serde(borrow)]
+    args: Option<&'a RawValue>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Arguments<'a> {
+    #[serde(borrow)]
+    name: Text<'a>,
+    #[serde(borrow)]
+    data: Data<'a>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Data<'a> {
+    start_time: Option<Number>,
+    end_time: Option<Number>,
+    #[serde(borrow)]
+    cpu_profile: Option<File<'a>>,
+    time_deltas: Vec<Number>,
+    /// Who started the profiler.
+    #[serde(borrow)]
+    source: Text<'a>,
+}
+
+/// A process and a thread, or a process and the id of a profile, as their JSON text.
+type Key<'a> = (&'a str, &'a str);
+
+#[derive(Debug, Default)]
+struct Profile<'a> {
+    thread: Key<'a>,
+    /// The data of its events, with their timestamps.
+    parts: Vec<(f64, Data<'a>)>,
+}
+
+#[derive(Debug, Default)]
+struct Trace<'a> {
+    profiles: BTreeMap<Key<'a>, Profile<'a>>,
+    thread_names: HashMap<Key<'a>, Text<'a>>,
+}
+
+/// Whether a trace has samples. Many programs write traces that have only durations of events.
+pub(crate) fn has_samples(text: &str) -> bool {
+    memchr::memmem::find(text.as_bytes(), br#""cpuProfile""#).is_some()
+}
+
+/// Decodes one series per profile, named after its thread.
+pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+    if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
+        return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
+    }
+    let (text, mut trace, mut skipped) = (json::text(body), Trace::default(), Vec::new());
+    match (&mut trace).deserialize(&mut serde_json::Deserializer::from_str(&text)) {
+        Ok(()) => {}
+        // The format allows a plain list to end without its bracket, so that a program that crashes leaves a valid trace.
+        Err(error) if error.is_eof() && !trace.profiles.is_empty() => {
+            if !(text.trim_start().starts_with('[') && text.trim_end().ends_with(['}', ','])) {
+                skipped.push("the trace is cut short: its last events are missing".to_owned());
+            }
+        }
+        Err(error) => return Err(not_trace(error)),
+    }
+    if trace.profiles.is_empty() {
+        return Err(not_trace("it has no CPU profile; record with JavaScript samples in the Performance panel"));
+    }
+    trace.drop_parallel_profiles();
+    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (mut series, mut names) = (SeriesList::new(limits), HashMap::new());
+    for profile in trace.profiles.into_values() {
+        let thread = trace.thread_names.get(&profile.thread).map_or("thread", |name| &name.0);
+        let Some((kind, tables)) = super::tables(&profile.into_file(), 1.0, 0, source, limits)? else { continue };
+        let number: &mut usize = names.entry(thread).or_default();
+        *number += 1;
+        let name = if *number == 1 { thread.to_owned() } else { format!("{thread} {number}") };
+        series.push(source.series_of_app(service, kind, &[("profile_name", &name)], tables))?;
+    }
+    Ok(DecodedBody { skipped, ..series.into() })
+}
+
+fn not_trace(error: impl fmt::Display) -> FormatError {
+    FormatError::malformed(format!("not a trace of Chrome DevTools: {error}"))
+}
+
+impl<'a> Trace<'a> {
+    fn add(&mut self, event: &Event<'a>) -> Result<(), String> {
+        let name = &*event.name.0;
+        if !matches!(name, "thread_name" | "Profile" | "ProfileChunk" | "CpuProfile") {
+            return Ok(());
+        }
+        let raw = |value: Option<&'a RawValue>| value.map_or("", |value| value.get().trim_matches('"'));
+        let thread = (raw(event.pid), raw(event.tid));
+        let arguments = match serde_json::from_str::<Arguments<'a>>(event.args.map_or("{}", RawValue::get)) {
+            Ok(arguments) => arguments,
+            Err(error) if name.ends_with("Chunk") || name == "CpuProfile" => return Err(format!("{name}: {error}")),
+            // Pages can give their own events any name.
+            Err(_) => return Ok(()),
+        };
+        if name == "thread_name" {
+            self.thread_names.insert(thread, arguments.name);
+            return Ok(());
+        }
+        // The event `CpuProfile` of old versions holds a whole profile and has no id.
+        let key = (thread.0, raw(if name == "CpuProfile" { event.ts } else { event.id }));
+        if self.profiles.len() >= PROFILES_MAX && !self.profiles.contains_key(&key) {
+            return Err(format!("it has more than {PROFILES_MAX} profiles"));
+        }
+        let profile = self.profiles.entry(key).or_insert_with(|| Profile { thread, parts: Vec::new() });
+        let (time, mut data) = (raw(event.ts).parse().unwrap_or_default(), arguments.data);
+        if name == "Profile" {
+            // Chunks are written by the profiler's own thread.
+            profile.thread = thread;
+            data.start_time = data.start_time.or(Some(Number(time)));
+        }
+        profile.parts.push((time, data));
+        Ok(())
+    }
+
+    /// A page can profile itself while it is traced. Only the profile of the trace is kept, so that the time does not count twice.
+    fn drop_parallel_profiles(&mut self) {
+        let rank = |profile: &Profile<'_>| {
+            let source = profile.parts.iter().map(|(_, data)| &*data.source.0).find(|source| !source.is_empty());
+            ["Internal", "Inspector"].iter().position(|own| Some(*own) == source).unwrap_or(2)
+        };
+        let mut best = HashMap::new();
+        for profile in self.profiles.values().filter(|own| own.parts.iter().any(|(_, data)| data.cpu_profile.is_some()))
+        {
+            let known = best.entry(profile.thread).or_insert(usize::MAX);
+            *known = rank(profile).min(*known);
+        }
+        self.profiles.retain(|_, profile| best.get(&profile.thread) == Some(&rank(profile)));
+    }
+}
+
+impl<'a> Profile<'a> {
+    fn into_file(mut self) -> File<'a> {
+        self.parts.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let (mut file, mut samples, mut deltas) = (File::default(), Vec::<SampledNode>::new(), Vec::new());
+        for (_, data) in self.parts {
+            let part = data.cpu_profile.unwrap_or_default();
+            file.start_time = file.start_time.or(data.start_time).or(part.start_time);
+            file.end_time = data.end_time.or(part.end_time).or(file.end_time);
+            file.nodes.extend(part.nodes);
+            samples.extend(part.samples.unwrap_or_default());
+            deltas.extend(part.time_deltas.unwrap_or(data.time_deltas));
+        }
+        let length: f64 = deltas.iter().map(|delta| delta.0).sum();
+        file.start_time = file.start_time.or(Some(Number(0.0)));
+        file.end_time = file.end_time.or(file.start_time.map(|start| Number(start.0 + length)));
+        // A full trace buffer drops its oldest events, and with them the nodes that later samples refer to.
+        let mut known: HashSet<i64> = file.nodes.iter().map(|node| node.id.0).collect();
+        let links = file.nodes.iter().flat_map(|node| node.parent.iter().chain(node.children.iter().flatten()));
+        let used = links.map(|id| id.0).chain(samples.iter().map(|sample| sample.0));
+        let lost: Vec<i64> = used.filter(|id| known.insert(*id)).collect();
+        let unknown = |id| Node { id: Integer(id), function_name: Text("(unknown)".into()), ..Node::default() };
+        file.nodes.extend(lost.into_iter().map(unknown));
+        File { samples: Some(samples), time_deltas: Some(deltas), ..file }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for &mut Trace<'de> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for &mut Trace<'de> {
+    type Value = ();
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a list of events, or an object with traceEvents")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut events: A) -> Result<(), A::Error> {
+        while let Some(event) = events.next_element()? {
+            self.add(&event).map_err(A::Error::custom)?;
+        }
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some(key) = map.next_key::<Text<'de>>()? {
+            if key.0 == "traceEvents" {
+                map.next_value_seed(&mut *self)?;
+            } else {
+                map.next_value::<IgnoredAny>()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,83 @@
+//! Recognises the files of profilers that have to be converted, so that the refusal can name them and say how.
+
+use super::DetectError;
+use crate::text::lines;
+
+const MEMRAY: DetectError =
+    DetectError::Foreign { what: "a capture of memray", advice: "convert it with `memray transform speedscope FILE`" };
+const HEAPTRACK: DetectError = DetectError::Foreign {
+    what: "a capture of heaptrack",
+    advice: "convert it with `heaptrack_print FILE --flamegraph-cost-type peak -F stacks.txt`, and send the stacks as inuse_space \
+             (--kind inuse_space, or a name that ends in .inuse_space)",
+};
+const MASSIF: DetectError = DetectError::Foreign {
+    what: "a file of Valgrind's massif",
+    advice: "run massif with --xtree-memory=full, and send the file xtmemory.kcg.PID that it then writes",
+};
+const CACHEGRIND: DetectError = DetectError::Foreign {
+    what: "a file of Valgrind's cachegrind, which records no calls",
+    advice: "record with `valgrind --tool=callgrind --cache-sim=yes`, and send that file",
+};
+/// The refusal of a trace of Apple's Instruments, which is a folder, and of what is exported from one.
+pub const INSTRUMENTS: DetectError = DetectError::Foreign {
+    what: "a trace of Instruments",
+    advice: "export its table time-profile with `xctrace export`, and fold that with inferno-collapse-xctrace; or open the trace or a \
+             deep copy of its call tree in speedscope, and send what speedscope exports",
+};
+const FIREFOX_BINARY: DetectError = DetectError::Foreign {
+    what: "a binary profile of the Firefox Profiler",
+    advice: "save it as JSON, for example with `samply record -o profile.json.gz`",
+};
+
+/// How many bytes at the start of a file [`binary`] needs for memray and heaptrack.
+pub(super) const MAGIC_BYTES: usize = 64;
+/// How many bytes at the start of a file are searched for the marks of Instruments.
+const INSPECTED_BYTES: usize = 4096;
+
+fn mentions(body: &[u8], word: &str) -> bool {
+    memchr::memmem::find(&body[..body.len().min(INSPECTED_BYTES)], word.as_bytes()).is_some()
+}
+
+pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
+    let is_archive = body.starts_with(b"PK\x03\x04") || body.get(257..262) == Some(b"ustar");
+    match () {
+        () if body.starts_with(b"memray\0") => Some(MEMRAY),
+        () if is_heaptrack(body) => Some(HEAPTRACK),
+        () if is_archive && mentions(body, ".trace/") => Some(INSTRUMENTS),
+        () if body.starts_with(b"bplist00") && mentions(body, "com.apple.xray") => Some(INSTRUMENTS),
+        () if body.get(2..6) == Some(b"JSLB") && !body[0].is_ascii() => Some(FIREFOX_BINARY),
+        () => None,
+    }
+}
+
+/// A capture begins with `v` and two versions in hexadecimal. Each later line begins with one letter.
+fn is_heaptrack(body: &[u8]) -> bool {
+    let mut lines = body[..body.len().min(MAGIC_BYTES)].split(|byte| *byte == b'\n');
+    let versions = lines.next().and_then(|line| line.trim_ascii_end().strip_prefix(b"v "));
+    versions.is_some_and(|own| own.len() >= 5 && own.iter().all(|byte| byte.is_ascii_hexdigit() || *byte == b' '))
+        && lines.next().is_some_and(|line| matches!(line, [b'x' | b'X' | b'I', b' ', ..]))
+}
+
+pub(super) fn text(text: &str) -> Option<DetectError> {
+    const HEAD_LINES: usize = 12;
+    let head = || lines(text).map(|(_, line)| line.trim()).filter(|line| !line.is_empty()).take(HEAD_LINES);
+    let first = head().next()?;
+    if first.starts_with('<') && ["<trace-query-result", "<trace-toc"].iter().any(|tag| mentions(text.as_bytes(), tag))
+    {
+        return Some(INSTRUMENTS);
+    }
+    if first.contains("Symbol Name") && ["Weight", "Running Time", "Bytes Used"].iter().any(|own| first.contains(own)) {
+        return Some(INSTRUMENTS);
+    }
+    if is_heaptrack(text.as_bytes()) {
+        return Some(HEAPTRACK);
+    }
+    if !first.starts_with("desc:") && !first.starts_with("cmd:") {
+        return None;
+    }
+    let has = |start: &str| head().any(|line| line.starts_with(start));
+    if has("time_unit:") {
+        return Some(MASSIF);
+    }
+    (has("events: Ir") && !has("positions:") && !text.contains("calls=")).then_some(CACHEGRIND)
+}

@@ -1,0 +1,132 @@
+//! Decodes the processed format of the Firefox Profiler, which the profiler saves and samply writes.
+//!
+//! A sample counts its weight × the interval as wall-clock time, and the CPU time that its thread used since the sample before. Threads with
+//! equal names become one series of each type.
+
+mod file;
+mod stack_reader;
+
+use std::collections::HashMap;
+use std::fmt;
+
+use flamelake_pprof::DecodeError;
+
+use self::file::{File, Samples, Thread};
+use self::stack_reader::StackReader;
+use crate::json::{self, Rounder};
+use crate::series::SeriesList;
+use crate::stacks::Stacks;
+use crate::text::short;
+use crate::text_type::TextType;
+use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+
+/// The JSON may be this many times larger than the size limit of the resulting pprof.
+const BODY_PER_PROFILE_MAX: usize = 16;
+/// Maximum number of names of threads. Further threads share one name.
+const NAMES_MAX: usize = 1000;
+const NS_PER_MS: f64 = 1e6;
+/// The [types](TextType::of_suffix) that a thread can have.
+const KINDS: [&str; 4] = ["wall", "cpu", "bytes", "alloc_space"];
+
+/// A column of values, with the stacks that they belong to.
+struct Measurement<'a> {
+    stacks: &'a [f64],
+    /// Empty = each sample counts 1.
+    values: &'a [f64],
+    /// Converts a value to nanoseconds or bytes.
+    factor: f64,
+}
+
+pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+    if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
+        return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
+    }
+    let text = json::text(body);
+    let file: File<'_> = serde_json::from_str(&text).map_err(not_firefox)?;
+    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (time_nanos, duration_nanos) = source.time_of(file.span_ns());
+    let (mut series, mut negative) = (SeriesList::new(limits), 0_usize);
+    for (name, threads) in group_by_name(&file.threads) {
+        for suffix in KINDS {
+            let (mut stacks, mut rounder) = (Stacks::new(limits, 0), Rounder::default());
+            let mut reader = StackReader::new(&file);
+            for thread in &threads {
+                reader.switch_to(thread, &mut stacks);
+                for Measurement { stacks: ids, values, factor } in measurements(&file, thread, suffix)? {
+                    for (at, id) in ids.iter().enumerate() {
+                        let value = if values.is_empty() { 1.0 } else { values.get(at).copied().unwrap_or_default() };
+                        // Allocations list what was freed as negative values, which is expected.
+                        negative += usize::from(value < 0.0 && suffix != "alloc_space");
+                        if value > 0.0 {
+                            let node = reader.node(*id, &mut stacks)?;
+                            stacks.add(node, rounder.round(value * factor))?;
+                        }
+                    }
+                }
+            }
+            let kind = TextType::of_suffix(suffix)?;
+            let mut head = kind.head(source, Some((file.interval_ms() * NS_PER_MS) as i64)).0;
+            (head.time_nanos, head.duration_nanos) = (time_nanos, duration_nanos);
+            if let Some(tables) = stacks.into_tables(&head, 1)? {
+                series.push(source.series_of_app(service, kind.name, &[("profile_name", &name)], tables))?;
+            }
+        }
+    }
+    let skipped = (negative > 0).then(|| format!("{negative} samples have negative weights and were left out"));
+    Ok(DecodedBody { skipped: skipped.into_iter().collect(), ..series.into() })
+}
+
+fn not_firefox(error: impl fmt::Display) -> FormatError {
+    FormatError::malformed(format!("not a processed profile of the Firefox Profiler: {error}"))
+}
+
+fn group_by_name<'a>(threads: &'a [Thread<'a>]) -> Vec<(String, Vec<&'a Thread<'a>>)> {
+    let (mut groups, mut known) = (Vec::new(), HashMap::new());
+    for thread in threads {
+        let mut name = match (&*thread.process_name.0, &*thread.name.0) {
+            (process, own) if process.is_empty() || process == own => own.to_owned(),
+            (process, own) => format!("{process}: {own}"),
+        };
+        if known.len() >= NAMES_MAX && !known.contains_key(&name) {
+            "other threads".clone_into(&mut name);
+        }
+        let group = *known.entry(name.clone()).or_insert(groups.len());
+        if group == groups.len() {
+            groups.push((name, Vec::new()));
+        }
+        groups[group].1.push(thread);
+    }
+    groups
+}
+
+/// What a thread has of one of the [`KINDS`].
+fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Result<Vec<Measurement<'a>>, FormatError> {
+    let samples = &thread.samples;
+    let weighted =
+        |table: &'a Samples<'_>, factor| Measurement { stacks: &table.stack.0, values: &table.weight.0, factor };
+    let (own_kind, factor) = match &*samples.weight_type.0 {
+        "" | "samples" => ("wall", file.interval_ms() * NS_PER_MS),
+        "tracing-ms" => ("wall", NS_PER_MS),
+        "bytes" => ("bytes", 1.0),
+        other => {
+            return Err(not_firefox(format!("the weightType {:?} is not samples, tracing-ms or bytes", short(other))));
+        }
+    };
+    Ok(match kind {
+        "cpu" => {
+            let factor = file.cpu_unit_ns().filter(|_| !samples.cpu.0.is_empty());
+            factor
+                .map(|factor| Measurement { stacks: &samples.stack.0, values: &samples.cpu.0, factor })
+                .into_iter()
+                .collect()
+        }
+        "alloc_space" => {
+            thread.js_allocations.iter().chain(&thread.native_allocations).map(|table| weighted(table, 1.0)).collect()
+        }
+        _ if kind == own_kind => vec![weighted(samples, factor)],
+        _ => Vec::new(),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,203 @@
+//! The parts of a processed profile that are read. Its tables are objects with one list per column.
+//!
+//! The format changes often, so the reader follows the keys that are present and not the version. Older files have the tables in each
+//! thread. Newer ones have the texts (version 56) and then all tables (version 60) under `shared`.
+
+use serde::{Deserialize, Deserializer};
+
+use crate::json::{Number, Text};
+
+/// A column of numbers. `null` is NaN, and a column that is missing or `null` is empty.
+#[derive(Debug, Default)]
+pub(super) struct Column(pub(super) Vec<f64>);
+
+struct Cell(f64);
+
+impl<'de> Deserialize<'de> for Cell {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self(Option::<Number>::deserialize(deserializer)?.map_or(f64::NAN, |number| number.0)))
+    }
+}
+
+impl<'de> Deserialize<'de> for Column {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let cells = Option::<Vec<Cell>>::deserialize(deserializer)?.unwrap_or_default();
+        Ok(Self(cells.into_iter().map(|cell| cell.0).collect()))
+    }
+}
+
+/// Converts a cell to a row of another table. Files write `null` or -1 for no row.
+pub(super) fn row(cell: f64) -> Option<usize> {
+    (cell >= 0.0).then_some(cell as usize)
+}
+
+impl Column {
+    pub(super) fn row(&self, at: usize) -> Option<usize> {
+        self.0.get(at).copied().and_then(row)
+    }
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct File<'a> {
+    #[serde(borrow)]
+    meta: Meta<'a>,
+    #[serde(default, borrow)]
+    pub(super) libs: Vec<Library<'a>>,
+    #[serde(default, borrow)]
+    pub(super) shared: Thread<'a>,
+    #[serde(borrow)]
+    pub(super) threads: Vec<Thread<'a>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Meta<'a> {
+    /// Milliseconds between samples.
+    interval: Option<Number>,
+    /// Milliseconds since the Unix epoch. The times of samples count from here.
+    start_time: Option<Number>,
+    #[serde(borrow)]
+    sample_units: Option<SampleUnits<'a>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct SampleUnits<'a> {
+    #[serde(rename = "threadCPUDelta", default, borrow)]
+    cpu: Text<'a>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Library<'a> {
+    #[serde(borrow)]
+    pub(super) name: Text<'a>,
+    #[serde(borrow)]
+    pub(super) path: Text<'a>,
+    /// On Linux, the build id.
+    #[serde(borrow)]
+    pub(super) code_id: Text<'a>,
+}
+
+/// A thread, or the tables that all threads share.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Thread<'a> {
+    #[serde(borrow)]
+    pub(super) name: Text<'a>,
+    #[serde(borrow)]
+    pub(super) process_name: Text<'a>,
+    #[serde(borrow)]
+    pub(super) samples: Samples<'a>,
+    #[serde(borrow)]
+    pub(super) js_allocations: Option<Samples<'a>>,
+    #[serde(borrow)]
+    pub(super) native_allocations: Option<Samples<'a>>,
+    #[serde(borrow)]
+    pub(super) libs: Option<Vec<Library<'a>>>,
+    #[serde(borrow)]
+    pub(super) string_array: Option<Vec<Text<'a>>>,
+    pub(super) stack_table: Option<StackTable>,
+    pub(super) frame_table: FrameTable,
+    pub(super) func_table: FunctionTable,
+    pub(super) resource_table: ResourceTable,
+    pub(super) native_symbols: NativeSymbols,
+    pub(super) sources: Sources,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Samples<'a> {
+    pub(super) stack: Column,
+    time: Column,
+    time_deltas: Column,
+    pub(super) weight: Column,
+    #[serde(borrow)]
+    pub(super) weight_type: Text<'a>,
+    #[serde(rename = "threadCPUDelta")]
+    pub(super) cpu: Column,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct StackTable {
+    pub(super) frame: Column,
+    /// The row of the caller.
+    pub(super) prefix: Column,
+    /// From version 66, how many rows earlier the caller is; 0 = none.
+    pub(super) prefix_offset: Column,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct FrameTable {
+    pub(super) func: Column,
+    pub(super) line: Column,
+    pub(super) lib: Column,
+    pub(super) native_symbol: Column,
+    /// If a table has flags, its optional columns have no value that means "none".
+    pub(super) flags: Column,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct FunctionTable {
+    pub(super) name: Column,
+    pub(super) resource: Column,
+    pub(super) file_name: Column,
+    /// From version 58, a row of [`Sources`] instead of `file_name`.
+    pub(super) source: Column,
+    pub(super) line_number: Column,
+    pub(super) flags: Column,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ResourceTable {
+    pub(super) lib: Column,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct NativeSymbols {
+    pub(super) name: Column,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Sources {
+    pub(super) filename: Column,
+}
+
+impl File<'_> {
+    pub(super) fn interval_ms(&self) -> f64 {
+        self.meta.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0).unwrap_or(1.0)
+    }
+
+    /// The unit of CPU time. `None` if the file has none, or counts cycles of varying length as on Windows.
+    pub(super) fn cpu_unit_ns(&self) -> Option<f64> {
+        match &*self.meta.sample_units.as_ref()?.cpu.0 {
+            "ns" => Some(1.0),
+            "ms" => Some(1e6),
+            // The micro sign does not survive every editor.
+            unit if unit.ends_with('s') && unit.chars().count() <= 3 => Some(1e3),
+            _ => None,
+        }
+    }
+
+    /// From the first sample of any thread to the end of the last, in nanoseconds since the Unix epoch.
+    pub(super) fn span_ns(&self) -> (i64, i64) {
+        let (mut first, mut last) = (f64::INFINITY, f64::NEG_INFINITY);
+        for Thread { samples, .. } in &self.threads {
+            let sums = samples.time_deltas.0.iter().scan(0.0, |now, delta| {
+                *now += delta;
+                Some(*now)
+            });
+            for time in samples.time.0.iter().copied().chain(sums) {
+                (first, last) = (first.min(time), last.max(time));
+            }
+        }
+        let start_ns = (self.meta.start_time.unwrap_or_default().0 * 1e6) as i64;
+        let ns = |ms: f64| start_ns.saturating_add((ms * 1e6) as i64);
+        if first <= last { (ns(first), ns(last + self.interval_ms())) } else { (start_ns, start_ns) }
+    }
+}

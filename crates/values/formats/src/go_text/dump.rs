@@ -1,0 +1,117 @@
+//! Reads a dump of goroutines, as `?debug=2`, a panic and SIGQUIT print it. Each goroutine counts 1.
+//!
+//! Dumps are copied out of logs, so other text may surround them, and each line may have a prefix such as a timestamp.
+
+use std::collections::HashSet;
+
+use super::labels;
+use crate::FormatError;
+use crate::frame_table::SourcePosition;
+use crate::rows::{Label, Rows};
+use crate::skipped::SkippedParts;
+use crate::text::lines;
+
+/// The first goroutine must begin within this many bytes for the text to be recognised.
+const INSPECTED_BYTES: usize = 1 << 20;
+/// The label for what a goroutine is doing, such as `running` or `chan receive`.
+const STATE_LABEL: &str = "goroutine_state";
+
+/// A line such as `goroutine 7 [chan receive, 3 minutes]:`.
+struct Header<'a> {
+    /// The number of words before `goroutine`.
+    prefix: usize,
+    id: u64,
+    state: &'a str,
+    labels: &'a str,
+}
+
+impl<'a> Header<'a> {
+    fn read(line: &'a str) -> Option<Self> {
+        let (before, rest) = line.trim_end().strip_suffix(':')?.split_once("goroutine ")?;
+        let (id, rest) = rest.split_once(' ')?;
+        let (_, inner) = rest.split_once('[')?;
+        let (inner, labels) = inner.split_at(inner.find('{').unwrap_or(inner.len()));
+        let state = inner.split([',', ']']).next()?.trim_end_matches("labels:").trim_end();
+        Some(Self { prefix: before.split_whitespace().count(), id: id.parse().ok()?, state, labels })
+    }
+}
+
+/// Removes the prefix of a line. It is measured in words, because timestamps vary in length.
+fn without_prefix(line: &str, words: usize) -> &str {
+    let rest = (0..words.min(line.len()))
+        .fold(line, |rest, _| rest.trim_start().trim_start_matches(|c: char| !c.is_whitespace()));
+    rest.trim()
+}
+
+/// Reads `file:line`, which may be followed by an offset and by registers.
+fn position(line: &str) -> Option<(&str, i64)> {
+    let end = [" +0x", " fp=0x", " pc=0x"].iter().filter_map(|mark| line.find(mark)).min().unwrap_or(line.len());
+    let (file, number) = line[..end].rsplit_once(':')?;
+    Some((file, number.trim_end().parse().ok()?))
+}
+
+/// Reads the name of `main.(*Cart).add(0x1, {0x2, 0x3})`. Arguments never contain round brackets.
+fn function(line: &str) -> Option<&str> {
+    let (name, _) = line.strip_suffix(')')?.rsplit_once('(')?;
+    // The runtime prints this one function under another name than it has in profiles.
+    Some(if name == "panic" { "runtime.gopanic" } else { name })
+}
+
+pub(super) fn is_recognised(text: &str) -> bool {
+    let start = &text[..text.floor_char_boundary(INSPECTED_BYTES)];
+    // Every push of text passes here, so first try a search that is faster than splitting lines.
+    if memchr::memmem::find(start.as_bytes(), b"goroutine ").is_none() {
+        return false;
+    }
+    let mut lines = lines(start).map(|(_, line)| line).filter(|line| !line.trim().is_empty()).peekable();
+    while let Some(line) = lines.next() {
+        if let Some((header, next)) = Header::read(line).zip(lines.peek())
+            && function(without_prefix(next, header.prefix)).is_some()
+        {
+            return true;
+        }
+    }
+    false
+}
+
+pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> Result<(), FormatError> {
+    let mut lines = lines(text).map(|(_, line)| line).peekable();
+    let (mut ids, mut repeated) = (HashSet::new(), 0_usize);
+    while let Some(first) = lines.next() {
+        let Some(header) = Header::read(first) else { continue };
+        let (mut stack, mut name) = (Vec::new(), None);
+        while let Some(line) = lines.next_if(|line| Header::read(line).is_none()) {
+            let line = without_prefix(line, header.prefix);
+            if line.starts_with("created by ") || line.starts_with("[originating from") || line == "runtime stack:" {
+                break;
+            }
+            if let Some((function, (file, line))) = name.zip(position(line)) {
+                // Profiles omit the frame that all goroutines return to.
+                if function != "runtime.goexit" {
+                    stack.push(rows.frames.at(SourcePosition { function, file, start_line: 0, line })?);
+                }
+            } else if line.starts_with("...") && line.ends_with("elided...") {
+                stack.push(rows.frames.named(b"[truncated]")?);
+            }
+            name = if line.is_empty() { name } else { function(line) };
+        }
+        // Goroutine 0 is the scheduler's stack of a thread.
+        if header.id == 0 {
+            continue;
+        }
+        if !ids.insert(header.id) {
+            repeated += 1;
+            continue;
+        }
+        let mut own: Vec<Label> = labels::read(header.labels, rows)?;
+        own.push(rows.label(STATE_LABEL, header.state)?);
+        rows.add(stack, own, &[1])?;
+    }
+    if ids.is_empty() {
+        return Err(FormatError::malformed("not a Go profile as text: it has neither a header nor a goroutine"));
+    }
+    if repeated > 0 {
+        skipped.report(format!("{repeated} goroutines appear again and were counted once: send each dump by itself"));
+    }
+    Ok(())
+}

@@ -1,0 +1,41 @@
+//! The counts of sampling heap profilers, which Go and jemalloc both write as `objects: bytes [objects: bytes]`.
+//!
+//! Both sample once per `rate` bytes on average, so an object of `size` bytes is seen with the probability 1 − e^(−size / rate). Their text
+//! files hold what was seen. Dividing by that probability gives the estimate that `go tool pprof` and `jeprof` show.
+
+use flamelake_pprof::ProfileHead;
+
+/// The sample types of a heap profile, as Go names and orders them.
+const TYPES: [(&str, &str); 4] =
+    [("alloc_objects", "count"), ("alloc_space", "bytes"), ("inuse_objects", "count"), ("inuse_space", "bytes")];
+
+/// Parses the counts at the start of a text. Returns their estimates in the order of [`head`], and the rest of the text.
+pub(crate) fn parse(text: &str, rate: i64) -> Option<([i64; 4], &str)> {
+    let (in_use, rest) = text.split_once('[')?;
+    let (allocated, rest) = rest.split_once(']')?;
+    let ([alloc_objects, alloc_space], [inuse_objects, inuse_space]) = (pair(allocated, rate)?, pair(in_use, rate)?);
+    Some(([alloc_objects, alloc_space, inuse_objects, inuse_space], rest))
+}
+
+fn pair(text: &str, rate: i64) -> Option<[i64; 2]> {
+    let (objects, bytes) = text.split_once(':')?;
+    // Counters that race with the dump can fall below zero.
+    let number = |text: &str| text.trim().parse::<i64>().ok().map(|number| number.max(0));
+    let (objects, bytes) = (number(objects)?, number(bytes)?);
+    if objects == 0 || bytes == 0 || rate <= 1 {
+        return Some([objects, bytes]);
+    }
+    let probability = -(-(bytes as f64 / objects as f64) / rate as f64).exp_m1();
+    Some([objects, bytes].map(|seen| (seen as f64 / probability) as i64))
+}
+
+/// The header of a heap profile. Without `has_allocations`, it has only the last two values of [`parse`].
+pub(crate) fn head(rate: i64, has_allocations: bool) -> ProfileHead {
+    let types = &TYPES[if has_allocations { 0 } else { 2 }..];
+    ProfileHead {
+        sample_types: types.iter().map(|(kind, unit)| ((*kind).to_owned(), (*unit).to_owned())).collect(),
+        period_type: ("space".to_owned(), "bytes".to_owned()),
+        period: rate,
+        ..ProfileHead::default()
+    }
+}

@@ -1,0 +1,111 @@
+//! Decodes the files that Python's cProfile and yappi write for the module `pstats`.
+//!
+//! A file is one dictionary. Its keys are `(file, line, function)`, and its values `(primitive calls, calls, own seconds, total seconds,
+//! callers)`. [`call_graph`](crate::call_graph) estimates the stacks.
+
+mod marshal;
+
+use std::collections::HashMap;
+
+use self::marshal::{Document, Value};
+use crate::call_graph::{Call, CallGraph, Function};
+use crate::text_type::TextType;
+use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+
+const NS_PER_SECOND: f64 = 1e9;
+
+/// Whether a file begins with a dictionary that is empty, or whose first key is a tuple of three.
+pub(crate) fn is_recognised(body: &[u8]) -> bool {
+    matches!(body, [b'{' | 0xfb, b'0'] | [b'{' | 0xfb, b')' | 0xa9, 3, ..] | [b'{' | 0xfb, b'(' | 0xa8, 3, 0, 0, 0, ..])
+}
+
+/// Decodes one series. It is wall-clock time unless the request says CPU time, because the file does not name its clock.
+pub(crate) fn series(
+    body: &[u8],
+    source: &RequestParams,
+    limits: DecodeLimits,
+) -> Result<Vec<PushSeries>, FormatError> {
+    let document = marshal::read(body).map_err(not_pstats)?;
+    let mut reader = Reader::new(&document, body.len());
+    reader.read().map_err(not_pstats)?;
+    let (service, stated) = TextType::split_suffix(&source.app.app);
+    let kind = stated.filter(|kind| kind.scaled.is_some()).map_or_else(|| TextType::of_suffix("wall"), Ok)?;
+    let stacks = reader.graph.into_stacks(&reader.functions, &document.texts, limits)?;
+    let tables = stacks.into_tables(&kind.exact_head(source), 1)?;
+    Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)).into_iter().collect())
+}
+
+fn not_pstats(what: impl std::fmt::Display) -> FormatError {
+    FormatError::malformed(format!("not a file of cProfile: {what}"))
+}
+
+struct Reader<'a> {
+    document: &'a Document<'a>,
+    functions: Vec<Function>,
+    known: HashMap<Function, usize>,
+    graph: CallGraph,
+    /// Functions could share one dictionary of callers, and so have far more calls than the file has bytes.
+    calls_max: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn new(document: &'a Document<'a>, calls_max: usize) -> Self {
+        Self { document, functions: Vec::new(), known: HashMap::new(), graph: CallGraph::default(), calls_max }
+    }
+
+    fn read(&mut self) -> Result<(), &'static str> {
+        let entries = self.document.entries(self.document.root).ok_or("it is not a dictionary")?;
+        for [key, value] in entries {
+            // Other keys are marks, such as that of Python's sampling profiler.
+            if self.document.items(*key).is_none_or(|key| key.len() != 1) {
+                self.read_function(*key, *value).ok_or("an entry is not a function with its times and callers")?;
+            }
+            if self.graph.calls.len() > self.calls_max {
+                return Err("its functions share their callers");
+            }
+        }
+        Ok(())
+    }
+
+    fn read_function(&mut self, key: Value, value: Value) -> Option<()> {
+        let callee = self.function(key)?;
+        let [_, calls, own, total, callers] = self.document.items(value)? else { return None };
+        let (calls, total) = (calls.number()?, total.number()?);
+        self.graph.own[callee] = (own.number()? * NS_PER_SECOND).round() as i64;
+        let (mut known_calls, mut known_total) = (0.0, 0.0);
+        for [caller, costs] in self.document.entries(*callers)? {
+            let caller = self.function(*caller)?;
+            let (count, weight) = match self.document.items(*costs) {
+                Some([count, _, _, weight]) => (count.number()?, weight.number()?),
+                Some(_) => return None,
+                // The module `profile` records only how often a function was called.
+                None => costs.number().map(|count| (count, total * count / calls.max(1.0)))?,
+            };
+            known_calls += count;
+            known_total += if caller == callee { 0.0 } else { weight };
+            self.graph.calls.push(Call { caller, callee, weight });
+        }
+        if calls > known_calls {
+            // Within a circle of calls, the times of the callers overlap and can exceed the total.
+            self.graph.outside[callee] = (total - known_total).max(total * (calls - known_calls) / calls / 100.0);
+        }
+        Some(())
+    }
+
+    fn function(&mut self, key: Value) -> Option<usize> {
+        let [Value::Text(file), line, Value::Text(name)] = self.document.items(key)? else { return None };
+        // Built-in functions have the file `~`.
+        let file = if self.document.texts[*file] == "~" { marshal::EMPTY_TEXT } else { *file };
+        let function = Function { name: *name, file, line: (line.number()? as i64).max(0) };
+        let at = *self.known.entry(function).or_insert(self.functions.len());
+        if at == self.functions.len() {
+            self.functions.push(function);
+            self.graph.own.push(0);
+            self.graph.outside.push(0.0);
+        }
+        Some(at)
+    }
+}
+
+#[cfg(test)]
+mod tests;

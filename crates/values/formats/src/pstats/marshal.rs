@@ -1,0 +1,182 @@
+//! Reads the plain data of Python's marshal format, in all its versions: numbers, texts, tuples, lists and dictionaries.
+//!
+//! Nothing is ever run, and code objects are refused. A reference is kept as a reference, so a file cannot grow by repeating itself.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+/// The position of the empty text in [`Document::texts`].
+pub(super) const EMPTY_TEXT: usize = 0;
+/// Maximum number of values. A function takes 10, and each of its callers 6 to 9.
+const VALUES_MAX: usize = 8_000_000;
+/// A profile nests four levels deep.
+const DEPTH_MAX: usize = 8;
+/// The bit of a type code that lets later references point to the value.
+const REFERABLE: u8 = 0x80;
+const CUT_SHORT: &str = "it is cut short";
+
+/// A value. Containers are ranges of the document's values.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Value {
+    /// `None`, `True` or `False`.
+    Constant,
+    Number(f64),
+    /// A position in [`Document::texts`].
+    Text(usize),
+    Sequence(u32, u32),
+    /// Keys and values alternate.
+    Dictionary(u32, u32),
+}
+
+impl Value {
+    pub(super) fn number(self) -> Option<f64> {
+        match self {
+            Self::Number(number) if number.is_finite() => Some(number),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Document<'a> {
+    pub(super) root: Value,
+    /// Each text occurs once.
+    pub(super) texts: Vec<Cow<'a, str>>,
+    values: Vec<Value>,
+}
+
+impl Document<'_> {
+    pub(super) fn items(&self, value: Value) -> Option<&[Value]> {
+        let Value::Sequence(start, end) = value else { return None };
+        Some(&self.values[start as usize..end as usize])
+    }
+
+    pub(super) fn entries(&self, value: Value) -> Option<&[[Value; 2]]> {
+        let Value::Dictionary(start, end) = value else { return None };
+        Some(self.values[start as usize..end as usize].as_chunks().0)
+    }
+}
+
+pub(super) fn read(body: &[u8]) -> Result<Document<'_>, String> {
+    let mut reader = Reader {
+        rest: body,
+        document: Document { root: Value::Constant, texts: vec![Cow::Borrowed("")], values: Vec::new() },
+        known: HashMap::from([(&b""[..], EMPTY_TEXT)]),
+        referable: Vec::new(),
+        interned: Vec::new(),
+        count: 0,
+    };
+    let root = reader.value(0)?;
+    Ok(Document { root, ..reader.document })
+}
+
+struct Reader<'a> {
+    rest: &'a [u8],
+    document: Document<'a>,
+    known: HashMap<&'a [u8], usize>,
+    /// The targets of references. A container is `None` until its end, so it cannot contain itself.
+    referable: Vec<Option<Value>>,
+    /// The targets of Python 2's references to texts.
+    interned: Vec<Value>,
+    count: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn value(&mut self, depth: usize) -> Result<Value, String> {
+        self.count += 1;
+        if self.count > VALUES_MAX {
+            return Err(format!("it has more than {VALUES_MAX} values"));
+        }
+        if depth > DEPTH_MAX {
+            return Err("it is nested too deeply".to_owned());
+        }
+        let [code] = self.array()?;
+        let slot = (code & REFERABLE != 0).then(|| {
+            self.referable.push(None);
+            self.referable.len() - 1
+        });
+        let value = self.value_of(code & !REFERABLE, depth)?;
+        if let Some(slot) = slot {
+            self.referable[slot] = Some(value);
+        }
+        Ok(value)
+    }
+
+    fn value_of(&mut self, code: u8, depth: usize) -> Result<Value, String> {
+        let dangling = "a reference points to nothing";
+        Ok(match code {
+            b'N' | b'T' | b'F' => Value::Constant,
+            b'i' => Value::Number(i32::from_le_bytes(self.array()?).into()),
+            b'I' => Value::Number(i64::from_le_bytes(self.array()?) as f64),
+            b'g' => Value::Number(f64::from_le_bytes(self.array()?)),
+            b'l' => self.long()?,
+            b'f' => {
+                let length = self.length(true)?;
+                let number = std::str::from_utf8(self.take(length)?).ok().and_then(|text| text.parse().ok());
+                Value::Number(number.ok_or("a number cannot be read")?)
+            }
+            b's' | b'u' | b'a' | b'A' | b'z' | b'Z' => self.text(matches!(code, b'z' | b'Z'))?,
+            b't' => {
+                let text = self.text(false)?;
+                self.interned.push(text);
+                text
+            }
+            b'R' => self.length(false).map(|at| self.interned.get(at).copied())?.ok_or(dangling)?,
+            b'r' => self.length(false).map(|at| self.referable.get(at).copied().flatten())?.ok_or(dangling)?,
+            b'(' | b')' | b'[' => {
+                let length = self.length(code == b')')?;
+                let items = (0..length).map(|_| self.value(depth + 1)).collect::<Result<_, _>>()?;
+                let (start, end) = self.keep(items);
+                Value::Sequence(start, end)
+            }
+            b'{' => {
+                let mut items = Vec::new();
+                while self.rest.first() != Some(&b'0') {
+                    items.extend([self.value(depth + 1)?, self.value(depth + 1)?]);
+                }
+                self.take(1)?;
+                let (start, end) = self.keep(items);
+                Value::Dictionary(start, end)
+            }
+            b'c' => return Err("it contains Python code, and only data is read".to_owned()),
+            other => return Err(format!("it contains a value of the unknown type {other:#04x}")),
+        })
+    }
+
+    /// Reads an integer of any size: a signed count, then digits of 15 bits with the lowest first.
+    fn long(&mut self) -> Result<Value, &'static str> {
+        let count = i32::from_le_bytes(self.array()?);
+        let digits = self.take((count.unsigned_abs() as usize).saturating_mul(2))?.as_chunks().0;
+        let size = digits.iter().rev().fold(0.0, |size, digit| size * 32768.0 + f64::from(u16::from_le_bytes(*digit)));
+        Ok(Value::Number(size.copysign(count.into())))
+    }
+
+    fn text(&mut self, is_short: bool) -> Result<Value, &'static str> {
+        let length = self.length(is_short)?;
+        let (bytes, texts) = (self.take(length)?, &mut self.document.texts);
+        Ok(Value::Text(*self.known.entry(bytes).or_insert_with(|| {
+            texts.push(String::from_utf8_lossy(bytes));
+            texts.len() - 1
+        })))
+    }
+
+    fn keep(&mut self, items: Vec<Value>) -> (u32, u32) {
+        let start = self.document.values.len() as u32;
+        self.document.values.extend(items);
+        (start, self.document.values.len() as u32)
+    }
+
+    fn length(&mut self, is_short: bool) -> Result<usize, &'static str> {
+        Ok(if is_short { self.array::<1>()?[0].into() } else { u32::from_le_bytes(self.array()?) as usize })
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], &'static str> {
+        self.take(N)?.try_into().map_err(|_| CUT_SHORT)
+    }
+
+    fn take(&mut self, length: usize) -> Result<&'a [u8], &'static str> {
+        let (taken, rest) = self.rest.split_at_checked(length).ok_or(CUT_SHORT)?;
+        self.rest = rest;
+        Ok(taken)
+    }
+}

@@ -1,0 +1,55 @@
+//! Collects stacks that have several values or labels, as the heap and goroutine profiles in text form do. Equal rows are merged.
+
+use std::collections::HashMap;
+
+use flamelake_pprof::{DecodeError, ProfileHead, Tables};
+
+use crate::DecodeLimits;
+use crate::frame_table::FrameTable;
+use crate::stacks::NO_STACK;
+
+/// The interned name and value of a label.
+pub(crate) type Label = (u32, u32);
+
+/// The samples of one profile.
+#[derive(Debug)]
+pub(crate) struct Rows {
+    pub(crate) frames: FrameTable,
+    known: HashMap<(Vec<u32>, Vec<Label>), usize>,
+    samples_max: usize,
+}
+
+impl Rows {
+    pub(crate) fn new(limits: DecodeLimits) -> Self {
+        Self { frames: FrameTable::new(limits.bytes_max), known: HashMap::new(), samples_max: limits.samples_max }
+    }
+
+    pub(crate) fn label(&mut self, name: &str, value: &str) -> Result<Label, DecodeError> {
+        Ok((self.frames.tables.text(name.as_bytes())?, self.frames.tables.text(value.as_bytes())?))
+    }
+
+    /// Adds a stack, leaf first. All calls must pass the same number of values.
+    pub(crate) fn add(&mut self, mut stack: Vec<u32>, labels: Vec<Label>, values: &[i64]) -> Result<(), DecodeError> {
+        if values.iter().all(|value| *value == 0) {
+            return Ok(());
+        }
+        if stack.is_empty() {
+            stack.push(self.frames.named(NO_STACK.as_bytes())?);
+        }
+        let (key, samples) = ((stack, labels), self.known.len());
+        if let Some(sample) = self.known.get(&key) {
+            self.frames.tables.add_to_sample(*sample, values);
+            return Ok(());
+        }
+        if samples >= self.samples_max {
+            return Err(DecodeError::TooManySamples { samples: samples + 1, limit: self.samples_max });
+        }
+        self.frames.tables.sample(key.0.iter().copied().map(u64::from), values, key.1.iter().copied())?;
+        self.known.insert(key, samples);
+        Ok(())
+    }
+
+    pub(crate) fn finish(self, head: &ProfileHead) -> Result<Tables, DecodeError> {
+        self.frames.finish(head)
+    }
+}
