@@ -25,6 +25,7 @@ import { Notice } from './ui/notice';
 import { Picker } from './ui/picker';
 import { Popover } from './ui/popover';
 import { Progress } from './ui/progress';
+import { RefusalsContext, RefusalsDialog, RefusalsMark, RefusedHint, useRefusals } from './ui/refusals';
 import { useTheme } from './ui/theme';
 import { TimePicker } from './ui/time-picker';
 import { useShortcuts } from './ui/shortcuts';
@@ -63,7 +64,7 @@ export function App() {
   const [now, setNow] = useState(() => Date.now());
   const [theme, toggleTheme] = useTheme();
   const [toast, setToast] = useState<{ text: string } | null>(null);
-  const [dialog, setDialog] = useState<'help' | 'upload' | null>(null);
+  const [dialog, setDialog] = useState<'help' | 'upload' | 'refusals' | null>(null);
   const [dropped, setDropped] = useState<File[]>([]);
   const move = useCallback(() => setNow((before) => Math.max(before + 1, Date.now())), []);
   const refresh = useCallback(() => {
@@ -117,6 +118,9 @@ export function App() {
 
   const longest = useQuery('', `limits|${state.tenant}`, (signal) => longestRange({ tenant: state.tenant, signal }));
 
+  const recent = useRefusals(state.tenant, now, known.data !== undefined);
+  const refusals = useMemo(() => ({ recent, show: () => setDialog('refusals') }), [recent]);
+
   // Of one service there is nothing to choose.
   useEffect(() => {
     if (!state.service && state.view === 'explore' && known.data?.length === 1 && !known.stale) update({ service: known.data[0] }, 'replace');
@@ -156,8 +160,8 @@ export function App() {
   };
   const current = isList ? 'services' : state.view;
   const refused = known.error && barred(known.code, known.error);
-  return (
-    <PageContext value={page}>
+  const content = (
+    <>
       <a className="skip" href="#content">Skip to the profile</a>
       <header className="top">
         <a className="brand" href="./" aria-label="Flamelake" onClick={(event) => { event.preventDefault(); update({ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' }); }}>
@@ -173,6 +177,7 @@ export function App() {
         </nav>
         <ViewMenu view={current} show={show} />
         <span className="spacer" />
+        <RefusalsMark />
         <Access />
         <button type="button" className="button quiet" aria-label="Upload files" aria-keyshortcuts="u" title="Upload files (u)" onClick={() => setDialog('upload')}><Icon name="upload" /></button>
         <button type="button" className="button quiet" aria-label="Copy a link to what is shown" aria-keyshortcuts="y" title="Copy link (y)" onClick={share}><Icon name="link" /></button>
@@ -214,12 +219,13 @@ export function App() {
             ) : known.error && (known.data === undefined || known.code === 'invalid_argument') ? (
               <Notice tone="error" title={known.code ? 'The server refused the request' : 'The server did not answer'} action={known.code === 'invalid_argument' ? { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) } : { text: 'Try again', run: known.retry }}>{known.error}</Notice>
             ) : empty && ever.data?.ingested ? (
-              <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>There are profiles at other times, the newest from {dateTime(ever.data.newest)}.</Notice>
+              <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>There are profiles at other times, the newest from {dateTime(ever.data.newest)}.<RefusedHint /></Notice>
             ) : types.error && (state.type === '' || isFleet) ? (
               <Notice tone="error" title="The profile types could not be read" action={{ text: 'Try again', run: types.retry }}>{types.error}</Notice>
             ) : bare ? (
               <Notice title="No profiles in this range" action={goTo(newest.data) ?? lastDay(state, update)}>
                 {state.service === ALL ? 'No service has any' : `${state.service} has none`} here. {newest.data ? `The newest profile is from ${dateTime(newest.data).slice(0, 16)}.` : newest.loading ? 'Looking for the newest profile…' : 'Choose another range or another service.'}
+                <RefusedHint service={state.service} />
               </Notice>
             ) : lacks ? (
               <Notice title={`${state.service === ALL ? 'No service has' : `${state.service} has no`} ${typeLabel(state.type)} profiles in this range`}>
@@ -231,6 +237,7 @@ export function App() {
                     </button>
                   ))}
                 </span>
+                <RefusedHint service={state.service} />
               </Notice>
             ) : empty ? (
               <Welcome upload={() => setDialog('upload')} />
@@ -252,12 +259,17 @@ export function App() {
       )}
       <Progress />
       {dialog === 'help' && <Help close={() => setDialog(null)} />}
+      {dialog === 'refusals' && <RefusalsDialog close={() => setDialog(null)} />}
       {dialog === 'upload' && <Upload dropped={dropped} close={() => { setDialog(null); setDropped([]); }} />}
       {dropping && <div className="dropping" aria-hidden="true">Drop profiles to upload them</div>}
       <p className={toast ? 'toast shown' : 'toast'} role="status">{toast?.text}</p>
+    </>
+  );
+  return (
+    <PageContext value={page}>
+      <RefusalsContext value={refusals}>{content}</RefusalsContext>
     </PageContext>
   );
-
 }
 
 /** When what is shown was asked for, and how often it is asked again. */

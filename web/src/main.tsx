@@ -7,6 +7,7 @@ import './styles/readings.css';
 import './styles/charts.css';
 import './styles/compare.css';
 import './styles/cardinality.css';
+import './styles/refusals.css';
 import { applyStoredTheme } from './ui/theme';
 
 applyStoredTheme();

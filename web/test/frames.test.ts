@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { isNameless, parseProfile, places, scaledProfile, treeOf as treeOfProfile } from '../src/data/pprof';
 import { sourceLink } from '../src/data/sources';
-import { packageHues, packages } from '../src/flame/color';
+import { nameBuckets, packageHues, packages } from '../src/flame/color';
 import { leftHeavy } from '../src/flame/build';
 import { folded } from '../src/flame/folded';
 import { describeRule, formatRules, isRuntime, ofPackage, parseRules, reshape, RUNTIME, toggled } from '../src/flame/frames';
@@ -160,4 +160,24 @@ describe('files that know the time', () => {
     expect((await timelines(packed)).map(({ tree }) => blocks(tree))).toEqual(['total@0+10(0) a@0+10(10)']);
   });
   it.each(['{"profiles": 1}', '{"a": ', 'main;work 1', '{"nodes": []}'])('are not %s', async (text) => expect(await timelines(new Blob([text]).stream())).toEqual([]));
+});
+
+describe('packages of functions whose file is apart from their name', () => {
+  const files = new Map(
+    Object.entries({
+      decode: '/usr/lib/python3.11/json/decoder.py',
+      'Session.get': 'C:\\My venv\\Lib\\site-packages\\requests\\sessions.py',
+      _find_and_load: '<frozen importlib._bootstrap>',
+      'main.run': '/src/main.go',
+    }).map(([name, file]) => [name, { file }]),
+  );
+
+  it('come from the file, for colours, search and rules', () => {
+    const tree = treeOf('main.run;decode 4\nSession.get 3\n_find_and_load 2\nmain.run 1');
+    expect(packages(tree, 'self', files).map(({ name }) => name)).toEqual(['/usr/lib/python3.11/json', 'requests', 'importlib', 'main']);
+    expect([undefined, files].map((known) => nameBuckets(['total', 'decode'], 'package', undefined, known)[1] >= 0)).toEqual([false, true]);
+    expect(matcher('package:requests', files)?.('Session.get')).toBe(true);
+    const hidden = reshape(tree, [{ how: 'merge', what: ofPackage('Session.get', files) }], 'function', (name) => files.get(name)?.file ?? '');
+    expect(folded(hidden)).not.toContain('Session.get');
+  });
 });

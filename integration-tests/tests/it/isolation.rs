@@ -56,7 +56,8 @@ async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> 
         let labels = [("__name__", "process_cpu"), ("service_name", service.as_str()), ("b\u{7f}ad", word)];
         ensure!(push(client, &push_request(&labels, vec![(cpu_profile("main 1", 1), "")])).await?.is_err());
         let discarded = client.get_text("/api/v1/discarded").await?;
-        ensure!(discarded.contains(&service) && discarded.matches("reason").count() == 1, "{discarded}");
+        // Once in the list, and once in its summary.
+        ensure!(discarded.matches(&service).count() == 2 && discarded.matches("reason").count() == 2, "{discarded}");
     }
     let range = Range::around_now();
     let (mut answered, mut own) = (0, 0);

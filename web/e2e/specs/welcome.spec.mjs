@@ -9,7 +9,7 @@ test('says how to send the first profile', async ({ open }) => {
   await page.route('**/GetProfileStats', (route) => route.fulfill({ contentType: 'application/json', body: '{}' }));
   await page.goto('/');
   await page.getByRole('heading', { name: 'Send the first profile' }).waitFor();
-  for (const way of ['curl', 'flamelake push', 'Python', 'Go', 'Java']) {
+  for (const way of ['curl', 'flamelake scrape', 'flamelake push', 'Python', 'Go', 'Java']) {
     await page.getByRole('tab', { name: way }).click();
     await expect(page.locator('.command code')).toContainText('my-app', RENDERED);
   }

@@ -22,6 +22,16 @@ const KNOWN: Record<string, string> = {
   'memory:alloc_objects': 'Objects allocated',
   'memory:alloc_in_new_tlab_bytes': 'Memory allocated',
   'memory:alloc_in_new_tlab_objects': 'Objects allocated in a new TLAB',
+  'memory:alloc_outside_tlab_bytes': 'Memory allocated outside a TLAB',
+  'memory:alloc_outside_tlab_objects': 'Objects allocated outside a TLAB',
+  'memory:alloc_sample_bytes': 'Memory allocated',
+  'memory:alloc_sample_objects': 'Allocation samples',
+  'memory:live': 'Sampled live objects',
+  'memory:live_bytes': 'Memory of sampled live objects',
+  'memory:malloc_bytes': 'Native memory allocated',
+  'memory:malloc_objects': 'Native allocations',
+  'memory:samples': 'Memory',
+  'memory:growth': 'Memory growth',
   'goroutine:goroutine': 'Goroutines',
   'goroutines:goroutine': 'Goroutines',
   'mutex:contentions': 'Mutex contentions',
@@ -29,6 +39,26 @@ const KNOWN: Record<string, string> = {
   'block:contentions': 'Block contentions',
   'block:delay': 'Block delay',
   'wall:wall': 'Wall clock',
+  'wait:contentions': 'Calls of Object.wait',
+  'wait:delay': 'Time in Object.wait',
+  'sleep:contentions': 'Calls of Thread.sleep',
+  'sleep:delay': 'Time in Thread.sleep',
+  'pinned:contentions': 'Pinned virtual threads',
+  'pinned:delay': 'Time of pinned virtual threads',
+  'io:file_read': 'Time reading files',
+  'io:file_read_bytes': 'Bytes read from files',
+  'io:file_write': 'Time writing files',
+  'io:file_write_bytes': 'Bytes written to files',
+  'io:file_force': 'Time syncing files',
+  'io:file_force_calls': 'File syncs',
+  'io:socket_read': 'Time reading sockets',
+  'io:socket_read_bytes': 'Bytes read from sockets',
+  'io:socket_write': 'Time writing sockets',
+  'io:socket_write_bytes': 'Bytes written to sockets',
+  'method:calls': 'Calls of traced methods',
+  'method:duration': 'Time in traced methods',
+  'exceptions:exceptions': 'Exceptions',
+  'threadcreate:threadcreate': 'Threads created',
 };
 
 export function typeLabel(id: string): string {
@@ -37,7 +67,7 @@ export function typeLabel(id: string): string {
 }
 
 /** What people look at first, in this order. */
-const FIRST = [/^process_cpu:cpu:/, /:cpu:/, /cpu/, /:inuse_space:/, /:wall:/, /:alloc_space:/, /:alloc_in_new_tlab_bytes:/, /:bytes:/];
+const FIRST = [/^process_cpu:cpu:/, /:cpu:/, /cpu/, /:inuse_space:/, /:wall:/, /:alloc_space:/, /:alloc_in_new_tlab_bytes:/, /:alloc_sample_bytes:/, /:bytes:/, /:instructions:/];
 
 /** The type to start with: CPU, then memory in use. */
 export function preferredType(ids: readonly string[]): string {

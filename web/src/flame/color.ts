@@ -2,7 +2,7 @@
 //
 // Hues come from the package of a function; in a diff, from the change of its share.
 
-import { packageOf } from './package';
+import { packageOf, type Files } from './package';
 import { hashText, wholes, type FlameTree } from './tree';
 
 export type Theme = 'light' | 'dark';
@@ -116,28 +116,28 @@ export function packageHues(own: readonly string[], before: ReadonlyMap<string, 
 const NO_HUES: ReadonlyMap<string, number> = new Map();
 
 /** The bucket of each name, -1 for those without a package. `hues` are those of packages that have one of their own. */
-export function nameBuckets(names: string[], by: ColorBy, hues: ReadonlyMap<string, number> = NO_HUES): Int8Array {
+export function nameBuckets(names: string[], by: ColorBy, hues: ReadonlyMap<string, number> = NO_HUES, files?: Files): Int8Array {
   const taken = new Set(hues.values());
   const free = Array.from({ length: HUES }, (_, i) => i).filter((each) => by !== 'package' || !taken.has(each));
   return Int8Array.from(names, (name, i) => {
     if (i === 0 || name === 'other' || name === 'total') return -1;
-    const key = by === 'function' ? name : packageOf(name);
+    const key = by === 'function' ? name : packageOf(name, files);
     return key === '' ? -1 : ((by === 'package' ? hues.get(key) : undefined) ?? free[hashText(key) % free.length]);
   });
 }
 
 /** What packages cost by themselves, or how much of the picture is theirs, the largest first. */
-export function packages(tree: FlameTree, by: 'self' | 'total' = 'self'): { name: string; cost: number }[] {
+export function packages(tree: FlameTree, by: 'self' | 'total' = 'self', files?: Files): { name: string; cost: number }[] {
   const byName = new Float64Array(tree.names.length);
   for (let node = 1; node < tree.x.length; node++) byName[tree.name[node]] += tree[by][node];
-  return packagesOfRows(tree.names.map((label, i) => ({ label, self: i === 0 ? 0 : byName[i] })));
+  return packagesOfRows(tree.names.map((label, i) => ({ label, self: i === 0 ? 0 : byName[i] })), files);
 }
 
 /** What packages cost by themselves, according to a table of functions. */
-export function packagesOfRows(rows: readonly { label: string; self: number }[]): { name: string; cost: number }[] {
+export function packagesOfRows(rows: readonly { label: string; self: number }[], files?: Files): { name: string; cost: number }[] {
   const costs = new Map<string, number>();
   for (const { label, self } of rows) {
-    const name = packageOf(label);
+    const name = packageOf(label, files);
     if (name && self > 0) costs.set(name, (costs.get(name) ?? 0) + self);
   }
   return [...costs].map(([name, cost]) => ({ name, cost })).sort((a, b) => b.cost - a.cost || (a.name < b.name ? -1 : 1));
@@ -149,9 +149,9 @@ const OWN_HUES = 15;
 export const LEGEND_MAX = 8;
 
 /** The packages of a tree that have hues of their own: the costliest, which the legend names, and those that are seen most. */
-export function ownPackages(tree: FlameTree): string[] {
-  const first = packages(tree).slice(0, LEGEND_MAX);
-  return [...new Set([...first, ...packages(tree, 'total')].map(({ name }) => name))].slice(0, OWN_HUES);
+export function ownPackages(tree: FlameTree, files?: Files): string[] {
+  const first = packages(tree, 'self', files).slice(0, LEGEND_MAX);
+  return [...new Set([...first, ...packages(tree, 'total', files)].map(({ name }) => name))].slice(0, OWN_HUES);
 }
 
 /** A confirmed change is not noise, so it has a colour from this part of a node's cost on. */

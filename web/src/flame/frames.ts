@@ -4,7 +4,7 @@
 // `@runtime` in place of a name stands for all that a language's runtime does, `@package:name` for a package.
 
 import { Builder, collapseRecursion } from './build';
-import { packageOf } from './package';
+import { packageOf, type Files } from './package';
 import type { FlameTree } from './tree';
 
 export type FrameRule = { how: 'merge' | 'drop' | 'keep'; what: string };
@@ -52,24 +52,25 @@ const RUNTIMES = [
 
 export const isRuntime = (name: string): boolean => RUNTIMES.some((pattern) => pattern.test(name));
 
-function matcherOf(what: string): (name: string) => boolean {
+function matcherOf(what: string, files: Files): (name: string) => boolean {
   if (what === RUNTIME) return isRuntime;
-  if (what.startsWith(PACKAGE)) return (name) => packageOf(name) === what.slice(PACKAGE.length);
+  if (what.startsWith(PACKAGE)) return (name) => packageOf(name, files) === what.slice(PACKAGE.length);
   return (name) => name === what;
 }
 
-export const ofPackage = (name: string): string => PACKAGE + packageOf(name);
+export const ofPackage = (name: string, files?: Files): string => PACKAGE + packageOf(name, files);
 
 /** The tree after all rules. The whole stays what it was, but for stacks that are dropped. */
 export function reshape(tree: FlameTree, rules: readonly FrameRule[], unit: FrameUnit = 'function', fileOf: (name: string) => string = () => ''): FlameTree {
+  const files = new Map(tree.names.map((name) => [name, { file: fileOf(name) }]));
   let out = tree;
   for (const { how, what } of rules) {
-    const matches = matcherOf(what);
+    const matches = matcherOf(what, files);
     const hit = Uint8Array.from(out.names, (name) => (matches(name) ? 1 : 0));
     out = how === 'merge' ? mergeFrames(out, hit) : chooseStacks(out, hit, how === 'keep');
   }
   if (unit === 'function') return out;
-  return collapseRecursion(renamed(out, unit === 'package' ? (name) => packageOf(name) || name : (name) => fileOf(name) || '(no file)'));
+  return collapseRecursion(renamed(out, unit === 'package' ? (name) => packageOf(name, files) || name : (name) => fileOf(name) || '(no file)'));
 }
 
 /** Frames that are left out; what they cost themselves goes to who called them. */

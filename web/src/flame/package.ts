@@ -10,10 +10,21 @@ const INSTALL_FOLDERS = ['node_modules/', 'site-packages/', 'dist-packages/', 'g
 const C_COPY = /^[^.]*\.(?:\d|(?:part|isra|constprop|cold|llvm|lto_priv|localalias)(?:\.\d[^.]*)*$)/;
 const CAPITAL = /^\p{Uppercase}/u;
 
-/** The package, crate, namespace, folder or library of a function; '' if its name shows none. */
-export function packageOf(name: string): string {
+/** The source files of functions, by their names. */
+export type Files = ReadonlyMap<string, { file: string }>;
+
+/**
+ * The package, crate, namespace, folder or library of a function; '' if it shows none.
+ * Most profilers of Python and JavaScript keep the file apart from the name. Only `files` can then tell the package.
+ */
+export function packageOf(name: string, files?: Files): string {
   const text = name.trim();
-  return scriptPackage(text) ?? library(text) ?? namespace(text) ?? dotted(text);
+  return scriptPackage(text) ?? filePackage(files?.get(name)?.file) ?? library(text) ?? namespace(text) ?? dotted(text);
+}
+
+/** Python's built-in modules have files such as `<frozen importlib._bootstrap>`. */
+function filePackage(file = ''): string | undefined {
+  return file.match(/^<frozen (\w+)/)?.[1] ?? scriptPackage(file.replace(/^\w+:\/\//, '').replaceAll('\\', '/').replaceAll(' ', '\u00a0'));
 }
 
 /** Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`. */

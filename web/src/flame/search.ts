@@ -1,6 +1,6 @@
 // Search in a flame graph: which functions match, and which share of the whole they are.
 
-import { NO_PACKAGE, packageOf } from './package';
+import { NO_PACKAGE, packageOf, type Files } from './package';
 import type { FlameTree } from './tree';
 
 export interface Found {
@@ -15,7 +15,7 @@ export interface Found {
 const PACKAGE = 'package:';
 
 /** Text is looked for in any case; `/…/` is a regular expression, `"…"` a whole name, and `package:…` all of a package. */
-export function matcher(query: string): ((name: string) => boolean) | null {
+export function matcher(query: string, files?: Files): ((name: string) => boolean) | null {
   const text = query.trim();
   if (!text) return null;
   if (text.length > 2 && text.startsWith('"') && text.endsWith('"')) {
@@ -32,7 +32,7 @@ export function matcher(query: string): ((name: string) => boolean) | null {
   }
   if (text.startsWith(PACKAGE)) {
     const wanted = text.slice(PACKAGE.length);
-    return (name) => (packageOf(name) || NO_PACKAGE) === wanted;
+    return (name) => (packageOf(name, files) || NO_PACKAGE) === wanted;
   }
   const lower = text.toLowerCase();
   return (name) => name.toLowerCase().includes(lower);
@@ -54,8 +54,8 @@ export function asRegex(query: string): { function: string } | { regex: string }
   return { regex: `(?i).*${inner}.*` };
 }
 
-export function search(tree: FlameTree, query: string): Found | null {
-  const matches = matcher(query);
+export function search(tree: FlameTree, query: string, files?: Files): Found | null {
+  const matches = matcher(query, files);
   if (!matches) return null;
   const names = Uint8Array.from(tree.names, (name) => (matches(name) ? 1 : 0));
   const inside = new Uint8Array(tree.x.length);

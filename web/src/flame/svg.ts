@@ -3,6 +3,7 @@
 import { diffBuckets, diffPalette, nameBuckets, palette, type ColorBy, type Theme } from './color';
 import { fillOf, fit, type Look } from './draw';
 import { fullHeight, layout, rectangles, type Orientation } from './layout';
+import type { Files } from './package';
 import type { FlameTree } from './tree';
 import type { Span } from './zoom';
 
@@ -17,6 +18,7 @@ export interface SvgOptions {
   colorBy: ColorBy;
   /** Of packages that have one of their own. */
   hues?: ReadonlyMap<string, number>;
+  files?: Files;
   found: Uint8Array | null;
   describe: (node: number) => string;
 }
@@ -30,7 +32,7 @@ export function svg(tree: FlameTree, options: SvgOptions): string {
   const colors = palette(options.theme);
   const look: Look = {
     palette: colors,
-    buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, options.colorBy, options.hues),
+    buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, options.colorBy, options.hues, options.files),
     diff: tree.sides ? diffPalette(options.theme) : null,
     found: options.found,
     marked: -1,

@@ -89,11 +89,11 @@ export function FlameGraph(props: Props) {
   const look = useMemo<Omit<Look, 'found' | 'marked'>>(
     () => ({
       palette: palette(theme),
-      buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, colorBy, hues),
+      buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, colorBy, hues, places),
       diff: tree.sides ? diffPalette(theme) : null,
       rowHeight: ROW_HEIGHT,
     }),
-    [tree, theme, colorBy, hues],
+    [tree, theme, colorBy, hues, places],
   );
   const whole = useMemo(() => spanOf(tree, 0), [tree]);
   /** What is shown now, and of which tree; on the way to `wanted` while it is animated. */
@@ -412,7 +412,7 @@ export function FlameGraph(props: Props) {
             { text: 'Show only its stacks', run: () => onFrames({ how: 'keep', what }) },
             { text: 'Exclude its stacks', run: () => onFrames({ how: 'drop', what }) },
             { text: 'Hide function', run: () => onFrames({ how: 'merge', what }) },
-            ...(ofPackage(what) === '@package:' ? [] : [{ text: 'Hide package', run: () => onFrames({ how: 'merge', what: ofPackage(what) }) }]),
+            ...(ofPackage(what, places) === '@package:' ? [] : [{ text: 'Hide package', run: () => onFrames({ how: 'merge', what: ofPackage(what, places) }) }]),
           ]
         : []),
       { text: 'Copy name', run: () => void copy(what) },

@@ -54,14 +54,14 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerPr
   const key = columns.some((column) => column.key === sort) ? sort : sides ? 'change' : 'self';
   const [left, right] = sides ? wholes(sides) : [0, 0];
   const rows = useMemo(() => {
-    const matches = matcher(search);
+    const matches = matcher(search, places);
     const found = matches ? all.filter((row) => matches(row.label)) : all;
     const sorted = sortRows(found, key, !ascending, left, right);
     // The largest changes first, whichever way they go.
     if (key !== 'change' || ascending) return sorted;
     const size = (row: FunctionRow) => Math.abs(change(row, left, right));
     return sorted.sort((a, b) => size(b) - size(a));
-  }, [all, search, key, ascending, left, right]);
+  }, [places, all, search, key, ascending, left, right]);
   const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
   const [active, setActive] = useState(0);
   useLayoutEffect(() => setActive(0), [rows]);

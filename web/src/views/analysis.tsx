@@ -91,7 +91,7 @@ export function Analysis(props: Props & Shown) {
   const recursive = useMemo(() => hasRecursion(whole), [whole]);
   const tree = useMemo(() => arrange(whole), [arrange, whole]);
   const query = useDeferredValue(state.search);
-  const found = useMemo(() => searchTree(tree, query), [tree, query]);
+  const found = useMemo(() => searchTree(tree, query, places), [tree, query, places]);
   const zoom = useMemo(() => (state.focus ? Math.max(0, findKey(tree, state.focus)) : 0), [tree, state.focus]);
   const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
   const flame = useRef<FlameHandle>(null);
@@ -125,7 +125,7 @@ export function Analysis(props: Props & Shown) {
   };
   // A package keeps its colour from one answer to the next.
   const before = useRef<Map<string, number>>(new Map());
-  const hues = useMemo(() => (before.current = tree.sides ? new Map() : packageHues(ownPackages(tree), before.current)), [tree]);
+  const hues = useMemo(() => (before.current = tree.sides ? new Map() : packageHues(ownPackages(tree, places), before.current)), [tree, places]);
   // A block that is a package has its own name's colour.
   const colorBy = state.frame === 'function' ? state.color : 'function';
   const problem = query.length > 2 && query.startsWith('/') && query.endsWith('/') ? regexProblem(query.slice(1, -1)) : null;
@@ -138,7 +138,7 @@ export function Analysis(props: Props & Shown) {
       text: 'SVG',
       note: 'all levels',
       run: () =>
-        save(`${name}.svg`, svg(tree, { title, width: 1200, focus: zoom, span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined, orientation: state.orientation, theme, colorBy, hues, found: found?.names ?? null, describe: (node) => describeNode(tree, node, unit) }), 'image/svg+xml'),
+        save(`${name}.svg`, svg(tree, { title, width: 1200, focus: zoom, span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined, orientation: state.orientation, theme, colorBy, hues, files: places, found: found?.names ?? null, describe: (node) => describeNode(tree, node, unit) }), 'image/svg+xml'),
     },
     { text: 'Folded stacks', note: 'text', run: () => save(`${name}.folded`, folded(tree, graph && foldedCount(graph)), 'text/plain') },
     // A pprof file holds one stored type.
@@ -194,7 +194,7 @@ export function Analysis(props: Props & Shown) {
             </span>
           ) : found ? (
             <span className="search-share" role="status">
-              {wasCut ? shareInCut(found.value, tree.total[0], query, root === 0 && !missing ? rows : null) : formatShare(found.value, tree.total[0])}
+              {wasCut ? shareInCut(found.value, tree.total[0], query, root === 0 && !missing ? rows : null, places) : formatShare(found.value, tree.total[0])}
               <span className="sr-only"> in {found.nodes === 1 ? 'one place' : `${formatCount(found.nodes)} places`}</span>
             </span>
           ) : (
@@ -232,7 +232,7 @@ export function Analysis(props: Props & Shown) {
               pane !== 'table' && (
                 <div className="pane graph">
                   {pane === 'both' && <Edge />}
-                  {!tree.sides && colorBy === 'package' && <Packages tree={listed} exact={source && wasCut ? graph?.table?.rows : undefined} hues={hues} theme={theme} />}
+                  {!tree.sides && colorBy === 'package' && <Packages tree={listed} exact={source && wasCut ? graph?.table?.rows : undefined} hues={hues} places={places} theme={theme} />}
                   <FlameGraph
                     {...common}
                     found={found}
@@ -271,8 +271,8 @@ function foldedCount({ tree, total }: Graph): (value: number) => number {
 }
 
 /** A cut tree hides matches in its smallest blocks. The share of a single function is known from a complete table. */
-function shareInCut(inTree: number, whole: number, search: string, rows: FunctionRow[] | null): string {
-  const matches = matcher(search);
+function shareInCut(inTree: number, whole: number, search: string, rows: FunctionRow[] | null, places?: ReadonlyMap<string, Place>): string {
+  const matches = matcher(search, places);
   const found = matches && rows?.filter(({ label }) => matches(label));
   if (found && found.length <= 1) return formatShare(found[0]?.total ?? 0, whole);
   return `≥ ${formatShare((found ?? []).reduce((most, { total }) => Math.max(most, total), inTree), whole)}`;
@@ -297,9 +297,9 @@ function Rules() {
 }
 
 /** Which colour is which package; one is searched for by a click. */
-function Packages({ tree, exact, hues, theme }: { tree: FlameTree; exact?: FunctionRow[]; hues: ReadonlyMap<string, number>; theme: Theme }) {
+function Packages({ tree, exact, hues, places, theme }: { tree: FlameTree; exact?: FunctionRow[]; hues: ReadonlyMap<string, number>; places?: ReadonlyMap<string, Place>; theme: Theme }) {
   const { state, update } = usePage();
-  const rows = useMemo(() => (exact ? packagesOfRows(exact) : packages(tree)).slice(0, LEGEND_MAX), [tree, exact]);
+  const rows = useMemo(() => (exact ? packagesOfRows(exact, places) : packages(tree, 'self', places)).slice(0, LEGEND_MAX), [tree, exact, places]);
   const { fill } = palette(theme);
   return (
     <ul className="packages" aria-label="Packages">

@@ -22,6 +22,7 @@ import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { RefusedHint } from '../ui/refusals';
 import { Segmented } from '../ui/segmented';
 import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
@@ -107,10 +108,11 @@ export function Compare({ theme, services }: Props) {
           {both.data &&
             scaled &&
             (lacking.every(Boolean) ? (
-              <Notice title="Nothing to compare">Neither side has profiles. Choose other ranges or labels above.</Notice>
+              <Notice title="Nothing to compare">Neither side has profiles. Choose other ranges or labels above.<RefusedHint service={state.service} /></Notice>
             ) : lacking.includes(true) ? (
               <Notice title={`The ${lacking[0] ? 'baseline' : 'comparison'} has no profiles`} action={sideBySide}>
                 Choose another range, other labels or another type for it, or view the other side on its own.
+                <RefusedHint service={state.service} />
               </Notice>
             ) : isEmpty(scaled.tree) ? (
               <Notice title="Nothing to compare">The profiles of both sides have no samples.</Notice>

@@ -20,6 +20,7 @@ import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { RefusedHint } from '../ui/refusals';
 import { Picker } from '../ui/picker';
 import { lineColor, TimeChart, type Line } from '../ui/time-chart';
 import { Analysis } from './analysis';
@@ -76,6 +77,7 @@ export function Explore({ theme }: { theme: Theme }) {
       {graph.data && !graph.loading && isEmpty(graph.data.tree) && (graph.data.total.profiles === 0 || isNarrowed) && (
         <Notice title="No profiles here" action={state.filter || isNarrowed ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) } : lastDay(state, update)}>
           {state.service === ALL ? 'No service has' : `${state.service} has no`} {label} profiles in this range{state.filter ? ' with these labels' : ''}.
+          <RefusedHint service={state.service} />
         </Notice>
       )}
     </>

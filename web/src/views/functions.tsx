@@ -17,6 +17,7 @@ import { Icon } from '../ui/icons';
 import { KindPicker } from '../ui/kind-picker';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { RefusedHint } from '../ui/refusals';
 import { Segmented } from '../ui/segmented';
 import { Cost, FunctionItem } from './function-item';
 
@@ -159,7 +160,7 @@ export function Functions({ range }: { range: Instants }) {
             Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or a <code>/regular expression/</code>.
           </Notice>
         )}
-        {shown === 0 && isDone && !wanted && <Notice title="No functions here">There are no profiles with function names in this range.</Notice>}
+        {shown === 0 && isDone && !wanted && <Notice title="No functions here">There are no profiles with function names in this range.<RefusedHint /></Notice>}
       </GraphState>
     </section>
   );

@@ -15,6 +15,7 @@ import { GraphState } from '../ui/graph-state';
 import { exemplarsOf, findCell, HeatGrid, type Cell } from '../ui/heat-grid';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { RefusedHint } from '../ui/refusals';
 import { about } from './explore';
 
 const COLUMNS = 72;
@@ -65,7 +66,7 @@ export function Heatmap({ theme }: { theme: Theme }) {
           {slots.length ? (
             <HeatGrid slots={slots} range={query} every={every} unit={unit} theme={theme} height={HEIGHT} cell={cell} choose={setCell} />
           ) : (
-            answer.data && <Notice title="No profiles here">Choose another range, type or labels.</Notice>
+            answer.data && <Notice title="No profiles here">Choose another range, type or labels.<RefusedHint service={state.service} /></Notice>
           )}
         </GraphState>
       </section>

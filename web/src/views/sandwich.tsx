@@ -51,7 +51,7 @@ function Half({ title, tree, focus, search: text, ...rest }: HalfProps & { title
   const { state, update } = usePage();
   const key = state[focus];
   const name = tree.names[tree.name[0]];
-  const found = useMemo(() => search(tree, text), [tree, text]);
+  const found = useMemo(() => search(tree, text, rest.places), [tree, text, rest.places]);
   const zoom = useMemo(() => (key ? Math.max(0, findKey(tree, key)) : 0), [tree, key]);
   const setZoom = useCallback((node: number) => update({ [focus]: node > 0 ? nodeKey(tree, node) : '' }), [tree, focus, update]);
   return (

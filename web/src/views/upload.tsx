@@ -110,7 +110,7 @@ export function Upload({ dropped, close }: Props) {
           ) : (
             <span>
               Drop files here, or <u>choose</u> them
-              <small>pprof, JFR, speedscope, .cpuprofile, stackprof, perf script, folded stacks; gzipped or not</small>
+              <small>pprof, JFR, speedscope, .cpuprofile, Chrome traces, Firefox Profiler, callgrind, cProfile, Go’s text profiles, jemalloc, stackprof, perf script, folded stacks; gzipped or not</small>
             </span>
           )}
         </label>

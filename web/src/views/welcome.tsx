@@ -6,18 +6,24 @@ import { usePage } from '../data/state';
 import { recentTenants } from '../data/auth';
 import { OF_SERVICE } from '../data/url';
 import { Icon } from '../ui/icons';
+import { RefusedHint } from '../ui/refusals';
 
 /** Commands by way of sending. `URL` is where the page came from. */
 export function commands(url: string, tenant: string): { name: string; text: string }[] {
   const header = tenant ? ` -H 'X-Scope-OrgID: ${tenant}'` : '';
+  const server = `--url ${url}${tenant ? ` --tenant '${tenant}'` : ''}`;
   return [
     {
       name: 'curl',
       text: `printf 'main;work;encode 30\\nmain;work;send 12\\n' \\\n  | curl -s${header} --data-binary @- \\\n    "${url}/ingest?name=my-app&format=folded&sampleRate=100"`,
     },
     {
+      name: 'flamelake scrape',
+      text: `# a Go program that imports net/http/pprof\nflamelake scrape http://localhost:6060 --label service_name=my-app ${server}`,
+    },
+    {
       name: 'flamelake push',
-      text: `curl -s http://127.0.0.1:6060/debug/pprof/profile?seconds=5 -o cpu.pb.gz\nflamelake push cpu.pb.gz --label service_name=my-app --url ${url}${tenant ? ` --tenant '${tenant}'` : ''}`,
+      text: `# pprof, JFR, perf script, .cpuprofile, cProfile, callgrind and more\nflamelake push cpu.pb.gz --label service_name=my-app ${server}`,
     },
     {
       name: 'Python',
@@ -60,6 +66,7 @@ export function Welcome({ upload }: { upload: () => void }) {
       )}
       {state.tenant ? <h2>If this tenant is new, send the first profile</h2> : <h1>Send the first profile</h1>}
       <p className="muted">This server has no profiles{state.tenant ? ` for tenant ${state.tenant}` : ''} in the range yet. Any Pyroscope SDK works; so does one command.</p>
+      <RefusedHint />
       <div className="tabs" role="tablist" aria-label="Ways to send">
         {all.map((each, i) => (
           <button

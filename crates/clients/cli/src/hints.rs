@@ -8,7 +8,7 @@ use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::selector::{misplaced_services, services};
-use crate::output::terminal::remark;
+use crate::output::terminal::{escape_line_breaks, remark};
 use crate::time::show_range;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -86,6 +86,11 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     }
     if let Some(lookback) = limits.lookback() {
         text += &format!(" (queries look back at most {lookback})");
+    }
+    let refusals = queries.client().refusals().await;
+    if let Some(refused) = refusals.explain(&services(&queries.selector), |text| escape_line_breaks(text).into_owned())
+    {
+        text += &format!("\n{refused}");
     }
     text
 }

@@ -11,6 +11,7 @@ pub mod query;
 pub mod functions;
 pub mod readings;
 pub mod compare;
+pub mod refusals;
 
 pub use error::{CallError, ServerError, UsageError};
 pub use http::{Client, PARTIAL_HEADER, RANGE_CUT_HEADER};

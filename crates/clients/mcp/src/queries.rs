@@ -10,6 +10,7 @@ use flamelake_api::querier::v1::{
 };
 use flamelake_client::functions::FunctionIndex;
 use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::refusals::{DISCARDED_PATH, Refusals};
 use flamelake_model::function_series::FunctionValue;
 use futures::future::try_join_all;
 use prost::Message;
@@ -48,6 +49,11 @@ impl Queries {
     /// The server's sentence, if a limit has cut the range of any query so far.
     pub(crate) fn range_cut(&self) -> Option<&str> {
         self.range_cut.get().map(String::as_str)
+    }
+
+    /// The tenant's recent refusals. They only add to a message, so any failure gives an empty list.
+    pub(crate) async fn refusals(&self) -> Refusals {
+        self.json("the refusals", Call::Get(DISCARDED_PATH.to_owned())).await.unwrap_or_default()
     }
 
     async fn call(&self, call: Call) -> Result<Reply, ApiError> {

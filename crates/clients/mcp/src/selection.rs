@@ -98,7 +98,11 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Api
         format!("services with profiles then: {}", names.join(", "))
     };
     let cut = context.queries.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
-    ApiError(format!("no profiles for {}, {}; {hint}{cut}", escape(&profiles.selector), show_range(profiles.range)))
+    let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
+    let refused = context.queries.refusals().await.explain(&wanted, quote);
+    let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
+    let (selector, range) = (escape(&profiles.selector), show_range(profiles.range));
+    ApiError(format!("no profiles for {selector}, {range}; {hint}{cut}{refused}"))
 }
 
 /// Returns the complete selector, and the label matchers without the service or braces.

@@ -15,7 +15,8 @@ use crate::refusals::DiscardReport;
 pub(crate) const ALL_TYPES: &str = "*";
 
 const CUMULATIVE: &str = "the profile declares cumulative values, but the server does not subtract one profile from the next, so \
-                          sums over time count them repeatedly: send differences, for example with ?seconds= or flamelake push";
+                          sums over time count them repeatedly: send differences, for example with flamelake scrape, with \
+                          ?seconds=, or with several files in one flamelake push";
 
 /// Returns the value of `__states__` to store for a profile: those of its sample types that are states only by declaration. `None` if it
 /// has no such type, so that the usual declarations of SDKs add no label.

@@ -82,6 +82,38 @@ impl Reason {
         }
     }
 
+    /// What the sender or an operator can do about it.
+    pub(crate) fn remedy(self) -> &'static str {
+        match self {
+            Self::MissingLabels => "Give each profile the labels service_name and __name__.",
+            Self::MaxLabelNamesPerSeries => "Send fewer labels, or raise max_label_names_per_series.",
+            Self::InvalidLabels | Self::DuplicateLabelNames => "Correct the labels.",
+            Self::LabelNameTooLong => "Send shorter label names, or raise max_label_name_length.",
+            Self::LabelValueTooLong => "Send shorter label values, or raise max_label_value_length.",
+            Self::MalformedProfile => "Send a complete profile in one of the formats of docs/ingest.md.",
+            Self::NotInIngestionWindow => {
+                "Check the sender's clock, push an old file with --now, or raise reject_older_than or reject_newer_than."
+            }
+            Self::ProfileSizeLimit => "Send shorter profiles, or raise max_profile_size_bytes.",
+            Self::BodySizeLimitExceeded => "Send fewer profiles per request, or raise ingestion_body_limit_mb.",
+            Self::SamplesLimit => "Send shorter profiles, or raise max_profile_stacktrace_samples.",
+            Self::SampleLabelsLimit => "Send fewer labels per sample, or raise max_profile_stacktrace_sample_labels.",
+            Self::RateLimited => "Send less, or raise ingestion_rate_mb and ingestion_burst_size_mb.",
+            Self::DroppedByRelabelRules => "To keep these profiles, change the tenant's relabelling rules.",
+            Self::DroppedBySamplingRules => "To keep these profiles, change distributor_sampling.",
+            Self::PartlyLeftOut => "Check that the file is complete and has samples.",
+            Self::NegativeValues => "Send profiles, not comparisons of profiles.",
+            Self::Cumulative => "Send differences, as flamelake scrape does.",
+            Self::SeriesLimit | Self::ThreadLabels => {
+                "Give labels fewer values, or raise max_global_series_per_tenant."
+            }
+            Self::ServiceLimit => "Keep ids out of service_name, or raise max_services_per_tenant.",
+            Self::InflightBytes => {
+                "Repeat the push. If this happens often, add distributors or raise distributor.inflight-bytes-max."
+            }
+        }
+    }
+
     fn code(self) -> ErrorCode {
         match self {
             Self::RateLimited | Self::SeriesLimit | Self::ServiceLimit | Self::InflightBytes => {

@@ -23,6 +23,7 @@ use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 use serde::Serialize;
 
+pub use self::discarded::route as discarded_route;
 use crate::Distributor;
 use crate::declarations::{ALL_TYPES, report_cumulative};
 use crate::error::Reason;
@@ -33,7 +34,7 @@ use crate::report::PushReport;
 
 /// The routes of `/ingest`, `/api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality` for the public port.
 pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
-    let reports = discarded::route(Arc::clone(&distributor), tenancy)
+    let reports = discarded_route(Arc::clone(&distributor), tenancy)
         .merge(costs::route(Arc::clone(&distributor), tenancy))
         .merge(cardinality::route(Arc::clone(&distributor), tenancy));
     let handler = any(move |request: Request| {
@@ -92,9 +93,11 @@ impl Distributor {
             return Err(HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "send profiles with POST"));
         }
         let limits = self.limits.for_tenant(tenant);
-        let body = self.receive_body(tenant, body, &parts.headers, &limits).await?;
-        let body = self.decompress_body(tenant, body, &parts.headers, &limits).await?;
         let content_type = content_type(&parts.headers);
+        let named = query::parse(parts.uri.query().unwrap_or_default(), content_type, 0);
+        let service = named.map(|(source, _)| source.service().to_owned()).unwrap_or_default();
+        let body = self.receive_body(tenant, &service, body, &parts.headers, &limits).await?;
+        let body = self.decompress_body(tenant, &service, body, &parts.headers, &limits).await?;
         let now_ns = self.clock.unix_nanos();
         let (source, format) =
             query::parse(parts.uri.query().unwrap_or_default(), content_type, now_ns).map_err(|message| {
@@ -110,7 +113,7 @@ impl Distributor {
                     },
                 )
             })?;
-        let (service, bytes) = (source.app.app.clone(), body.len() as u64);
+        let bytes = body.len() as u64;
         let DecodedBody { mut series, mut idle, skipped, mut warnings } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
@@ -150,11 +153,11 @@ impl Distributor {
         let bytes = body.len() as u64;
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
             let text = "too many bytes of profiles are in work (distributor.inflight-bytes-max); try again";
-            let (reason, service) = (Reason::InflightBytes, &source.app.app[..]);
+            let (reason, service) = (Reason::InflightBytes, source.service());
             self.metrics.record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service, message: text });
             HttpError::from(StatusError::new(ErrorCode::ResourceExhausted, text))
         })?;
-        let service = source.app.app.clone();
+        let service = source.service().to_owned();
         let (is_stacks_only, content_type, limits) =
             (is_stacks_only(format, content_type), content_type.to_owned(), decode_limits(limits));
         let work = move || read_file(&body, &content_type, format, &source, limits);
@@ -172,6 +175,7 @@ impl Distributor {
     async fn receive_body(
         &self,
         tenant: &TenantId,
+        service: &str,
         mut body: Body,
         headers: &HeaderMap,
         limits: &Limits,
@@ -181,7 +185,7 @@ impl Distributor {
         let too_large = |bytes: u64| {
             let message = format!("the request body is larger than {max} bytes (ingestion_body_limit_mb)");
             let (status, reason) = (StatusCode::PAYLOAD_TOO_LARGE, Reason::BodySizeLimitExceeded);
-            self.reject(tenant, Rejection { status, reason, message, bytes, service: String::new() })
+            self.reject(tenant, Rejection { status, reason, message, bytes, service: service.to_owned() })
         };
         let declared = headers.get(header::CONTENT_LENGTH).and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
         if let Some(declared) = declared.filter(|declared| *declared > max) {
@@ -209,6 +213,7 @@ impl Distributor {
     async fn decompress_body(
         &self,
         tenant: &TenantId,
+        service: &str,
         body: Bytes,
         headers: &HeaderMap,
         limits: &Limits,
@@ -224,7 +229,7 @@ impl Distributor {
                 _ => Reason::MalformedProfile,
             };
             let (status, message) = (error.status(), error.to_string());
-            self.reject(tenant, Rejection { status, reason, message, bytes, service: String::new() })
+            self.reject(tenant, Rejection { status, reason, message, bytes, service: service.to_owned() })
         })
     }
 

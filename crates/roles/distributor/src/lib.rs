@@ -44,7 +44,7 @@ pub use distributors::Distributors;
 pub use error::{PushError, Reason};
 pub use file::read_file;
 pub use flamelake_formats::{Content, PushSeries, RawProfile};
-pub use http::{read_body, routes};
+pub use http::{discarded_route, read_body, routes};
 pub use route::{RouteDeps, RoutedIngesters};
 pub use rpc::{read_otlp, register};
 pub use service::{Distributor, DistributorDeps};

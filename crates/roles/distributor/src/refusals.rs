@@ -17,6 +17,8 @@ use crate::error::Reason;
 const KEPT_MAX: usize = 100;
 /// Maximum number of tenants. Above it, the tenant whose last refusal is the oldest is removed.
 const TENANTS_MAX: usize = 256;
+/// How long a refusal is part of the summary.
+const RECENT_MS: i64 = 3_600_000;
 const SERVICE_BYTES_MAX: usize = 256;
 const MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -41,6 +43,47 @@ pub(crate) struct Refusal {
     profiles: u64,
     bytes: u64,
     message: String,
+    #[serde(skip)]
+    cause: Reason,
+}
+
+/// The recent refusals of one service for one reason, with the time and message of the latest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Summary {
+    time_ms: i64,
+    reason: &'static str,
+    service_name: String,
+    outcome: Outcome,
+    profiles: u64,
+    message: String,
+    remedy: &'static str,
+}
+
+/// What became of the profiles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Outcome {
+    /// The push failed.
+    Refused,
+    /// The push succeeded, but the profiles were not stored.
+    Dropped,
+    /// The profiles were stored, but not entirely as they were sent.
+    Stored,
+}
+
+impl Refusal {
+    fn outcome(&self) -> Outcome {
+        match self.cause {
+            _ if self.profiles == 0 => Outcome::Stored,
+            // Bytes are counted only if nothing of the file was stored.
+            Reason::PartlyLeftOut if self.bytes == 0 => Outcome::Stored,
+            Reason::PartlyLeftOut
+            | Reason::NegativeValues
+            | Reason::DroppedByRelabelRules
+            | Reason::DroppedBySamplingRules => Outcome::Dropped,
+            _ => Outcome::Refused,
+        }
+    }
 }
 
 /// The recent refusals of all tenants.
@@ -85,6 +128,7 @@ impl Refusals {
             profiles: refused.profiles,
             bytes: refused.bytes,
             message: cut(refused.message, MESSAGE_BYTES_MAX),
+            cause: refused.reason,
         };
         // The removed entries are freed here, after the shared lock is released.
         let (kept, _removed) = self.tenants.lock().touch(tenant);
@@ -109,6 +153,34 @@ impl Refusals {
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Refusal> {
         let kept = self.tenants.lock().entries.get(tenant).map(|(_, kept)| Arc::clone(kept));
         kept.map_or_else(Vec::new, |kept| kept.lock().iter().rev().cloned().collect())
+    }
+
+    /// Groups those of the last hour by service, reason and outcome. The refusals and the result are newest first.
+    pub(crate) fn summarise(&self, refusals: &[Refusal]) -> Vec<Summary> {
+        let oldest_ms = self.clock.unix_nanos() / 1_000_000 - RECENT_MS;
+        let mut groups: Vec<Summary> = Vec::new();
+        for one in refusals.iter().filter(|one| one.time_ms >= oldest_ms) {
+            let outcome = one.outcome();
+            let is_alike = |own: &&mut Summary| {
+                (own.reason, &own.service_name, own.outcome) == (one.reason, &one.service_name, outcome)
+            };
+            match groups.iter_mut().find(is_alike) {
+                Some(group) => group.profiles += one.profiles,
+                None => {
+                    let Refusal { time_ms, reason, service_name, profiles, message, cause, .. } = one.clone();
+                    groups.push(Summary {
+                        time_ms,
+                        reason,
+                        service_name,
+                        outcome,
+                        profiles,
+                        message,
+                        remedy: cause.remedy(),
+                    });
+                }
+            }
+        }
+        groups
     }
 }
 
@@ -154,6 +226,25 @@ mod tests {
         };
         assert_eq!(json, format!("[{},{}]", one("second"), one("first")));
         assert_eq!(refusals.for_tenant(&b), []);
+    }
+
+    #[test]
+    fn the_summary_groups_the_last_hour() {
+        let clock = FakeClock::at_unix_nanos(0);
+        let (refusals, tenant) = (Refusals::new(clock.shared()), TenantId::parse("a").unwrap());
+        refusals.add(&tenant, refused("old", "long ago"));
+        clock.advance(Duration::from_secs(3601));
+        let part = |bytes| DiscardReport { reason: Reason::PartlyLeftOut, bytes, ..refused("shop", "part") };
+        for refused in [refused("shop", "first"), part(0), part(7), refused("shop", "second")] {
+            refusals.add(&tenant, refused);
+        }
+        let groups = refusals.summarise(&refusals.for_tenant(&tenant));
+        let seen: Vec<_> = groups.iter().map(|one| (one.outcome, one.profiles, &one.message[..])).collect();
+        assert_eq!(
+            seen,
+            [(Outcome::Refused, 2, "second"), (Outcome::Dropped, 1, "part"), (Outcome::Stored, 1, "part")]
+        );
+        assert!(groups[0].remedy.contains("ingestion_rate_mb"));
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub(crate) struct Contribution {
     pub(crate) public: App,
     /// Only the query API, which the tools of `/mcp` call.
     pub(crate) queries: Option<App>,
+    /// The list of refused pushes, which those tools call too.
+    pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
     pub(crate) operators: App,
     /// The delete API, which is served like `operators`. If tokens are required, it is also on the public port, so that users can delete
@@ -55,6 +57,7 @@ impl Contribution {
         Self {
             public: self.public.merge(other.public),
             queries: self.queries.or(other.queries),
+            refusals: self.refusals.merge(other.refusals),
             operators: self.operators.merge(other.operators),
             deletes: self.deletes.merge(other.deletes),
             members: self.members.merge(other.members),

@@ -108,12 +108,12 @@ impl Ports {
             let app = App::new().rpc(admin::rpc()).plain(admin::routes(admin.clone()));
             app.allowed_hosts(hosts.clone())
         };
-        let Contribution { public, queries, operators, deletes, members, .. } = parts;
+        let Contribution { public, queries, refusals, operators, deletes, members, .. } = parts;
         let public = for_clients().rpc(known_methods()).merge(public).health(health).reflection(FILE_DESCRIPTOR_SET);
         let public = match queries {
             Some(queries) => {
                 let (has_tls, path_prefix) = (self.listening.has_tls, &settings.http_tls.path_prefix);
-                public.plain(flamelake_mcp::routes(build(queries)?, has_tls, path_prefix, self.clock))
+                public.plain(flamelake_mcp::routes(build(queries.plain(refusals))?, has_tls, path_prefix, self.clock))
             }
             None => public,
         };

@@ -188,7 +188,16 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
         }
         // The name of a kind never matches just any part of an ID, or `cpu` would find wall time that has a period of CPU time.
         Some(known) => {
-            vec![having(&|id| known.rank(id).is_some()), having(&|id| known.has_relative(id)), having(&is_part)]
+            let mut found = vec![having(&|id| known.rank(id).is_some()), having(&|id| known.has_relative(id))];
+            // Some profilers, such as plain JFR, measure no memory in use. Then bytes of memory are meant, and allocations first.
+            if "memory".starts_with(&lower) {
+                found.push(having(&|id| {
+                    parts(id)[0] == "memory" && Known::of(id).is_some_and(|own| own.names[0] == "alloc")
+                }));
+                found.push(having(&|id| matches!(parts(id), ["memory", _, "bytes"])));
+            }
+            found.push(having(&is_part));
+            found
         }
         None => vec![
             having(&|id| name.contains(':') && id.starts_with(&start)),

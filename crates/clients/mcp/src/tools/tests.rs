@@ -235,6 +235,7 @@ impl Api for FakeApi {
             Call::Querier("SelectMergeStacktraces", message) => {
                 stacktraces(&SelectMergeStacktracesRequest::decode(&message[..]).unwrap()).encode_to_vec()
             }
+            Call::Get(path) if path == "/api/v1/discarded" => b"{}".to_vec(),
             Call::Get(path) => function_index(&path).to_string().into(),
             Call::Readings(form) => serde_json::to_vec(&report(&Form::parse(&form))).unwrap(),
             Call::Post("/api/v1/compare", _) => serde_json::to_vec(&comparison()).unwrap(),

@@ -11,14 +11,16 @@ use http::HeaderMap;
 use serde::Serialize;
 
 use crate::Distributor;
-use crate::refusals::Refusal;
+use crate::refusals::{Refusal, Summary};
 
 #[derive(Serialize)]
 struct DiscardedResponse {
     discarded: Vec<Refusal>,
+    recent: Vec<Summary>,
 }
 
-pub(super) fn route(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
+/// The route by itself. The tools of `/mcp` call it to explain why they find no profiles.
+pub fn route(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
     Router::new().route("/api/v1/discarded", get(list)).with_state((distributor, tenancy))
 }
 
@@ -28,5 +30,6 @@ async fn list(
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
     let discarded = distributor.metrics.refusals.for_tenant(tenants.single()?);
-    Ok(Json(DiscardedResponse { discarded }).into_response())
+    let recent = distributor.metrics.refusals.summarise(&discarded);
+    Ok(Json(DiscardedResponse { discarded, recent }).into_response())
 }

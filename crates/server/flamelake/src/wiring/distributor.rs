@@ -19,8 +19,9 @@ pub(super) fn build(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Contr
     let distributor = distributor(deps, local)?;
     let body_bytes_max = body_bytes_max(deps.settings.limits.ingestion_body_limit_mb);
     let methods = flamelake_distributor::register(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
+    let refusals = flamelake_distributor::discarded_route(Arc::clone(&distributor), deps.settings.tenancy());
     let routes = flamelake_distributor::routes(distributor, deps.settings.tenancy());
-    Ok(Contribution { public: App::new().rpc(methods).plain(routes), ..Contribution::default() })
+    Ok(Contribution { public: App::new().rpc(methods).plain(routes), refusals, ..Contribution::default() })
 }
 
 /// Builds the service for uploads of debug information, which go directly to the bucket and bypass the ingesters.

@@ -77,6 +77,22 @@ fn a_missing_kind_falls_back_only_to_its_family() {
 }
 
 #[test]
+fn memory_of_a_jvm_without_live_bytes_is_its_allocations() {
+    let counts = ["memory:alloc_sample_objects:count:space:bytes", "memory:live:count:objects:count", CPU];
+    let (live, native) = ("memory:live_bytes:bytes:objects:count", "memory:malloc_bytes:bytes::");
+    for (bytes, memory, alloc) in [
+        (&[ALLOC_SAMPLE][..], &[ALLOC_SAMPLE][..], &[ALLOC_SAMPLE][..]),
+        (&[IN_TLAB, OUTSIDE_TLAB, native], &[IN_TLAB, OUTSIDE_TLAB], &[IN_TLAB, OUTSIDE_TLAB]),
+        (&[ALLOC_SAMPLE, live], &[live], &[ALLOC_SAMPLE]),
+        (&[native], &[native], &[native]),
+    ] {
+        let types = [bytes, &counts].concat();
+        assert_eq!([resolve("memory", &types), resolve("alloc", &types)], [Ok(owned(memory)), Ok(owned(alloc))]);
+    }
+    assert_eq!(resolve("heap", &[ALLOC_SAMPLE]), Ok(Vec::new()));
+}
+
+#[test]
 fn every_listed_name_resolves_to_its_types() {
     let kinds = list_kinds(&owned(&ALL));
     let names: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
