@@ -87,6 +87,7 @@ chart-test: build ## Test the chart, the alerts, the dashboards and the links of
 	CHART_PODS=1 scripts/check/helm-test.sh
 
 docs-test: build ## Run every command of the documentation on a real server, the quick start from a clean clone; check keys and links. DOCS_BUILD=1 builds there too.
+	scripts/lib/install-tools.sh recipes
 	python3 scripts/check/docs-check.py
 	python3 scripts/check/runbooks-check.py
 	python3 scripts/check/links-check.py

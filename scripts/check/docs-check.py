@@ -25,6 +25,19 @@ ROOT = exercised.ROOT
 RUNBOOKS = ROOT / "docs/runbooks"
 # Names of other machines in examples.
 HOSTS = "127.0.0.1 localhost flamelake pyroscope shop querier collector\n"
+# The recipes of docs/agents.md profile these programs, and each flame graph must then show their function `checkout`.
+RECIPES = ROOT / "scripts/check/recipes"
+BEFORE_RECIPES = f"""set -e
+cp {RECIPES}/* .
+cc -O2 -g -o shop shop.c
+javac Shop.java
+jar --create --file shop.jar --main-class Shop Shop.class
+"""
+AFTER_RECIPES = """for service in shop-java shop-native shop-python shop-node; do
+  flamelake flamegraph $service > graph.txt
+  grep -q checkout graph.txt || { echo "$service has no function checkout"; cat graph.txt; exit 1; }
+done
+"""
 IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']
 
 
@@ -157,7 +170,10 @@ def run(path: pathlib.Path) -> tuple[str | int, str]:
         work.mkdir()
         profile = base64.b64encode(exercised.PROFILE.read_bytes()).decode()
         (work / "cpu.pb.gz").write_bytes(gzip.compress(base64.b64decode(drills.stamped(profile))))
-        return bash(with_server(page_script(path)), env, work)
+        script = page_script(path)
+        if path == ROOT / "docs/agents.md":
+            script = BEFORE_RECIPES + script + AFTER_RECIPES
+        return bash(with_server(script), env, work)
 
 
 def main() -> None:

@@ -21,10 +21,10 @@ test('the start page has a mark, and the list has service, reason and remedy', a
 });
 
 test('an empty view names only the refusals of its service', async ({ open }) => {
-  const own = await open(`?service=${encodeURIComponent('<b>shop')}`, { realTime: true });
+  const own = await open(`service=${encodeURIComponent('<b>shop')}`, { realTime: true });
   await own.getByRole('button', { name: 'Show why' }).click();
   await expect(own.getByRole('dialog')).toBeVisible();
-  const other = await open('?service=cart', { realTime: true });
+  const other = await open('service=cart', { realTime: true });
   await other.getByRole('button', { name: '1 profile refused' }).waitFor();
   await other.getByText('No profiles in this range').waitFor();
   await expect(other.locator('.refused-hint')).toHaveCount(0);

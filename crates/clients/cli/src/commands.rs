@@ -14,6 +14,7 @@ mod mcp;
 mod push;
 mod query;
 mod ring;
+mod scrape;
 pub mod sql;
 mod token;
 mod top;
@@ -41,6 +42,8 @@ pub struct Commands {
 enum Command {
     /// Send profiles in any supported format.
     Push(push::Push),
+    /// Profile running Go programs continuously: flamelake scrape http://localhost:6060
+    Scrape(scrape::Scrape),
     /// Copy the profiles of another server that supports the Pyroscope API.
     Import(import::Import),
     /// Show the functions that cost most: flamelake top shop
@@ -53,7 +56,7 @@ enum Command {
     Query(query::Query),
     /// Show the functions whose share of the total changed, with a statistical test.
     Diff(Box<diff::Diff>),
-    /// Open the web UI on files, with a temporary server that ends with Ctrl-C.
+    /// Open the web UI on files or running Go programs, with a temporary server that ends with Ctrl-C.
     Ui(ui::Ui),
     /// Answer a coding assistant over standard input and output (Model Context Protocol), from a server or from files.
     Mcp(mcp::Mcp),
@@ -105,13 +108,14 @@ impl Command {
     async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
         match self {
             Self::Push(push) => push.run().await,
+            Self::Scrape(scrape) => Box::pin(scrape.run()).await,
             Self::Import(import) => import.run().await,
             Self::Top(top) => top.run().await,
             Self::Flamegraph(flamegraph) => flamegraph.run().await,
             Self::Callers(callers) => callers.run().await,
             Self::Query(query) => query.run().await,
             Self::Diff(diff) => diff.run().await,
-            Self::Ui(ui) => ui.run(server).await,
+            Self::Ui(ui) => Box::pin(ui.run(server)).await,
             Self::Mcp(mcp) => mcp.run(server).await,
             Self::Watch(watch) => watch.run().await,
             Self::Canary(canary) => canary.run().await,

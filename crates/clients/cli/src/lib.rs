@@ -5,11 +5,13 @@
 
 mod exit;
 mod time;
+mod desktop;
 mod session;
 mod state_folder;
 mod target;
 mod arguments;
 mod output;
+mod pprof_endpoint;
 mod hints;
 mod view;
 mod commands;

@@ -6,6 +6,8 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Parser};
 use flamelake_client::{Client, ClientOptions};
 use flamelake_config::{Secret, read_text};
+use url::Url;
+use url::form_urlencoded::Serializer;
 
 use crate::session;
 
@@ -56,6 +58,13 @@ impl Target {
         let Self { url, tenant, tls_ca, tls_cert, tls_key, .. } = self.clone();
         Client::new(&ClientOptions { url, tenant, token, tls_ca, tls_cert, tls_key })
     }
+
+    /// The address of a service's flame graph in the web UI.
+    pub(crate) fn page_of(&self, client: &Client, service: &str) -> String {
+        let mut query = Serializer::new(String::new());
+        query.append_pair("service", service).extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant)));
+        format!("{}?{}", page(client.base()), query.finish())
+    }
 }
 
 /// Parses only the server flags, including their environment variables.
@@ -75,4 +84,23 @@ impl ServerFlags {
 pub async fn flush(url: &str, tenant: &str) -> anyhow::Result<()> {
     let client = ServerFlags::client(vec![format!("--url={url}"), format!("--tenant={tenant}")])?;
     client.post_form(&format!("ingester/flush?tenant={tenant}"), "").await.map(|_| ())
+}
+
+/// Returns the address of the web UI for links, without any user name or password.
+pub(crate) fn page(base: &str) -> String {
+    let Ok(mut url) = Url::parse(&format!("{base}/")) else { return "/".to_owned() };
+    // Both calls fail only for URLs that cannot contain credentials.
+    let _ = (url.set_username(""), url.set_password(None));
+    url.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_tell_no_password() {
+        assert_eq!(page("http://127.0.0.1:4040"), "http://127.0.0.1:4040/");
+        assert_eq!(page("https://me:secret@a.example/profiles"), "https://a.example/profiles/");
+    }
 }

@@ -42,6 +42,13 @@ pub(crate) fn show_range(range: [i64; 2]) -> String {
     Zone::local().show_range(range)
 }
 
+/// Parses a duration above zero, as the value of a flag.
+pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
+    flamelake_config::parse_duration(text)
+        .filter(|duration| !duration.is_zero())
+        .ok_or_else(|| "write a duration such as 15s or 1m".to_owned())
+}
+
 impl Zone {
     pub(crate) const UTC: Self = Self(|_| 0);
 

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use crate::config::ServerSettings;
 use crate::ports::Listening;
 
-/// Prints where to push and where to view profiles, and warns if the port is unprotected. With JSON logs, it only logs.
+/// Prints where to view and where to push profiles, and warns if the port is unprotected. With JSON logs, it only logs.
 pub(crate) fn greet(settings: &ServerSettings, listening: &Listening, took: Duration) {
     warn_if_open(settings, listening.public);
     let scheme = if listening.has_tls { "https" } else { "http" };
@@ -24,9 +24,10 @@ pub(crate) fn greet(settings: &ServerSettings, listening: &Listening, took: Dura
         return;
     }
     let text = format!(
-        "Flamelake {} is ready on {url} ({} ms)\n  push:   any Pyroscope SDK or agent to {url}\n          flamelake push cpu.pb.gz --label \
-         service_name=my-app --url {url}\n  look:   Grafana, data source Grafana Pyroscope, URL {url}\n          flamelake query flamegraph \
-         --url {url}\n  ports:  {ports}\n  data:   {}\n  state:  {url}/ready {url}/metrics{config}\n",
+        "Flamelake {} is ready on {url} ({} ms)\n  web UI: open {url} in a browser\n  send:   flamelake scrape http://localhost:6060 --url \
+         {url}\n          flamelake push cpu.pb.gz --label service_name=my-app --url {url}\n          any Pyroscope SDK or agent to \
+         {url}\n  query:  flamelake top --url {url}\n          Grafana, data source Grafana Pyroscope, URL {url}\n\
+         \x20 ports:  {ports}\n  data:   {}\n  state:  {url}/ready {url}/metrics{config}\n",
         BuildInfo::current(),
         took.as_millis(),
         match settings.storage.backend.as_str() {

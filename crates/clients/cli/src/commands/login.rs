@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::ui::open_browser;
+use crate::desktop::open_browser;
 use crate::output::terminal::print;
 use crate::session;
 use crate::target::Target;

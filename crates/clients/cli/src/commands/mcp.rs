@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use clap::Args;
 use flamelake_mcp::{Site, serve_stdio};
 use flamelake_runtime::clock::SystemClock;
-use url::Url;
 
-use super::ui::{FileServer, ServerCommand, wait_for_stop_signal};
-use crate::target::Target;
+use super::ui::{FileServer, ServerCommand};
+use crate::desktop::wait_for_stop_signal;
+use crate::target::{Target, page};
 
 /// The default start of a range when profiles come from files. They are stored at startup, and an assistant may run for days.
 const FROM_OF_FILES: &str = "now-7d";
@@ -58,23 +58,4 @@ async fn serve(target: &Target, site: Site) -> anyhow::Result<()> {
     let client = target.client()?;
     let site = Site { page: page(client.base()), tenant: target.tenant.clone(), ..site };
     Ok(serve_stdio(client, site, SystemClock::shared()).await?)
-}
-
-/// Returns the address of the web UI for links, without any user name or password.
-fn page(base: &str) -> String {
-    let Ok(mut url) = Url::parse(&format!("{base}/")) else { return "/".to_owned() };
-    // Both calls fail only for URLs that cannot contain credentials.
-    let _ = (url.set_username(""), url.set_password(None));
-    url.to_string()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn links_tell_no_password() {
-        assert_eq!(page("http://127.0.0.1:4040"), "http://127.0.0.1:4040/");
-        assert_eq!(page("https://me:secret@a.example/profiles"), "https://a.example/profiles/");
-    }
 }

@@ -2,7 +2,9 @@
 
 mod wire;
 mod folder;
-mod counters;
+mod fetch;
+pub(super) mod counters;
+mod text_counters;
 mod cumulative;
 
 use std::io::{Read, stdin};
@@ -16,7 +18,7 @@ use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::push;
 use flamelake_client::{CallError, Client, retry_transient};
-use flamelake_formats::{DetectError, Format, is_compressed, pprof_name, unpacked};
+use flamelake_formats::{DetectError, Format, INSTRUMENTS, is_compressed, packed_capture, pprof_name, unpacked};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 use flate2::read::GzDecoder;
@@ -27,6 +29,7 @@ use uuid::Uuid;
 
 use self::cumulative::{SeriesKey, Treatment};
 use crate::output::terminal::{escape_controls, print, remark};
+use crate::pprof_endpoint::{Credentials, is_address};
 use crate::target::Target;
 
 /// Number of files that are sent concurrently.
@@ -40,12 +43,14 @@ const PROFILE_BYTES_MAX: u64 = 1 << 30;
 #[command(after_help = "Examples:
   flamelake push cpu.pb.gz --label service_name=shop
   flamelake push profiles --dry-run       show the formats and labels of a folder's files
-  curl -s http://shop:6060/debug/pprof/profile?seconds=10 | flamelake push - --label service_name=shop")]
+  flamelake push http://shop:6060         profile a Go program for 10 seconds
+  perf script | flamelake push - --label service_name=shop")]
 pub(crate) struct Push {
-    /// Profiles to send: pprof, JFR, folded stacks, speedscope, `perf script`, .cpuprofile, stackprof or OTLP, plain or compressed
-    /// with gzip, Zstandard or LZ4. `-` is standard input. For a folder, every profile in it is sent, and the names of its folders
-    /// and files give the service and other labels (shop/cpu.pb.gz, pod=a.pb).
-    #[arg(required = true, value_name = "FILE")]
+    /// Profiles to send: pprof, JFR, folded stacks, speedscope, `perf script`, .cpuprofile, stackprof, traces of Chrome, Firefox Profiler,
+    /// callgrind, pstats, Go's text profiles, jemalloc or OTLP, plain or compressed with gzip, Zstandard or LZ4. `-` is standard input.
+    /// For a folder, every profile in it is sent, and the names of its folders and files give the service and other labels
+    /// (shop/cpu.pb.gz, pod=a.pb). An address is fetched once.
+    #[arg(required = true, value_name = "FILE|URL")]
     files: Vec<PathBuf>,
     /// Format of the files. Default: recognised from their contents.
     #[arg(long, ignore_case = true, value_parser = format_parser())]
@@ -72,6 +77,8 @@ pub(crate) struct Push {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    credentials: Credentials,
+    #[command(flatten)]
     target: Target,
 }
 
@@ -86,6 +93,8 @@ struct RequestParams {
     treatment: Treatment,
     /// The earlier file of the same process that the treatment refers to.
     earlier: Option<PathBuf>,
+    /// The body, if `path` is an address.
+    fetched: Option<Bytes>,
 }
 
 fn format_parser() -> impl TypedValueParser<Value = Format> {
@@ -96,14 +105,37 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
 /// The format of a pushed file, and messages about parts that were skipped or changed.
 type PushOutcome = (Format, Vec<String>);
 
-fn label(text: &str) -> Result<(String, String), String> {
+pub(super) fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=VALUE"))?;
     if name.is_empty() { Err("the name is empty".to_owned()) } else { Ok((name.to_owned(), value.to_owned())) }
 }
 
 impl RequestParams {
     fn new(path: PathBuf, push: Push, is_found: bool) -> Self {
-        Self { path, push, is_found, treatment: Treatment::Whole, earlier: None }
+        Self { path, push, is_found, treatment: Treatment::Whole, earlier: None, fetched: None }
+    }
+
+    /// For an argument that is not a folder. An address is fetched.
+    async fn of_argument(argument: &Path, mut push: Push) -> anyhow::Result<Self> {
+        if !is_address(argument) {
+            return Ok(Self::new(argument.to_owned(), push, false));
+        }
+        let (path, body) = fetch::profile(&argument.to_string_lossy(), &mut push).await?;
+        Ok(Self { fetched: Some(body), ..Self::new(path, push, false) })
+    }
+
+    /// Returns both the original and the decompressed bytes.
+    fn read(&self) -> anyhow::Result<(Bytes, Bytes)> {
+        self.fetched.clone().map_or_else(|| read(&self.path), unpack)
+    }
+
+    /// Returns a decompressed file as a pprof that can be subtracted, with the path that its name is derived from.
+    fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
+        match self.push.format.or_else(|| Format::of(&plain).ok())? {
+            Format::Pprof => Some((path.to_owned(), plain)),
+            format => text_counters::as_pprof(format, &plain, PROFILE_BYTES_MAX as usize)
+                .map(|(name, pprof)| (name.into(), pprof)),
+        }
     }
 
     /// Pushes the file. Returns `None` if it was skipped because it is not a profile.
@@ -116,12 +148,13 @@ impl RequestParams {
 
     /// Sends the file, and retries transient errors.
     async fn send_file(&self, client: &Client) -> anyhow::Result<PushOutcome> {
-        let (bytes, plain) = read(&self.path)?;
+        let (bytes, plain) = self.read()?;
         let format = self.push.format.map_or_else(|| detect_format(&plain), Ok)?;
         let (request, note) = match format {
-            Format::Pprof => {
+            _ if format == Format::Pprof || self.treatment != Treatment::Whole => {
+                let (path, plain) = self.subtractable(&self.path, plain).context("the file has changed")?;
                 let (parts, note) = self.treat(&plain)?;
-                (Request::Push(self.push.request(&self.path, &bytes, &plain, parts)?), note)
+                (Request::Push(self.push.request(&path, &bytes, &plain, parts)?), note)
             }
             format => (Request::Post(wire::post(&self.push, format, plain)?), None),
         };
@@ -137,8 +170,11 @@ impl RequestParams {
         if self.push.has_deltas() || counters::cumulative_types(&profile).is_empty() {
             return Ok((None, None));
         }
-        let earlier =
-            self.earlier.as_ref().map(|path| anyhow::Ok((name(path), decode(&read(path)?.1)?))).transpose()?;
+        let load = |path: &PathBuf| {
+            let (_, plain) = self.subtractable(path, read(path)?.1).context("the earlier file has changed")?;
+            anyhow::Ok((name(path), decode(&plain)?))
+        };
+        let earlier = self.earlier.as_ref().map(load).transpose()?;
         let earlier = earlier.as_ref().map(|(name, profile)| (name.as_str(), profile));
         let parts = self.treatment.apply(&profile, earlier.map(|(_, profile)| profile));
         Ok((parts, Some(self.treatment.describe(&profile, earlier))))
@@ -150,14 +186,13 @@ impl RequestParams {
         if self.push.has_deltas() || self.path == Path::new(STDIN) || !self.path.is_file() {
             return None;
         }
-        let (_, plain) = read(&self.path).ok()?;
-        self.push.format.or_else(|| Format::of(&plain).ok()).filter(|format| *format == Format::Pprof)?;
-        Some((self.push.pprof_labels(&self.path, &plain).ok()?.into_iter().collect(), decode(&plain).ok()?))
+        let (path, plain) = self.subtractable(&self.path, self.read().ok()?.1)?;
+        Some((self.push.pprof_labels(&path, &plain).ok()?.into_iter().collect(), decode(&plain).ok()?))
     }
 
     /// Returns the specified or detected format, or `None` if the file would be skipped.
     fn format(&self) -> anyhow::Result<Option<Format>> {
-        let (_, plain) = read(&self.path)?;
+        let (_, plain) = self.read()?;
         match self.push.format.map_or_else(|| detect_format(&plain), Ok) {
             Ok(format) => Ok(Some(format)),
             Err(_) if self.is_found => Ok(None),
@@ -165,9 +200,9 @@ impl RequestParams {
         }
     }
 
-    /// Returns a suffix such as ` as service_name=shop,pod=a` for a file whose labels come from its path.
+    /// Returns a suffix such as ` as service_name=shop,pod=a` for a file whose labels come from its path or address.
     fn labels(&self) -> String {
-        if !self.is_found {
+        if !self.is_found && self.fetched.is_none() {
             return String::new();
         }
         let labels: Vec<String> = self.push.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -237,17 +272,21 @@ impl Push {
             now: true,
             no_subtract: false,
             dry_run: false,
+            credentials: Credentials::default(),
             target,
         }
     }
 
     /// Lists the files to push, expanding folders, and finds the files that are subtracted from each other.
-    fn sources(&self) -> anyhow::Result<Vec<RequestParams>> {
+    async fn sources(&self) -> anyhow::Result<Vec<RequestParams>> {
         let mut sources = Vec::new();
         for path in &self.files {
             if !path.is_dir() {
-                sources.push(RequestParams::new(path.clone(), self.clone(), false));
+                sources.push(RequestParams::of_argument(path, self.clone()).await?);
                 continue;
+            }
+            if path.extension().is_some_and(|own| own == "trace") && path.join("form.template").exists() {
+                bail!("push {}: {INSTRUMENTS}", name(path));
             }
             for found in folder::files(path)? {
                 let mut push = self.clone();
@@ -272,14 +311,14 @@ impl Push {
     pub(crate) async fn send(&self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         for file in &self.files {
-            let source = RequestParams::new(file.clone(), self.clone(), false);
+            let source = RequestParams::of_argument(file, self.clone()).await?;
             source.send_file(&client).await.with_context(|| format!("push {}", name(file)))?;
         }
         Ok(())
     }
 
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let sources = self.sources()?;
+        let sources = self.sources().await?;
         if self.dry_run {
             return print_dry_run(&sources);
         }
@@ -397,8 +436,13 @@ fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
     } else {
         read_limited(std::fs::File::open(file)?)?
     };
-    let bytes = Bytes::from(bytes);
-    let plain = unpacked(&bytes, PROFILE_BYTES_MAX as usize)?;
+    unpack(bytes.into())
+}
+
+fn unpack(bytes: Bytes) -> anyhow::Result<(Bytes, Bytes)> {
+    // A capture that is refused anyway can be very large, or unfinished.
+    let plain =
+        if packed_capture(&bytes).is_some() { bytes.clone() } else { unpacked(&bytes, PROFILE_BYTES_MAX as usize)? };
     Ok((bytes, plain))
 }
 
@@ -490,6 +534,7 @@ mod tests {
             now,
             no_subtract: false,
             dry_run: false,
+            credentials: Credentials::default(),
             target: Target::default(),
         };
         let file = Bytes::from(Profile { time_nanos: 7, ..of_types(&["cpu"]) }.encode_to_vec());

@@ -1,5 +1,5 @@
-//! `flamelake ui FILE…`: opens the web UI on files. It starts a local server on a free port, with its data in a temporary folder, and
-//! removes both when it ends.
+//! `flamelake ui FILE…`: opens the web UI on files, or on programs that it scrapes. It starts a local server on a free port, with its data in
+//! a temporary folder, and removes both when it ends.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -12,7 +12,10 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use super::push::Push;
+use super::scrape::Scrape;
+use crate::desktop::{open_browser, wait_for_stop_signal};
 use crate::output::terminal::print;
+use crate::pprof_endpoint::{Credentials, is_address};
 use crate::target::Target;
 
 /// A generous timeout: a server without data starts in about a second.
@@ -25,8 +28,8 @@ pub type ServerCommand = fn(&Path, u16) -> anyhow::Result<std::process::Command>
 #[derive(Debug, Args)]
 pub(crate) struct Ui {
     /// Files in any format that flamelake push supports. Each file becomes a service with the file's name, so that you can compare
-    /// them.
-    #[arg(required = true, value_name = "FILE")]
+    /// them. The address of a Go program is scraped until Ctrl-C, as flamelake scrape does.
+    #[arg(required = true, value_name = "FILE|URL")]
     files: Vec<PathBuf>,
     /// Port of the web UI. 0 = a free port.
     #[arg(long, default_value_t = 0)]
@@ -34,6 +37,8 @@ pub(crate) struct Ui {
     /// Only print the address.
     #[arg(long)]
     no_browser: bool,
+    #[command(flatten)]
+    credentials: Credentials,
 }
 
 impl Ui {
@@ -47,14 +52,27 @@ impl Ui {
 
     async fn serve(self, server: ServerCommand) -> anyhow::Result<()> {
         let mut server = FileServer::start(server, self.port).await?;
-        let (pushes, services) = server.pushes(&self.files);
+        let (addresses, files): (Vec<_>, Vec<_>) = self.files.into_iter().partition(|file| is_address(file));
+        let (pushes, services) = server.pushes(&files);
         for push in pushes {
             push.run().await?;
         }
-        let page = format!("{}/?service={}", server.url, services[0]);
-        print(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
-        if !self.no_browser {
-            open_browser(&page);
+        if let Some(service) = services.first() {
+            let page = format!("{}/?service={service}", server.url);
+            print(&format!("{page}\n"))?;
+            if !self.no_browser && addresses.is_empty() {
+                open_browser(&page);
+            }
+        }
+        print("Press Ctrl-C to stop.\n")?;
+        if !addresses.is_empty() {
+            let addresses = addresses.iter().map(|address| address.to_string_lossy().into_owned()).collect();
+            let scrape =
+                Scrape::of(addresses, self.credentials, Target { url: server.url.clone(), ..Target::default() });
+            tokio::select! {
+                ended = Box::pin(scrape.run_until(std::future::pending(), !self.no_browser)) => return ended,
+                _ = server.process.wait() => {}
+            }
         }
         bail!("the server stopped unexpectedly: {}", server.process.wait().await?)
     }
@@ -133,24 +151,6 @@ fn service_name(file: &Path, parts: usize) -> String {
     let clean = |c: char| if c.is_ascii_alphanumeric() || "._-/".contains(c) { c } else { '_' };
     let name: String = path.to_string_lossy().trim_matches('/').chars().map(clean).collect();
     if name.is_empty() || name == "-" { "profile".to_owned() } else { name }
-}
-
-pub(crate) async fn wait_for_stop_signal() {
-    use tokio::signal::unix::{SignalKind, signal};
-    let signals = (signal(SignalKind::terminate()), signal(SignalKind::hangup()));
-    let (Ok(mut terminate), Ok(mut hangup)) = signals else { return std::future::pending().await };
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
-        _ = hangup.recv() => {}
-    }
-}
-
-/// Tries to open a browser. Failures are ignored, because the caller has printed the address.
-pub(crate) fn open_browser(page: &str) {
-    let opener = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
-    let mut command = std::process::Command::new(opener);
-    let _ = command.arg(page).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
 }
 
 #[cfg(test)]

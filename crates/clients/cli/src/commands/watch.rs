@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap::Args;
 use flamelake_client::UsageError;
-use flamelake_config::parse_duration;
 use flamelake_runtime::clock::SystemClock;
 
 use super::top::draw_top;
@@ -12,6 +11,7 @@ use crate::arguments::SeriesArgs;
 use crate::hints::open_queries;
 use crate::output::terminal::{Screen, escape_controls, print_drawn};
 use crate::target::Target;
+use crate::time::duration;
 
 /// Moves the cursor to the top left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
@@ -73,10 +73,4 @@ impl Watch {
             clock.sleep(self.every).await;
         }
     }
-}
-
-fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text)
-        .filter(|duration| !duration.is_zero())
-        .ok_or_else(|| "write a duration such as 15s or 1m".to_owned())
 }

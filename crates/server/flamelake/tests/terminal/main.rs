@@ -6,6 +6,7 @@ mod snapshots;
 mod readings;
 mod person;
 mod json_logs;
+mod scrape;
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;

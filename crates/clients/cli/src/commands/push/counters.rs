@@ -11,18 +11,18 @@ const SHAPES: [(&[&str], usize); 2] =
 
 /// The cumulative values of one profile, by a hash of the stack and labels of their samples.
 #[derive(Debug, Default)]
-pub(super) struct Counters(HashMap<u64, Vec<i64>>);
+pub(crate) struct Counters(HashMap<u64, Vec<i64>>);
 
 /// The names of the cumulative sample types, which are the first ones of the profile. Empty if it has none. Go states a duration only if it
 /// has already subtracted, as with `?seconds=`.
-pub(super) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
+pub(crate) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
     let types: Vec<&str> = profile.sample_type.iter().map(|column| text(profile, column.r#type)).collect();
     let shape = SHAPES.iter().find(|(shape, _)| *shape == types && profile.duration_nanos <= 0);
     shape.map_or(&[], |(shape, cumulative)| &shape[..*cumulative])
 }
 
 impl Counters {
-    pub(super) fn of(profile: &Profile) -> Self {
+    pub(crate) fn of(profile: &Profile) -> Self {
         let (columns, mut counters) = (cumulative_types(profile).len(), Self::default());
         for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
             let sums = counters.0.entry(key).or_insert_with(|| vec![0; columns]);
@@ -32,12 +32,12 @@ impl Counters {
     }
 
     /// The sum of all values, which never falls while a process runs.
-    pub(super) fn total(&self) -> i64 {
+    pub(crate) fn total(&self) -> i64 {
         self.0.values().flatten().fold(0, |total, value| total.saturating_add(*value))
     }
 
     /// Whether these counters can come from the same process as `earlier`, because no value has fallen.
-    pub(super) fn continues(&self, earlier: &Self) -> bool {
+    pub(crate) fn continues(&self, earlier: &Self) -> bool {
         earlier.0.iter().all(|(key, before)| match self.0.get(key) {
             Some(now) => now.iter().zip(before).all(|(now, before)| now >= before),
             None => before.iter().all(|before| *before == 0),
@@ -45,7 +45,7 @@ impl Counters {
     }
 
     /// Returns the cumulative columns of `profile`, less these counters.
-    pub(super) fn subtract_from(mut self, profile: &Profile) -> Profile {
+    pub(crate) fn subtract_from(mut self, profile: &Profile) -> Profile {
         let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
         for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
             // Several samples can have one key, so each takes its part of what is left to subtract.
@@ -60,7 +60,7 @@ impl Counters {
 }
 
 /// Returns the columns of a profile that are not cumulative, or `None` if it has none.
-pub(super) fn states(profile: &Profile) -> Option<Profile> {
+pub(crate) fn states(profile: &Profile) -> Option<Profile> {
     let columns = cumulative_types(profile).len()..profile.sample_type.len();
     (!columns.is_empty()).then(|| keep_columns(profile, columns))
 }

@@ -10,7 +10,7 @@ use flamelake_model::label_name::SERVICE_NAME;
 /// Maximum number of files. A folder with more was probably given by mistake.
 const FILES_MAX: usize = 100_000;
 /// File extensions that name a format or a compression.
-const EXTENSIONS: [&str; 19] = [
+const EXTENSIONS: [&str; 22] = [
     "gz",
     "pb",
     "pprof",
@@ -30,6 +30,9 @@ const EXTENSIONS: [&str; 19] = [
     "lines",
     "otlp",
     "perf",
+    "pstats",
+    "callgrind",
+    "kcg",
 ];
 /// Words in file names that indicate what a profile measures, each with its value for `--kind`. An empty value marks a filler word.
 const KIND_WORDS: [(&str, &str); 15] = [

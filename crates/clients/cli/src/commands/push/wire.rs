@@ -77,8 +77,8 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
     let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_type_suffix(end));
-    // For speedscope, the server would read a suffix such as `.cpu` as the kind.
-    let is_misleading = format == Format::Speedscope && kind.is_none() && ends_in_kind();
+    // For speedscope and pstats, the server would read a suffix such as `.cpu` as the kind.
+    let is_misleading = matches!(format, Format::Speedscope | Format::Pstats) && kind.is_none() && ends_in_kind();
     // An application name allows fewer characters than a label value. If necessary, use a placeholder; the label still names the service.
     let is_name = service.chars().all(is_app) && !is_misleading;
     let mut name = if is_name { service.to_owned() } else { "push".to_owned() };
@@ -112,7 +112,7 @@ fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
     let given = push.kind.as_deref();
     let kind = match format {
         Format::Folded | Format::Lines | Format::Tree | Format::Trie => given.or(Some("cpu")),
-        Format::Speedscope => given,
+        Format::Speedscope | Format::Pstats => given,
         _ => None,
     };
     if let Some(unknown) = kind.filter(|kind| !is_type_suffix(kind)) {
@@ -179,6 +179,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::pprof_endpoint::Credentials;
     use crate::target::Target;
 
     fn path(labels: &[(&str, &str)], format: Format) -> Result<String, String> {
@@ -192,6 +193,7 @@ mod tests {
             now: false,
             no_subtract: false,
             dry_run: false,
+            credentials: Credentials::default(),
             target: Target::default(),
         };
         post(&push, format, Bytes::new()).map(|post| post.path).map_err(|error| error.to_string())

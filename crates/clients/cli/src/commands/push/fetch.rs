@@ -1,0 +1,48 @@
+//! `flamelake push URL`: takes one profile from a running program.
+
+use std::path::PathBuf;
+
+use anyhow::anyhow;
+use bytes::Bytes;
+use flamelake_model::label_name;
+
+use super::Push;
+use crate::output::terminal::remark;
+use crate::pprof_endpoint::Endpoint;
+
+/// The length of a CPU profile, unless the address states one.
+const CPU_SECONDS: u64 = 10;
+
+/// Fetches what the address names. For the address of a program, that is the profile of `--kind`, by default CPU time. Returns the address
+/// for messages and the body, and adds the labels that `flamelake scrape` would give the program.
+pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(PathBuf, Bytes)> {
+    let endpoint = Endpoint::new(address, &push.credentials)?;
+    let folder = endpoint.folders().remove(0);
+    let is_program = endpoint.path().is_empty() || endpoint.path() == folder;
+    let path =
+        if is_program { format!("{folder}/{}", path_of(push.kind.as_deref())?) } else { endpoint.path().to_owned() };
+    let seconds = endpoint.seconds().or(path.ends_with("/profile").then_some(CPU_SECONDS));
+    let shown = endpoint.show(&path);
+    if let Some(seconds) = seconds {
+        remark(&format!("profiling for {seconds} s: {shown}"));
+    }
+    let body = endpoint.fetch(&path, seconds, true).await.map_err(|error| anyhow!("{shown} {error}"))?;
+    if push.label(label_name::SERVICE_NAME).is_none() {
+        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
+        // Any other address is a file on a web server, which has no command line.
+        let name = if folder.ends_with("pprof") { endpoint.program_name(folder).await } else { endpoint.instance() };
+        push.labels.push((label_name::SERVICE_NAME.to_owned(), name));
+    }
+    if push.label("instance").is_none() {
+        push.labels.push(("instance".to_owned(), endpoint.instance()));
+    }
+    Ok((shown.into(), body))
+}
+
+fn path_of(kind: Option<&str>) -> anyhow::Result<&'static str> {
+    let kind = kind.unwrap_or("cpu").to_ascii_lowercase();
+    let starts = [("cpu", "profile"), ("heap", "heap"), ("mem", "heap"), ("inuse", "heap"), ("alloc", "allocs")];
+    let mut all = starts.into_iter().chain(["goroutine", "mutex", "block"].map(|name| (name, name)));
+    let found = all.find(|(start, _)| kind.starts_with(start)).map(|(_, path)| path);
+    found.ok_or_else(|| anyhow!("--kind {kind:?} is not a profile of Go: choose cpu, heap, goroutine, mutex or block"))
+}

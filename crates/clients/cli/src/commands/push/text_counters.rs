@@ -1,0 +1,26 @@
+//! Converts cumulative profiles in text form to pprof, so that Go's `?debug=1` and jemalloc's files are subtracted like binary ones.
+
+use bytes::Bytes;
+use flamelake_formats::{AppName, DecodeLimits, Format, RequestParams, decode};
+use flamelake_model::label_name;
+
+/// Returns `__name__` and the pprof, which has no time. `None` unless the file is cumulative and all of it could be read.
+pub(super) fn as_pprof(format: Format, plain: &Bytes, bytes_max: usize) -> Option<(String, Bytes)> {
+    if !matches!(format, Format::GoText | Format::Jemalloc) {
+        return None;
+    }
+    let app = AppName::parse("push").ok()?;
+    let source = RequestParams {
+        app,
+        from_ns: 0,
+        until_ns: 0,
+        is_now: false,
+        has_time: true,
+        sample_rate: 0,
+        spy: String::new(),
+    };
+    let mut decoded = decode(plain, "", Some(format), &source, DecodeLimits::of_bytes(bytes_max)).ok()?;
+    let mut series =
+        decoded.series.pop().filter(|own| own.label(label_name::DELTA) == "true" && decoded.skipped.is_empty())?;
+    Some((series.label(label_name::NAME).to_owned(), series.profiles.pop()?.content.into_pprof()))
+}

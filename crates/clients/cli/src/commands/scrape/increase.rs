@@ -1,0 +1,96 @@
+//! Turns the successive profiles of one program into those that are stored: states as they are, and cumulative values as their increase.
+//!
+//! The first profile is only a baseline, because the age of the process is unknown. If any value has fallen, the process has restarted, and
+//! its values count in full.
+
+use flamelake_api::google::v1::Profile;
+
+use crate::commands::push::counters::{Counters, cumulative_types, states};
+
+/// What is kept of the previous profile of one kind.
+#[derive(Debug, Default)]
+pub(super) struct History(Option<(Counters, i64)>);
+
+/// The profiles to push, and whether the process has restarted.
+#[derive(Debug, Default)]
+pub(super) struct Step {
+    pub(super) profiles: Vec<Profile>,
+    pub(super) is_restart: bool,
+}
+
+impl History {
+    /// `down_ns` is the last time at which the program could not be reached. A process that has restarted cannot be older than that, and its
+    /// rate would be too low if the time before counted too.
+    pub(super) fn advance(&mut self, profile: Profile, down_ns: i64) -> Step {
+        if cumulative_types(&profile).is_empty() {
+            return Step { profiles: vec![profile], is_restart: false };
+        }
+        let (counters, now_ns) = (Counters::of(&profile), profile.time_nanos);
+        let mut step = Step { profiles: states(&profile).into_iter().collect(), is_restart: false };
+        if let Some((earlier, earlier_ns)) = self.0.take() {
+            step.is_restart = !counters.continues(&earlier);
+            let (earlier, from_ns) =
+                if step.is_restart { (Counters::default(), earlier_ns.max(down_ns)) } else { (earlier, earlier_ns) };
+            // A profile that has never had a sample is switched off, and does not show that the program was idle.
+            if counters.total() > 0 {
+                let duration_nanos = (now_ns - from_ns).max(1);
+                step.profiles.push(Profile {
+                    time_nanos: now_ns - duration_nanos,
+                    duration_nanos,
+                    ..earlier.subtract_from(&profile)
+                });
+            }
+        }
+        self.0 = Some((counters, now_ns));
+        step
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_testkit::ProfileBuilder;
+    use proptest::prelude::*;
+    use prost::Message as _;
+
+    use super::*;
+
+    fn heap(time_ns: i64, [start, serve]: [i64; 2]) -> Profile {
+        let builder = ProfileBuilder::heap().time_ns(time_ns).duration_ns(0);
+        Profile::decode(&builder.stack("start", &[1, start, 0, 0]).stack("serve", &[1, serve, 1, 7]).plain()[..])
+            .unwrap()
+    }
+
+    /// The start, duration and bytes of each profile.
+    fn summary(step: &Step) -> Vec<(i64, i64, i64)> {
+        let bytes = |profile: &Profile| profile.sample.iter().map(|sample| sample.value[1]).sum();
+        step.profiles.iter().map(|profile| (profile.time_nanos, profile.duration_nanos, bytes(profile))).collect()
+    }
+
+    #[test]
+    fn a_restart_counts_in_full_from_the_time_when_the_program_was_down() {
+        let mut history = History::default();
+        assert_eq!(summary(&history.advance(heap(10, [50, 50]), 0)), [(10, 0, 7)]);
+        // The program could not be reached for a while, but it has not restarted.
+        assert_eq!(summary(&history.advance(heap(40, [50, 80]), 30)), [(40, 0, 7), (10, 30, 30)]);
+        let restart = history.advance(heap(55, [49, 500]), 51);
+        assert_eq!((summary(&restart), restart.is_restart), (vec![(55, 0, 7), (51, 4, 549)], true));
+    }
+
+    proptest! {
+        #[test]
+        fn increases_add_up_to_what_the_processes_allocated(
+            processes in prop::collection::vec(prop::collection::vec(0..1000_i64, 1..6), 1..5),
+        ) {
+            let (mut history, mut time_ns, mut stored, mut allocated) = (History::default(), 0, 0, 0);
+            for (process, steps) in (0..).zip(&processes) {
+                let (start, mut serve) = (10 - process, 0);
+                for step in steps {
+                    (time_ns, serve) = (time_ns + 15, serve + step);
+                    stored += summary(&history.advance(heap(time_ns, [start, serve]), 0)).get(1).map_or(0, |own| own.2);
+                }
+                allocated += start + serve;
+            }
+            prop_assert_eq!(stored, allocated - 10 - processes[0][0]);
+        }
+    }
+}

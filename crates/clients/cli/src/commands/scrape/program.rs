@@ -1,0 +1,253 @@
+//! Scrapes one program: finds out which profiles it has, and then fetches each kind in a loop of its own, so that a slow one does not delay
+//! the others.
+//!
+//! CPU profiles follow each other without a gap, so their sum is the CPU time that the program used. Profiles get the time of this machine,
+//! whatever the program's clock says. A problem is reported when it begins, and not again while it lasts.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flamelake_api::google::v1::Profile;
+use flamelake_config::format_duration;
+use flamelake_formats::{Format, unpacked};
+use flamelake_model::label_name;
+use flamelake_runtime::clock::{SharedClock, SystemClock};
+use futures::future::join_all;
+use prost::Message as _;
+
+use super::increase::History;
+use super::kind::Kind;
+use super::outbox::Outbox;
+use super::targets::ScrapeTarget;
+use crate::output::terminal::{print, remark};
+use crate::pprof_endpoint::{Endpoint, FetchError, RESPONSE_BYTES_MAX};
+
+/// The time between attempts while a program is down or busy. It is short, so that little is missed after a restart.
+const RETRY: Duration = Duration::from_secs(1);
+/// The time between attempts at a path that a program does not have. A new version may have it.
+const RETRY_MISSING: Duration = Duration::from_secs(300);
+/// The first CPU profile is short, so that the flame graph appears at once.
+const FIRST_SECONDS: u64 = 1;
+/// How long the first profiles wait for a slow path. That path then gets its full time in its own loop.
+const FIRST_WAIT: Duration = Duration::from_secs(5);
+
+/// What is fetched, how often, and until when.
+#[derive(Debug)]
+pub(super) struct Schedule {
+    pub(super) kinds: Vec<Kind>,
+    pub(super) interval: Duration,
+    pub(super) clock: SharedClock,
+    /// A monotonic time of the clock, like all times of the schedule.
+    pub(super) end: Option<Duration>,
+}
+
+impl Schedule {
+    fn now(&self) -> Duration {
+        self.clock.monotonic()
+    }
+
+    /// Sleeps until a time, but not beyond the end. Returns false if the end had been reached before.
+    async fn wait(&self, until: Duration) -> bool {
+        let has_ended = self.end.is_some_and(|end| self.now() >= end);
+        if !has_ended {
+            self.clock.sleep(self.end.map_or(until, |end| end.min(until)).saturating_sub(self.now())).await;
+        }
+        !has_ended
+    }
+
+    /// Shortens a CPU profile so that it does not outlast the end.
+    fn seconds(&self, wanted: u64) -> u64 {
+        let left = |end: Duration| end.saturating_sub(self.now()).as_secs_f64().round() as u64;
+        self.end.map_or(wanted, |end| left(end).min(wanted))
+    }
+}
+
+type Fetched = Result<Profile, FetchError>;
+
+pub(super) struct Program<'a> {
+    endpoint: Endpoint,
+    folder: String,
+    labels: BTreeMap<String, String>,
+    schedule: &'a Schedule,
+    outbox: &'a Outbox,
+    /// Whether an outage has been reported, and its end has not.
+    is_down: Cell<bool>,
+    /// The last time at which the program could not be reached.
+    down_ns: Cell<i64>,
+    /// The last problem of each kind of profile.
+    problems: RefCell<BTreeMap<&'static str, FetchError>>,
+}
+
+impl<'a> Program<'a> {
+    /// Returns when the schedule ends.
+    pub(super) async fn scrape(target: ScrapeTarget, schedule: &'a Schedule, outbox: &'a Outbox) {
+        let ScrapeTarget { endpoint, mut labels } = target;
+        let Some((folder, first)) = discover(&endpoint, schedule).await else { return };
+        labels.retain(|_, value| !value.is_empty());
+        if !labels.contains_key(label_name::SERVICE_NAME) {
+            labels.insert(label_name::SERVICE_NAME.to_owned(), endpoint.program_name(&folder).await);
+        }
+        labels.entry("instance".to_owned()).or_insert_with(|| endpoint.instance());
+        let _ = print(&describe(&labels[label_name::SERVICE_NAME], &endpoint.show(&folder), &first));
+        let (is_down, down_ns, problems) = (Cell::new(false), Cell::new(0), RefCell::default());
+        let program = Self { endpoint, folder, labels, schedule, outbox, is_down, down_ns, problems };
+        let began = schedule.now().saturating_sub(Duration::from_secs(FIRST_SECONDS));
+        join_all(first.into_iter().map(|(kind, fetched)| program.follow(kind, fetched, began))).await;
+    }
+
+    async fn follow(&self, kind: Kind, mut fetched: Fetched, mut began: Duration) {
+        let (mut history, mut seconds) = (History::default(), self.schedule.interval.as_secs());
+        let (mut is_first, mut is_served) = (true, false);
+        loop {
+            self.report(kind, fetched.as_ref().err(), is_served);
+            is_served |= !matches!(fetched, Err(FetchError::Missing(_)));
+            let next = match fetched {
+                Ok(profile) => {
+                    self.store(kind, profile, &mut history);
+                    if kind == Kind::Cpu {
+                        began + Duration::from_secs(if is_first { FIRST_SECONDS } else { seconds })
+                    } else {
+                        began + self.schedule.interval
+                    }
+                }
+                Err(FetchError::TooLong) if seconds > 1 => {
+                    seconds /= 2;
+                    began
+                }
+                Err(FetchError::Down(_) | FetchError::Busy) => self.schedule.now() + RETRY,
+                Err(FetchError::Missing(_)) if !is_served => began + RETRY_MISSING,
+                Err(FetchError::Slow(_)) if is_first => began,
+                Err(_) => began + self.schedule.interval,
+            };
+            if !self.schedule.wait(next).await || (kind == Kind::Cpu && self.schedule.seconds(seconds) == 0) {
+                return;
+            }
+            (began, is_first) = (self.schedule.now(), false);
+            fetched = fetch(&self.endpoint, &self.folder, kind, self.schedule.seconds(seconds).max(1)).await;
+        }
+    }
+
+    fn store(&self, kind: Kind, profile: Profile, history: &mut History) {
+        let step = history.advance(profile, self.down_ns.get());
+        if step.is_restart && kind == Kind::Heap {
+            remark(&format!("{} has restarted", self.endpoint.show("")));
+        }
+        step.profiles.iter().for_each(|profile| self.outbox.add(kind.name(), &self.labels, profile));
+    }
+
+    /// `is_served` means that the program has had this kind of profile before.
+    fn report(&self, kind: Kind, problem: Option<&FetchError>, is_served: bool) {
+        let (address, mut problems) = (self.endpoint.show(""), self.problems.borrow_mut());
+        match problem {
+            // If only one path fails, the others end the outage again and again, so each kind reports it once.
+            Some(problem @ FetchError::Down(_)) => {
+                self.down_ns.set(self.schedule.clock.unix_nanos());
+                let before = problems.insert(kind.word(), problem.clone());
+                if !matches!(before, Some(FetchError::Down(_))) && !self.is_down.replace(true) {
+                    remark(&format!("{address} {problem}; trying again every second"));
+                }
+            }
+            Some(FetchError::Missing(_)) if !is_served => {}
+            Some(problem) => {
+                if problems.insert(kind.word(), problem.clone()).as_ref() != Some(problem) {
+                    remark(&format!("{} profile: {address} {problem}; trying again", kind.word()));
+                }
+            }
+            None => {
+                if self.is_down.take() {
+                    remark(&format!("{address} is back"));
+                }
+                if problems.remove(kind.word()).is_some_and(|before| !matches!(before, FetchError::Down(_))) {
+                    remark(&format!("{} profile: {address} answers again", kind.word()));
+                }
+            }
+        }
+    }
+}
+
+/// Waits until the program serves any profile. Returns its folder and the first result of each kind, or `None` if the schedule ends first.
+async fn discover(endpoint: &Endpoint, schedule: &Schedule) -> Option<(String, Vec<(Kind, Fetched)>)> {
+    let mut reported = None;
+    loop {
+        let mut first_problem = None;
+        for folder in endpoint.folders() {
+            // If all paths were slow the last time, the whole program is.
+            let is_slow = matches!(reported, Some(FetchError::Slow(_)));
+            let one = async |kind: &Kind| {
+                tokio::select! {
+                    fetched = fetch(endpoint, &folder, *kind, FIRST_SECONDS) => (*kind, fetched),
+                    () = schedule.clock.sleep(FIRST_WAIT), if !is_slow => (*kind, Err(FetchError::Slow(format_duration(FIRST_WAIT)))),
+                }
+            };
+            let results = join_all(schedule.kinds.iter().map(one)).await;
+            if results.iter().any(|(_, fetched)| matches!(fetched, Ok(_) | Err(FetchError::Busy))) {
+                return Some((folder, results));
+            }
+            let problems = results.into_iter().filter_map(|(_, fetched)| fetched.err());
+            let problem = problems.min_by_key(|problem| matches!(problem, FetchError::Missing(_)));
+            first_problem = first_problem.or(problem.map(|problem| (folder, problem)));
+        }
+        let (folder, problem) = first_problem?;
+        if reported.as_ref() != Some(&problem) {
+            let advice = if matches!(problem, FetchError::Missing(_)) {
+                ": a Go program must import net/http/pprof"
+            } else {
+                ""
+            };
+            remark(&format!("{} {problem}{advice}; trying again", endpoint.show(&folder)));
+        }
+        let pause =
+            if matches!(problem, FetchError::Down(_) | FetchError::Slow(_)) { RETRY } else { schedule.interval };
+        reported = Some(problem);
+        if !schedule.wait(schedule.now() + pause).await {
+            return None;
+        }
+    }
+}
+
+/// Fetches a profile from the first of its paths that the program has.
+async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> Fetched {
+    let mut fetched = Err(FetchError::Missing(String::new()));
+    for path in kind.paths() {
+        if matches!(fetched, Err(FetchError::Missing(_))) {
+            fetched = fetch_path(endpoint, &format!("{folder}/{path}"), (kind == Kind::Cpu).then_some(seconds)).await;
+        }
+    }
+    fetched
+}
+
+async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fetched {
+    let clock = SystemClock::shared();
+    let began_ns = clock.unix_nanos();
+    let body = endpoint.fetch(path, seconds, false).await?;
+    let damaged = |error: String| FetchError::Failed(format!("sent a damaged profile: {error}"));
+    let plain = unpacked(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
+    match Format::of(&plain) {
+        Ok(Format::Pprof) => {}
+        Ok(other) => return Err(FetchError::Missing(format!("the answer is {}, not pprof", other.word()))),
+        Err(other) => return Err(FetchError::Missing(other.to_string())),
+    }
+    let mut profile = Profile::decode(plain).map_err(|error| damaged(error.to_string()))?;
+    profile.time_nanos = if seconds.is_some() { began_ns } else { clock.unix_nanos() };
+    if let Some(seconds) = seconds.filter(|_| profile.duration_nanos <= 0) {
+        profile.duration_nanos = seconds as i64 * 1_000_000_000;
+    }
+    Ok(profile)
+}
+
+/// Says which profiles a program has, and why it lacks the others.
+fn describe(service: &str, address: &str, first: &[(Kind, Fetched)]) -> String {
+    let (mut found, mut notes) = (Vec::new(), String::new());
+    for (kind, fetched) in first {
+        match (fetched, kind.switch()) {
+            (Err(FetchError::Missing(why)), _) => notes += &format!("  no {} profile ({why})\n", kind.word()),
+            (Ok(profile), Some(switch)) if profile.sample.is_empty() => {
+                notes += &format!("  the {} profile is empty until the program calls {switch}\n", kind.word());
+            }
+            _ => found.push(kind.word()),
+        }
+    }
+    let found = if found.is_empty() { "no samples yet".to_owned() } else { found.join(", ") };
+    format!("found {service} at {address}: {found}\n{notes}")
+}

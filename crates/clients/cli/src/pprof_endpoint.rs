@@ -1,0 +1,235 @@
+//! Fetches profiles from a program that serves `/debug/pprof`, for `flamelake scrape`, `ui` and `push`.
+//!
+//! A program has its own credentials. The token and tenant of the server are never sent to it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use axum::http::{Method, StatusCode};
+use bytes::{Bytes, BytesMut};
+use clap::Args;
+use flamelake_client::{Client, ClientOptions};
+use flamelake_config::{Secret, format_duration};
+use url::{Position, Url};
+
+use crate::output::terminal::escape_line_breaks;
+use crate::target::{secret, secret_or_file};
+
+/// Maximum size of a response, and of a profile after decompression.
+pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
+/// How long a program may take to answer, in addition to the duration of a CPU profile.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Where Go serves its profiles.
+const USUAL_FOLDER: &str = "/debug/pprof";
+/// How much of an error response is quoted.
+const QUOTED_BYTES_MAX: usize = 200;
+
+/// The credentials for programs.
+#[derive(Clone, Debug, Default, Args)]
+#[command(next_help_heading = "Profiled program")]
+pub(crate) struct Credentials {
+    /// Bearer token for the profiled program. Prefer the variable: other users can see command lines.
+    #[arg(long, env = "FLAMELAKE_TARGET_TOKEN", hide_env_values = true, value_parser = secret, value_name = "TOKEN")]
+    pub(crate) target_token: Option<Secret>,
+    /// File that contains that token.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) target_token_file: Option<PathBuf>,
+    /// PEM file with the CA certificates that signed the program's certificate. Default: the CA certificates of this machine.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) target_tls_ca: Option<PathBuf>,
+}
+
+/// Why a program did not return a profile. The messages continue a sentence that begins with its address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FetchError {
+    #[error("cannot be reached: {0}")]
+    Down(String),
+    #[error("did not answer within {0}")]
+    Slow(String),
+    #[error("has no profile at this path ({0})")]
+    Missing(String),
+    #[error("refused the request ({0}): specify its token with --target-token-file, or in the file of targets")]
+    Denied(StatusCode),
+    /// A Go program can take only one CPU profile at a time.
+    #[error("is already being profiled by another tool")]
+    Busy,
+    /// Before Go 1.23, a CPU profile must be shorter than the server's `WriteTimeout`.
+    #[error("refuses a CPU profile of this length, because of its WriteTimeout")]
+    TooLong,
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// A program that serves profiles.
+#[derive(Clone, Debug)]
+pub(crate) struct Endpoint {
+    url: Url,
+    client: Client,
+    credentials: Credentials,
+}
+
+/// Whether an argument that can also be a file is an address: `http://shop:6060`, or `shop:6060` if no such file exists.
+pub(crate) fn is_address(argument: &std::path::Path) -> bool {
+    let text = argument.to_string_lossy().to_ascii_lowercase();
+    let host = text.split('/').next().unwrap_or_default();
+    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    text.starts_with("http://") || text.starts_with("https://") || (has_port && !argument.exists())
+}
+
+impl Endpoint {
+    /// Accepts a URL, `host:port`, or `:port` for this machine. It reads the CA file, but does not connect yet.
+    pub(crate) fn new(address: &str, credentials: &Credentials) -> anyhow::Result<Self> {
+        let url = parse_address(address)?;
+        let options = ClientOptions {
+            url: url[..Position::BeforePath].to_owned(),
+            tls_ca: credentials.target_tls_ca.clone(),
+            ..ClientOptions::default()
+        };
+        let client = Client::new(&options)
+            .with_context(|| format!("the target {}", &url[Position::BeforeHost..Position::AfterPort]))?;
+        let endpoint = Self { url, client, credentials: credentials.clone() };
+        endpoint.token()?;
+        Ok(endpoint)
+    }
+
+    /// The file is read for each request, because tokens are rotated.
+    fn token(&self) -> anyhow::Result<Option<Secret>> {
+        let Credentials { target_token, target_token_file, .. } = &self.credentials;
+        secret_or_file(target_token.clone(), target_token_file.as_deref(), "the target's token file")
+    }
+
+    /// The host and port, which is the label `instance`.
+    pub(crate) fn instance(&self) -> String {
+        format!("{}:{}", self.url.host_str().unwrap_or_default(), self.url.port_or_known_default().unwrap_or_default())
+    }
+
+    /// The address of a path for messages. It has neither password nor parameters, which may be secret.
+    pub(crate) fn show(&self, path: &str) -> String {
+        format!("{}://{}{path}", self.url.scheme(), &self.url[Position::BeforeHost..Position::AfterPort])
+    }
+
+    /// The path that the user gave, without a trailing slash.
+    pub(crate) fn path(&self) -> &str {
+        self.url.path().trim_end_matches('/')
+    }
+
+    /// The folders in which the profiles may be, the most likely one first.
+    pub(crate) fn folders(&self) -> Vec<String> {
+        match self.path() {
+            "" => vec![USUAL_FOLDER.to_owned()],
+            path => match path.find(USUAL_FOLDER) {
+                Some(at) => vec![path[..at + USUAL_FOLDER.len()].to_owned()],
+                None => vec![format!("{path}{USUAL_FOLDER}"), path.to_owned()],
+            },
+        }
+    }
+
+    /// The value of the user's parameter `seconds`.
+    pub(crate) fn seconds(&self) -> Option<u64> {
+        self.url.query_pairs().find(|(name, _)| name == "seconds").and_then(|(_, value)| value.parse().ok())
+    }
+
+    /// The file name of the program, or else its host and port.
+    pub(crate) async fn program_name(&self, folder: &str) -> String {
+        let line = self.fetch(&format!("{folder}/cmdline"), None, false).await.unwrap_or_default();
+        let program = line.split(|byte| *byte == 0).next().and_then(|first| std::str::from_utf8(first).ok());
+        let name =
+            program.and_then(|path| path.rsplit(['/', '\\']).next()).unwrap_or_default().trim_end_matches(".exe");
+        // A server that answers every path with a page has no command line.
+        let is_name =
+            (1..=100).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || "._-+@ ".contains(c));
+        if is_name { name.to_owned() } else { self.instance() }
+    }
+
+    /// Fetches a path with the user's parameters. `seconds` replaces the user's, and `debug` is sent only if `keeps_debug`.
+    pub(crate) async fn fetch(&self, path: &str, seconds: Option<u64>, keeps_debug: bool) -> Result<Bytes, FetchError> {
+        let mut url = self.url.clone();
+        url.set_path(path);
+        let kept = self.url.query_pairs().filter(|(name, _)| name != "seconds" && (keeps_debug || name != "debug"));
+        url.query_pairs_mut().clear().extend_pairs(kept).extend_pairs(seconds.map(|own| ("seconds", own.to_string())));
+        let timeout = TIMEOUT.saturating_add(Duration::from_secs(seconds.unwrap_or_default().min(86_400)));
+        let target = url[Position::BeforePath..Position::AfterQuery].trim_end_matches('?');
+        let mut request = self.client.request(Method::GET, target).timeout(timeout);
+        if let Some(token) = self.token().map_err(|error| FetchError::Failed(format!("was not asked: {error:#}")))? {
+            request = request.bearer_auth(token.expose());
+        }
+        let failure = |is_timeout: bool, error: &dyn std::error::Error| {
+            if is_timeout { FetchError::Slow(format_duration(timeout)) } else { FetchError::Down(root_cause(error)) }
+        };
+        let mut response = request.send().await.map_err(|error| failure(error.is_timeout(), &error))?;
+        let mut body = BytesMut::new();
+        while let Some(chunk) = response.chunk().await.map_err(|error| failure(error.is_timeout(), &error))? {
+            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+                return Err(FetchError::Failed(format!("sent more than {RESPONSE_BYTES_MAX} bytes")));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        if response.status().is_success() { Ok(body.freeze()) } else { Err(refusal(response.status(), &body)) }
+    }
+}
+
+fn parse_address(address: &str) -> anyhow::Result<Url> {
+    let address = address.trim();
+    let whole = match address {
+        _ if address.contains("://") => address.to_owned(),
+        _ if address.starts_with(':') => format!("http://localhost{address}"),
+        _ if address.parse::<u16>().is_ok() => format!("http://localhost:{address}"),
+        _ => format!("http://{address}"),
+    };
+    let invalid =
+        || format!("{:?} is not an address such as http://localhost:6060", flamelake_config::without_passwords(&whole));
+    let url = Url::parse(&whole).with_context(invalid)?;
+    ensure!(matches!(url.scheme(), "http" | "https"), invalid());
+    Ok(url)
+}
+
+fn root_cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(deeper) = error.source() {
+        error = deeper;
+    }
+    let cause = error.to_string();
+    if cause.contains("UnknownIssuer") {
+        format!("{cause}; specify its CA certificate with --target-tls-ca")
+    } else {
+        cause
+    }
+}
+
+fn refusal(status: StatusCode, body: &[u8]) -> FetchError {
+    let text = String::from_utf8_lossy(&body[..body.len().min(QUOTED_BYTES_MAX)]);
+    match status.as_u16() {
+        _ if text.contains("already in use") => FetchError::Busy,
+        _ if text.contains("WriteTimeout") => FetchError::TooLong,
+        404 | 405 | 501 => FetchError::Missing(status.to_string()),
+        401 | 403 => FetchError::Denied(status),
+        // A proxy answers for a program that is down.
+        502..=504 => FetchError::Down(status.to_string()),
+        _ => FetchError::Failed(format!("answered {status}: {}", escape_line_breaks(text.trim()))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_read_as_people_write_them() {
+        for (address, instance, folders) in [
+            ("http://localhost:6060", "localhost:6060", "/debug/pprof"),
+            (":6060", "localhost:6060", "/debug/pprof"),
+            (" Shop:6060/debug/pprof/ ", "shop:6060", "/debug/pprof"),
+            ("HTTPS://me:secret@shop/a/debug/pprof/heap?debug=1", "shop:443", "/a/debug/pprof"),
+            ("http://[::1]:6060/admin/", "[::1]:6060", "/admin/debug/pprof /admin"),
+        ] {
+            let endpoint = Endpoint::new(address, &Credentials::default()).unwrap();
+            assert_eq!((endpoint.instance().as_str(), endpoint.folders().join(" ").as_str()), (instance, folders));
+            assert!(!endpoint.show("/").contains("secret"));
+        }
+        for address in ["ftp://shop", "http://", "shop:port"] {
+            assert!(parse_address(address).unwrap_err().to_string().contains("is not an address"), "{address}");
+        }
+        let arguments = ["http://shop", "shop:6060/debug/pprof/heap", "cpu.pb", "2026-11-22T10:30.pb", "a/b:1"];
+        assert_eq!(arguments.map(|own| is_address(own.as_ref())), [true, true, false, false, false]);
+    }
+}
