@@ -7,6 +7,7 @@
 mod config;
 mod ownership;
 mod agenda;
+mod shared_tenants;
 mod tenants;
 mod service;
 mod plan;

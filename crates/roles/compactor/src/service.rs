@@ -23,7 +23,7 @@ use crate::agenda::{Agenda, Outline};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
-use crate::sharing::SharedTenants;
+use crate::shared_tenants::SharedTenants;
 
 /// How often a starting compactor checks whether it can own tenants.
 const READY_POLL: Duration = Duration::from_millis(100);

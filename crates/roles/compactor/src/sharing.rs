@@ -3,38 +3,17 @@
 //! The owner of the tenant puts a notice into the bucket, so that the others need not watch every catalog. All of this only divides work:
 //! if two processes run the same job, the catalog accepts one result.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use bytes::Bytes;
-use flamelake_block::meta::Ulid;
 use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::TenantId;
-use parking_lot::Mutex;
 
 use crate::Compactor;
 use crate::plan::Task;
+use crate::shared_tenants::Wait;
 
 const FOLDER: &str = "shared-merges/";
 /// A tenant without shards is shared if its jobs have as many blocks as this many full ones.
 const BACKLOG_JOBS: usize = 4;
-
-/// The tenants that have a notice.
-#[derive(Debug, Default)]
-pub(crate) struct SharedTenants(Mutex<BTreeMap<TenantId, Option<Wait>>>);
-
-/// Since when this process has had nothing to do while the same job of another compactor came first.
-#[derive(Clone, Copy, Debug)]
-struct Wait {
-    first_block: Ulid,
-    since: Duration,
-}
-
-impl SharedTenants {
-    pub(crate) fn contains(&self, tenant: &TenantId) -> bool {
-        self.0.lock().contains_key(tenant)
-    }
-}
 
 impl Compactor {
     /// Reads the notices, and returns their tenants. A compactor that works alone sends no request.
