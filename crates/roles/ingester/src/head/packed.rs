@@ -10,7 +10,7 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     let mut before = 0_u32;
     for (stack, value) in stacks.iter().zip(values) {
         put(out, stack.wrapping_sub(before).into());
-        // The comparisons spare most samples a division.
+        // Most samples then need no division.
         put(
             out,
             if unit == 1 {
