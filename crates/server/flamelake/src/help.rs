@@ -18,6 +18,7 @@ Explore profiles
   watch, ui, sql, mcp         Refresh top; open files; run SQL; for assistants
 Send profiles
   push                        flamelake push cpu.pb.gz --label service_name=shop
+  scrape                      Profile a Go program: flamelake scrape URL
   import, debuginfo           Copy from another server; upload symbols
 Operate
   admin                       Delete profiles; check blocks, catalogs and logs
