@@ -31,10 +31,15 @@ struct DataSet {
     /// Each block's folder name under `tenants/anonymous/blocks` and its stack frames, oldest block first.
     blocks: Vec<(String, BTreeSet<String>)>,
     logged: BTreeSet<String>,
+    options: fn() -> ServerOptions,
 }
 
 impl DataSet {
     async fn new() -> anyhow::Result<Self> {
+        Self::with_options(options).await
+    }
+
+    async fn with_options(options: fn() -> ServerOptions) -> anyhow::Result<Self> {
         let mut server = Server::start(options()).await?;
         let time_ns = now_ns() - 60_000_000_000;
         let mut blocks: Vec<(String, BTreeSet<String>)> = Vec::new();
@@ -57,7 +62,7 @@ impl DataSet {
         server.kill()?;
         let folder = tempfile::tempdir()?;
         copy_folder(&server.data(), folder.path())?;
-        Ok(Self { folder, blocks, logged: logged.into_iter().collect() })
+        Ok(Self { folder, blocks, logged: logged.into_iter().collect(), options })
     }
 
     fn all(&self) -> BTreeSet<String> {
@@ -66,7 +71,7 @@ impl DataSet {
 
     /// Prepares a server on a copy of the data, without starting it.
     fn server(&self) -> anyhow::Result<Server> {
-        let server = Server::prepare(options())?;
+        let server = Server::prepare((self.options)())?;
         copy_folder(self.folder.path(), &server.data())?;
         Ok(server)
     }
@@ -203,14 +208,24 @@ async fn each_file_of_a_block() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The content of a commit or checkpoint can be reconstructed from the blocks, so nothing is lost and results are not partial.
 #[tokio::test]
 async fn each_object_of_a_catalog() -> anyhow::Result<()> {
+    damage_catalog(DataSet::with_options(|| options().flag("catalog.format-max=1")).await?, 2).await
+}
+
+/// With more frequent checkpoints, this catalog would count as large, and they would wait for the compactor.
+#[tokio::test]
+async fn each_object_of_a_catalog_of_format_2() -> anyhow::Result<()> {
+    let options = || ServerOptions::new().flags(["catalog.checkpoint-every=4", "compactor.cleanup-interval=1h"]);
+    damage_catalog(DataSet::with_options(options).await?, 1).await
+}
+
+/// The content of a commit or checkpoint can be reconstructed from the blocks, so nothing is lost and results are not partial.
+async fn damage_catalog(set: DataSet, checkpoints: usize) -> anyhow::Result<()> {
     let mut rng = seeded_rng("each_object_of_a_catalog");
-    let set = DataSet::new().await?;
     let catalog = Path::new("tenants/anonymous/catalog");
     let objects = files(&set.folder.path().join(catalog))?;
-    ensure!(objects.len() >= BLOCKS + 2, "{objects:?}");
+    ensure!(objects.len() >= BLOCKS + checkpoints, "{objects:?}");
     for object in &objects {
         let object = object.strip_prefix(set.folder.path())?;
         for damage in Damage::ALL {
