@@ -14,7 +14,7 @@ use crate::{CatalogError, CatalogState, CatalogStore, keys};
 const CONCURRENT_READS: usize = 16;
 
 /// The size of each file, by block and name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Inventory {
     files: BTreeMap<Ulid, BTreeMap<String, u64>>,
     /// Blocks that became live during the listing. They are complete, whichever of their files it shows.

@@ -96,13 +96,19 @@ impl CatalogStore {
         }
         let (mut found, erasures) = futures::try_join!(self.read_metas(tenant, unlisted), self.read_erasures(tenant))?;
         let state = &*self.with_services_of_flushes(tenant, state, &found).await?;
-        let mut unusable = Vec::new();
+        let (mut unusable, mut as_merged) = (Vec::new(), None);
         if is_whole {
             let survey = Survey::new(state, inventory, &found, erasures.clone(), trusts_live, &[]);
             if survey.left_out.is_empty() {
-                return Ok(survey);
+                unusable = survey.merges_in_the_way(state, &found);
+                if unusable.is_empty() {
+                    return Ok(survey);
+                }
+                inventory = survey.inventory.clone();
+                as_merged = Some(survey);
+            } else {
+                (inventory, unusable) = (survey.inventory, survey.displaced);
             }
-            (inventory, unusable) = (survey.inventory, survey.displaced);
             // The sources of a block that a delete has replaced hold the deleted rows too.
             unusable.retain(|block| !erasures.replaced.contains(block));
         }
@@ -111,7 +117,8 @@ impl CatalogStore {
             |block: &Ulid| matches!(state.reason_of(*block), RemovalReason::Merged | RemovalReason::Unknown);
         let sources = inventory.blocks().filter(|block| state.removed.contains_key(block)).filter(was_merged).collect();
         found.extend(self.read_metas(tenant, sources).await?);
-        Ok(Survey::new(state, inventory, &found, erasures, trusts_live, &unusable))
+        let unmerged = Survey::new(state, inventory, &found, erasures, trusts_live, &unusable);
+        Ok(as_merged.filter(|as_merged| !unmerged.rescues_more_than(as_merged)).unwrap_or(unmerged))
     }
 
     /// Restores the partitions of the abridged entries that may belong to a flush of several blocks. Only their services show that they
@@ -229,6 +236,24 @@ impl Survey {
         } else {
             self.kept.insert(meta.ulid, KeepReason::PartlyHeld);
         }
+    }
+
+    fn partly_held(&self) -> impl Iterator<Item = Ulid> + '_ {
+        self.kept.iter().filter(|(_, reason)| **reason == KeepReason::PartlyHeld).map(|(block, _)| *block)
+    }
+
+    /// Returns the live results of merges that have some rows of a kept block. That block may fit beside their sources.
+    fn merges_in_the_way(&self, state: &CatalogState, found: &BTreeMap<Ulid, StoredMeta>) -> Vec<Ulid> {
+        let kept: Vec<_> = self.partly_held().filter_map(|block| found.get(&block)?.read()).collect();
+        let merged = state.blocks.values().filter(|meta| !meta.sources.is_empty());
+        merged.filter(|meta| kept.iter().any(|kept| share_rows(meta, kept))).map(|meta| meta.ulid).collect()
+    }
+
+    /// Whether it adopts a block that `other` only keeps, and gives up no row for that.
+    fn rescues_more_than(&self, other: &Self) -> bool {
+        let is_adopted = |block: Ulid| self.adoptable.iter().any(|meta| meta.ulid == block);
+        let was_known = |block: Ulid| other.kept.contains_key(&block);
+        self.left_out.is_empty() && other.partly_held().any(is_adopted) && self.partly_held().all(was_known)
     }
 
     /// Whether a repair would change the state. No garbage may be destroyed before that repair, because its rows may be only in adoptable

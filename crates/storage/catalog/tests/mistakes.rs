@@ -454,3 +454,25 @@ async fn the_sources_of_a_merge_return_if_another_block_repeats_a_part_of_it() {
     assert_eq!((installation.rows().await, &state.lost), (up_to(3), &Vec::new()));
     assert!(state.blocks.contains_key(&sources[0].ulid) && !state.blocks.contains_key(&merged.ulid));
 }
+
+/// A process flushed rows 2 and 3, and its commit was lost. Another one flushed row 2 again, and that copy has been merged since.
+#[tokio::test]
+async fn a_merge_is_undone_for_a_block_that_fits_only_beside_its_sources() {
+    for has_sources in [true, false] {
+        let installation = Installation::new();
+        let sources = [installation.flush().await, installation.flush().await];
+        let merged = installation.merge(&sources).await;
+        let unlisted = installation.upload(1, 3, &[]).await;
+        if !has_sources {
+            installation.lose(&file(sources[0].ulid, ""), |_| true).await;
+        }
+        let report = installation.sweep_for_days().await;
+        let live: Vec<Ulid> = installation.state().await.blocks.keys().copied().collect();
+        if has_sources {
+            assert_eq!((installation.rows().await, report.kept), (up_to(3), 0));
+            assert_eq!(live, [sources[0].ulid, unlisted.ulid]);
+        } else {
+            assert_eq!((live, report.kept), (vec![merged.ulid], 1));
+        }
+    }
+}
