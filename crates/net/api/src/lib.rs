@@ -14,6 +14,7 @@ mod convert;
 pub mod flamebearer;
 mod go_pgo;
 pub mod roles;
+mod stacktraces_answer;
 
 pub use convert::{AnswerAssembler, answer_chunks, is_unknown_query, label_pairs, labels_from_pairs, tenant};
 pub use generated::{
@@ -21,6 +22,7 @@ pub use generated::{
 };
 pub use go_pgo::go_pgo_refusal;
 pub use method::{METHODS, Method};
+pub use stacktraces_answer::StacktracesAnswer;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

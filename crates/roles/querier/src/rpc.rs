@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_api::StacktracesAnswer;
 use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::MergeStacktraces;
@@ -97,7 +98,7 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStackt
             reply(async move {
                 // An asynchronous query checks its range in another task, where no response is waiting for the cut.
                 querier.range_cut(&caller(&context), request.start, request.end);
-                answers.merge_stacktraces(context.tenants.as_slice(), request).await
+                Ok(answers.merge_stacktraces(context.tenants.as_slice(), request).await?.map(StacktracesAnswer))
             })
         },
     )

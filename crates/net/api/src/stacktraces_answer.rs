@@ -1,0 +1,133 @@
+//! Encodes the answer with a flame graph as protobuf, in one pass over its numbers.
+//!
+//! The generated code measures each number once for every message around it, and then writes it byte by byte. That took a tenth of a
+//! query.
+
+use prost::bytes::{Buf, BufMut};
+use prost::encoding::{DecodeContext, WireType, encode_key, encode_varint, int64, string};
+use prost::{DecodeError, Message};
+use serde::Serialize;
+
+use crate::querier::v1::{FlameGraph, Level, SelectMergeStacktracesResponse};
+
+const VARINT_BYTES_MAX: usize = 10;
+
+/// A response that has the same bytes and the same JSON as the message within.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(transparent)]
+pub struct StacktracesAnswer(pub SelectMergeStacktracesResponse);
+
+impl Message for StacktracesAnswer {
+    fn encode_to_vec(&self) -> Vec<u8> {
+        let SelectMergeStacktracesResponse { flamegraph: Some(graph), tree, dot, r#async, pprof } = &self.0 else {
+            return self.0.encode_to_vec();
+        };
+        let (tree, dot, r#async, pprof) = (tree.clone(), dot.clone(), r#async.clone(), pprof.clone());
+        let rest = SelectMergeStacktracesResponse { flamegraph: None, tree, dot, r#async, pprof };
+        let graph = encode_graph(graph);
+        let mut bytes = Vec::with_capacity(1 + VARINT_BYTES_MAX + graph.len() + rest.encoded_len());
+        put_header(1, graph.len(), &mut bytes);
+        bytes.extend_from_slice(&graph);
+        rest.encode_raw(&mut bytes);
+        bytes
+    }
+
+    fn encode_raw(&self, buffer: &mut impl BufMut) {
+        self.0.encode_raw(buffer);
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire_type: WireType,
+        buffer: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        self.0.merge_field(tag, wire_type, buffer, context)
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.0.encoded_len()
+    }
+
+    fn clear(&mut self) {
+        self.0.clear();
+    }
+}
+
+fn encode_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph) -> Vec<u8> {
+    let numbers: usize = levels.iter().map(|level| level.values.len()).sum();
+    // Most numbers have at most four bytes.
+    let (mut bytes, mut scratch) =
+        (Vec::with_capacity(string::encoded_len_repeated(1, names) + 4 * numbers), Vec::new());
+    string::encode_repeated(1, names, &mut bytes);
+    for Level { values } in levels {
+        let packed = pack(values, &mut scratch);
+        if packed.is_empty() {
+            put_header(2, 0, &mut bytes);
+            continue;
+        }
+        put_header(2, 1 + prost::length_delimiter_len(packed.len()) + packed.len(), &mut bytes);
+        put_header(1, packed.len(), &mut bytes);
+        bytes.extend_from_slice(packed);
+    }
+    for (tag, number) in [(3, total), (4, max_self)].into_iter().filter(|(_, number)| **number != 0) {
+        int64::encode(tag, number, &mut bytes);
+    }
+    bytes
+}
+
+fn put_header(tag: u32, length: usize, bytes: &mut Vec<u8>) {
+    encode_key(tag, WireType::LengthDelimited, bytes);
+    encode_varint(length as u64, bytes);
+}
+
+fn pack<'a>(numbers: &[i64], scratch: &'a mut Vec<u8>) -> &'a [u8] {
+    scratch.resize(scratch.len().max(numbers.len() * VARINT_BYTES_MAX), 0);
+    let mut end = 0;
+    for number in numbers {
+        end += put_varint(number.cast_unsigned(), &mut scratch[end..end + VARINT_BYTES_MAX]);
+    }
+    &scratch[..end]
+}
+
+/// Returns the length. The lengths of a level's numbers look random to the CPU, so up to eight bytes are written without a branch.
+fn put_varint(number: u64, mut place: &mut [u8]) -> usize {
+    let length = prost::encoding::encoded_len_varint(number);
+    if length > 8 {
+        encode_varint(number, &mut place);
+        return length;
+    }
+    // Spreads the bits into groups of 28, then 14, then 7.
+    let spread = (number & 0x0fff_ffff) | (number & 0x00ff_ffff_f000_0000) << 4;
+    let spread = (spread & 0x0000_3fff_0000_3fff) | (spread & 0x0fff_c000_0fff_c000) << 2;
+    let spread = (spread & 0x007f_007f_007f_007f) | (spread & 0x3f80_3f80_3f80_3f80) << 1;
+    let continued = 0x0080_8080_8080_8080_u64 >> (8 * (8 - length));
+    place[..8].copy_from_slice(&(spread | continued).to_le_bytes());
+    length
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::querier::v1::AsyncQueryResponse;
+
+    #[test]
+    fn the_bytes_are_those_of_the_generated_code() {
+        let around = |bit: u32| [-1, 0, 1].map(|step| (1_i64 << bit).wrapping_add(step));
+        let mixed = (0..64).map(|bit| 0x5a3c_96e1_7bd2_48f7_i64 >> bit);
+        let numbers: Vec<i64> = (0..64).flat_map(around).chain(mixed).chain([-1, i64::MAX]).collect();
+        let levels = [&numbers[..], &[], &[0], &numbers[..50]].map(|values| Level { values: values.to_vec() }).into();
+        let full =
+            FlameGraph { names: vec!["total".into(), String::new(), "größe".into()], levels, total: -7, max_self: 9 };
+        for flamegraph in [None, Some(FlameGraph::default()), Some(full)] {
+            for r#async in [None, Some(AsyncQueryResponse::default())] {
+                let message =
+                    SelectMergeStacktracesResponse { flamegraph: flamegraph.clone(), r#async, ..Default::default() };
+                let answer = StacktracesAnswer(message.clone());
+                assert_eq!(answer.encode_to_vec(), message.encode_to_vec());
+                assert_eq!(serde_json::to_value(&answer).unwrap(), serde_json::to_value(&message).unwrap());
+            }
+        }
+    }
+}
