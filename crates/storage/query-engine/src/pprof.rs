@@ -42,7 +42,7 @@ pub(crate) async fn pprof(
             continue;
         }
         let stacks = symbols.stack_count();
-        let sums = sum_stacks(source, &partition, &series_filter, filter, stacks, false, stats).await?;
+        let sums = sum_stacks(source, &partition, &series_filter, filter, StackSums::new(stacks), false, stats).await?;
         let mut translator = SymbolTranslator::new(&*symbols, go_pgo.is_some());
         if let Some(ShownStacks { whole, cut }) = shown.as_ref().and_then(|paths| paths.cut(&*symbols, &sums, &site)) {
             translator.add(&whole, &CallSite::Everything, None, &mut builder);

@@ -1,4 +1,4 @@
-//! Sums by stack id. They start in a hash table, and move to a dense array as soon as that is cheaper.
+//! Sums by stack id. They start in a hash table or a list, and move to a dense array as soon as that is cheaper.
 
 use std::collections::HashMap;
 
@@ -15,8 +15,12 @@ const DENSE_SHARE: u32 = 16;
 /// Number of array slots that can be cleared and read in the time of one hash table lookup.
 const SLOTS_PER_SAMPLE: u64 = 32;
 
+/// Number of array slots that can be cleared and read in the time that it takes to list and sort one sample.
+const SLOTS_PER_LISTED_SAMPLE: u64 = 8;
+
 /// Wrapping sums of sample values by stack.
 pub(crate) enum StackSums {
+    Listed { parts: Vec<(u32, i64)>, stacks: u32 },
     Sparse { sums: HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32 },
     Dense(Vec<i64>),
 }
@@ -27,14 +31,28 @@ impl StackSums {
         Self::Sparse { sums: HashMap::default(), stacks }
     }
 
+    /// Like [`new`](Self::new), for a caller that sorts and adds up the result anyway. While the samples are few, they are only listed, so
+    /// that a sum can come in several parts.
+    pub(crate) fn in_parts(stacks: u32) -> Self {
+        Self::Listed { parts: Vec::new(), stacks }
+    }
+
     /// Switches to a dense array if that is cheaper for this number of samples. Counting distinct stacks is not enough, because the
     /// profiles of a service repeat the same few.
     fn fit_to(&mut self, samples: u64) {
-        if let Self::Sparse { sums, stacks } = self
-            && samples > u64::from(*stacks) / SLOTS_PER_SAMPLE
-        {
-            *self = Self::Dense(to_dense(sums, *stacks));
+        match *self {
+            Self::Listed { stacks, .. } if samples > u64::from(stacks) / SLOTS_PER_LISTED_SAMPLE => {
+                self.densify(stacks)
+            }
+            Self::Sparse { stacks, .. } if samples > u64::from(stacks) / SLOTS_PER_SAMPLE => self.densify(stacks),
+            _ => {}
         }
+    }
+
+    fn densify(&mut self, stacks: u32) {
+        let mut dense = vec![0_i64; stacks as usize];
+        self.each(|stack, part| dense[stack as usize] = dense[stack as usize].wrapping_add(part));
+        *self = Self::Dense(dense);
     }
 
     /// Adds a value. Returns false if the stack id is out of range, which happens only with damaged data.
@@ -44,14 +62,18 @@ impl StackSums {
                 Some(sum) => *sum = sum.wrapping_add(value),
                 None => return false,
             },
+            Self::Listed { stacks, .. } | Self::Sparse { stacks, .. } if stack >= *stacks => return false,
+            Self::Listed { parts, .. } => {
+                parts.push((stack, value));
+                let samples = parts.len() as u64;
+                self.fit_to(samples);
+            }
             Self::Sparse { sums, stacks } => {
-                if stack >= *stacks {
-                    return false;
-                }
                 let sum = sums.entry(stack).or_insert(0);
                 *sum = sum.wrapping_add(value);
-                if sums.len() > (*stacks / DENSE_SHARE) as usize {
-                    *self = Self::Dense(to_dense(sums, *stacks));
+                let stacks = *stacks;
+                if sums.len() > (stacks / DENSE_SHARE) as usize {
+                    self.densify(stacks);
                 }
             }
         }
@@ -61,6 +83,12 @@ impl StackSums {
     /// Adds many values, or only the positive ones if `positive` is set. Returns false like [`add`](Self::add).
     pub(crate) fn add_all(&mut self, stacks: &[u32], values: &[i64], positive: bool) -> bool {
         let mut samples = stacks.iter().zip(values).filter(|(_, value)| !positive || **value > 0);
+        if let Self::Listed { parts, stacks: count } = self {
+            parts.extend(samples.map(|(stack, value)| (*stack, *value)).filter(|(stack, _)| stack < count));
+            let (is_in_range, listed) = (stacks.iter().all(|stack| stack < count), parts.len() as u64);
+            self.fit_to(listed);
+            return is_in_range;
+        }
         while let Self::Sparse { .. } = self {
             let Some((stack, value)) = samples.next() else { return true };
             if !self.add(*stack, *value) {
@@ -74,9 +102,12 @@ impl StackSums {
         })
     }
 
-    /// Calls `take(stack, sum)` for every sum other than 0, in no particular order.
+    /// Calls `take(stack, sum)` for every sum or part of a sum other than 0, in no particular order.
     pub(crate) fn each(&self, mut take: impl FnMut(u32, i64)) {
         match self {
+            Self::Listed { parts, .. } => {
+                parts.iter().filter(|(_, part)| *part != 0).for_each(|(stack, part)| take(*stack, *part));
+            }
             Self::Sparse { sums, .. } => {
                 sums.iter().filter(|(_, sum)| **sum != 0).for_each(|(stack, sum)| take(*stack, *sum))
             }
@@ -85,28 +116,29 @@ impl StackSums {
             }
         }
     }
-}
 
-fn to_dense(few: &HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32) -> Vec<i64> {
-    let mut dense = vec![0; stacks as usize];
-    for (stack, sum) in few {
-        dense[*stack as usize] = *sum;
+    /// Lists the sums or their parts.
+    pub(crate) fn into_parts(self) -> Vec<(u32, i64)> {
+        if let Self::Listed { parts, .. } = self {
+            return parts;
+        }
+        let mut parts = Vec::new();
+        self.each(|stack, sum| parts.push((stack, sum)));
+        parts
     }
-    dense
 }
 
-/// Sums the samples of a partition's selected series. With `positive`, only positive values count, as in flame graphs.
+/// Adds the samples of a partition's selected series to `sums`. With `positive`, only positive values count, as in flame graphs.
 pub(crate) async fn sum_stacks(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     series_filter: &SeriesFilter<'_>,
     filter: &SampleFilter,
-    stacks: u32,
+    mut sums: StackSums,
     positive: bool,
     stats: &mut QueryStats,
 ) -> Result<StackSums, SourceError> {
     let rows = RowFilter::new(filter);
-    let mut sums = StackSums::new(stacks);
     let mut in_range = true;
     let samples_before = stats.samples;
     for series in partition.series.chunks(SERIES_PER_CALL) {
@@ -162,5 +194,19 @@ mod tests {
         let mut found = Vec::new();
         sums.each(|stack, sum| found.push((stack, sum)));
         assert_eq!(found, [(7, 8), (999, 4)]);
+    }
+
+    #[test]
+    fn few_samples_are_listed_and_more_continue_in_an_array() {
+        let added = |rounds: usize| {
+            let mut sums = StackSums::in_parts(64);
+            for _ in 0..rounds {
+                assert!(sums.add_all(&[7, 63, 9], &[1, 2, -3], true) && sums.add(7, 4));
+                assert!(!sums.add_all(&[64], &[1], true) && !sums.add(64, 1));
+            }
+            sums.into_parts()
+        };
+        assert_eq!(added(1), [(7, 1), (63, 2), (7, 4)]);
+        assert_eq!(added(4), [(7, 20), (63, 8)]);
     }
 }

@@ -10,7 +10,7 @@ use flamelake_symbols::SymbolSource;
 use crate::call_site::CallSite;
 use crate::leaves::Leaves;
 use crate::select::{SelectedPartition, SeriesFilter, select};
-use crate::stack_sums::sum_stacks;
+use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::Charge;
@@ -35,7 +35,7 @@ pub(crate) async fn tree(
     Ok(tree)
 }
 
-/// Returns a partition's symbols and self values of its function nodes, one for each stack. Returns `None` if the call site does not
+/// Returns a partition's symbols and self values of its function nodes, possibly several for a node. Returns `None` if the call site does not
 /// occur in it.
 pub(crate) async fn self_values(
     source: &dyn ProfileSource,
@@ -49,16 +49,14 @@ pub(crate) async fn self_values(
     if site.is_empty() {
         return Ok(None);
     }
-    let sums = sum_stacks(source, partition, series_filter, filter, symbols.stack_count(), true, stats).await?;
+    let sums = StackSums::in_parts(symbols.stack_count());
+    let mut values = sum_stacks(source, partition, series_filter, filter, sums, true, stats).await?.into_parts();
+    // Most of these lookups miss the CPU's cache. In a loop without branches, it waits for many at once.
+    values.iter_mut().for_each(|(id, _)| *id = symbols.function_node(*id));
+    // A stack without any name ends in the root, and flame graphs leave it out.
+    values.retain(|(node, _)| *node != 0 && site.accepts(*node));
     let leaves = Leaves::resolve(&*symbols, &filter.leaf_skips);
-    let mut values = Vec::new();
-    sums.each(|stack, sum| {
-        let node = symbols.function_node(stack);
-        // A stack without any name ends in the root, and flame graphs leave it out.
-        if node != 0 && site.accepts(node) {
-            values.push((leaves.of(node), sum));
-        }
-    });
+    values.iter_mut().for_each(|(node, _)| *node = leaves.of(*node));
     Ok(Some((symbols, values)))
 }
 

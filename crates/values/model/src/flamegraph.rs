@@ -21,25 +21,24 @@ impl FlameGraph {
         let nodes = view.nodes();
         let names = NameTable::of(nodes.len(), |at| view.label(at), |at| view.child_indexes(at));
         let mut graph = Self { names: names.texts, levels: Vec::new(), total: nodes[0].total, max_self: 0 };
-        // The nodes that are yet to be drawn, each with its depth and its left edge.
-        let (mut open, mut rights) = (vec![(0, 0, 0_i64)], Vec::new());
-        while let Some((at, depth, left)) = open.pop() {
-            let node = &nodes[at];
-            if depth == graph.levels.len() {
-                graph.levels.push(Vec::new());
-                rights.push(0_i64);
+        // The nodes of one level from left to right, each with its left edge.
+        let (mut row, mut below) = (vec![(0, 0_i64)], Vec::new());
+        while !row.is_empty() {
+            let (mut level, mut right) = (Vec::with_capacity(4 * row.len()), 0_i64);
+            for (at, left) in row.drain(..) {
+                let node = &nodes[at];
+                level.extend([left.wrapping_sub(right), node.total, node.value, names.indexes[at]]);
+                right = left.wrapping_add(node.total);
+                graph.max_self = graph.max_self.max(node.value);
+                // A bar's self value is on its left, and its children follow to the right.
+                let mut left = left.wrapping_add(node.value);
+                for child in view.child_indexes(at) {
+                    below.push((child, left));
+                    left = left.wrapping_add(nodes[child].total);
+                }
             }
-            let offset = left.wrapping_sub(rights[depth]);
-            graph.levels[depth].extend([offset, node.total, node.value, names.indexes[at]]);
-            rights[depth] = left.wrapping_add(node.total);
-            graph.max_self = graph.max_self.max(node.value);
-            // A bar's self value is on its left, and its children follow to the right.
-            let (mut left, before) = (left.wrapping_add(node.value), open.len());
-            for child in view.child_indexes(at) {
-                open.push((child, depth + 1, left));
-                left = left.wrapping_add(nodes[child].total);
-            }
-            open[before..].reverse();
+            graph.levels.push(level);
+            std::mem::swap(&mut row, &mut below);
         }
         graph
     }
@@ -63,7 +62,9 @@ impl NameTable {
         let (mut seen, mut other, mut stack) = (Vec::<Option<u32>>::new(), None, vec![0]);
         while let Some(at) = stack.pop() {
             let Label { id, text } = label(at);
-            seen.resize(seen.len().max(id as usize + 1), None);
+            if seen.len() <= id as usize {
+                seen.resize(2 * id as usize + 1, None);
+            }
             let mut add = || {
                 names.texts.push(text.to_owned());
                 names.texts.len() as u32 - 1

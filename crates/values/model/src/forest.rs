@@ -5,6 +5,7 @@
 
 mod outline;
 mod source_tree;
+mod queue;
 mod descent;
 mod treetop;
 mod crown;

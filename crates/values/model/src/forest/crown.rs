@@ -3,6 +3,7 @@
 //! The totals in treetops add up to a lower bound for each node, so the *n*-th largest of them is at most the true cut. The answer is exact
 //! if every node that could reach this cut is known in all treetops.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::descent::{Descent, nodes_max};
@@ -21,6 +22,8 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 pub struct Crown<const SIDES: usize> {
     /// The paths. Its own values are those of the first side.
     tree: Tree,
+    /// The children of each node. They are stored together, in the order of their names.
+    children: Vec<Range<u32>>,
     values: [Vec<i64>; SIDES],
     totals: [Vec<i64>; SIDES],
 }
@@ -39,7 +42,7 @@ pub enum Verdict<const SIDES: usize> {
 impl Crown<1> {
     /// The same as [`Tree::view`] of the merged forest.
     pub fn view(&self) -> TreeView<'_> {
-        TreeView::of_totals(&self.tree, &self.totals[0], None)
+        TreeView::of_sorted(&self.tree, &self.totals[0], &self.children)
     }
 
     /// The sum of all values, shown or not.
@@ -88,24 +91,26 @@ impl<const SIDES: usize> Crown<SIDES> {
     /// Returns `None` for siblings of one name, which only a malformed source has.
     fn of(Search { descent, shown, cut, .. }: &Search<'_, SIDES>) -> Option<Self> {
         let node = |at: u32| &descent.nodes[at as usize];
-        let text = |(at, _): &(u32, u32)| descent.names[node(*at).name as usize];
-        let column = || std::array::from_fn(|_| Vec::with_capacity(shown + 1));
-        let (mut values, mut totals): ([Vec<i64>; SIDES], [Vec<i64>; SIDES]) = (column(), column());
-        let (mut links, mut open) = (Vec::with_capacity(shown + 1), vec![(0, 0)]);
-        while let Some((at, parent)) = open.pop() {
-            let (id, before) = (links.len() as u32, open.len());
-            links.push((parent, node(at).name, node(at).values[0]));
-            for side in 0..SIDES {
-                values[side].push(node(at).values[side]);
-                totals[side].push(node(at).totals[side]);
-            }
-            open.extend(node(at).children().filter(|child| node(*child).weight() >= *cut).map(|child| (child, id)));
-            open[before..].sort_unstable_by_key(text);
-            if open[before..].windows(2).any(|pair| node(pair[0].0).name == node(pair[1].0).name) {
+        let text = |at: &u32| descent.names[node(*at).name as usize];
+        // For each node of the crown, its place in the descent, and its link in the tree.
+        let (mut places, mut links) = (Vec::with_capacity(shown + 1), Vec::with_capacity(*shown));
+        let (mut children, mut open) = (vec![0..0; shown + 1], vec![0]);
+        places.push(0);
+        while let Some(parent) = open.pop() {
+            let start = places.len();
+            places.extend(node(places[parent as usize]).children().filter(|child| node(*child).weight() >= *cut));
+            let siblings = &mut places[start..];
+            siblings.sort_unstable_by_key(text);
+            if siblings.windows(2).any(|pair| text(&pair[0]) == text(&pair[1])) {
                 return None;
             }
+            links.extend(siblings.iter().map(|at| (parent, node(*at).name, node(*at).values[0])));
+            children[parent as usize] = start as u32..places.len() as u32;
+            open.extend(start as u32..places.len() as u32);
         }
-        Some(Self { tree: Tree::for_drawing(&links[1..], &descent.names), values, totals })
+        let values = std::array::from_fn(|side| places.iter().map(|at| node(*at).values[side]).collect());
+        let totals = std::array::from_fn(|side| places.iter().map(|at| node(*at).totals[side]).collect());
+        Some(Self { tree: Tree::for_drawing(&links, &descent.names), children, values, totals })
     }
 }
 

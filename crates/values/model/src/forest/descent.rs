@@ -1,8 +1,9 @@
 //! Merges trees lazily: the children of a node are found, named and added up only when the node is expanded.
 
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::HashMap;
 
 use super::SourceTree;
+use super::queue::Queue;
 use super::source_tree::Branch;
 
 const NONE: u32 = u32::MAX;
@@ -80,9 +81,8 @@ pub(super) struct Descent<'a, const SIDES: usize> {
     pub(super) nodes: Vec<Node<SIDES>>,
     pub(super) names: Vec<&'a str>,
     /// The nodes that are known but not expanded, by weight.
-    queue: BinaryHeap<(i64, u32)>,
-    /// A node that is as heavy as any in `queue`. Most nodes hand all their weight to one child, which then bypasses the heap.
-    heir: Option<(i64, u32)>,
+    queue: Queue,
+    /// Stays empty if there is one source, whose names all differ.
     name_ids: HashMap<&'a str, u32, foldhash::fast::RandomState>,
     /// For each name, the newest node that has it. This finds siblings without a hash table.
     newest: Vec<u32>,
@@ -123,12 +123,12 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
             first_origin,
             children: [0; 2],
         };
-        let (names, queue, newest) = Default::default();
+        let (names, newest, queue) = (Vec::new(), Vec::new(), Queue::new());
         // Growing the table would hash every name again.
         let name_count: usize = sources.iter().map(|source| source.tree.outline().name_count()).sum();
-        let name_ids = HashMap::with_capacity_and_hasher(name_count.min(NAMES_EXPECTED), Default::default());
-        let mut descent =
-            Self { sources, bounds, nodes: vec![root], names, queue, heir: None, name_ids, newest, origins };
+        let hashed = if sources.len() > 1 { name_count.min(NAMES_EXPECTED) } else { 0 };
+        let name_ids = HashMap::with_capacity_and_hasher(hashed, Default::default());
+        let mut descent = Self { sources, bounds, nodes: vec![root], names, queue, name_ids, newest, origins };
         // Room that is never written costs nothing, and growing would copy everything.
         let room = wanted.saturating_mul(4).min(descent.sources.iter().map(|source| source.tree.len()).sum());
         descent.nodes.reserve(room);
@@ -139,8 +139,7 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
 
     /// Takes the heaviest node that is not expanded, with its weight, if that is at least `weight_min`.
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
-        self.heir.or(self.queue.peek().copied()).filter(|(weight, _)| *weight >= weight_min)?;
-        self.heir.take().or_else(|| self.queue.pop())
+        self.queue.pop(weight_min)
     }
 
     /// Merges the children of the node that was taken last, and queues those that have a value.
@@ -180,12 +179,9 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
         }
         self.nodes[parent as usize].values = values;
         self.nodes[parent as usize].children = [first_child as u32, self.nodes.len() as u32];
-        let weight = self.nodes[parent as usize].weight();
         for (at, child) in (first_child as u32..).zip(&self.nodes[first_child..]) {
-            match child.weight() {
-                0 => {}
-                own if own == weight && self.heir.is_none() => self.heir = Some((own, at)),
-                own => self.queue.push((own, at)),
+            if child.weight() > 0 {
+                self.queue.push(child.weight(), at);
             }
         }
     }
@@ -214,6 +210,7 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
     }
 
     fn name_id(&mut self, source: u32, branch: Branch) -> u32 {
+        let is_alone = self.sources.len() == 1;
         let Source { tree, names, .. } = &mut self.sources[source as usize];
         if names.is_empty() {
             names.resize(tree.outline().name_count(), NONE);
@@ -222,7 +219,7 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
         let id = &mut names[name as usize];
         if *id == NONE {
             let (text, new) = (tree.outline().text(name), self.names.len() as u32);
-            *id = *self.name_ids.entry(text).or_insert(new);
+            *id = if is_alone { new } else { *self.name_ids.entry(text).or_insert(new) };
             if *id == new {
                 self.names.push(text);
                 self.newest.push(0);

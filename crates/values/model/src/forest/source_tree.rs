@@ -81,6 +81,13 @@ impl SourceTree {
         self.outline.node_count() - 1
     }
 
+    /// Whether the trees together have at most `limit` nodes with a value at or below them.
+    pub(super) fn have_at_most(trees: &[Self], limit: usize) -> bool {
+        let sum = |count: fn(&Self) -> usize| trees.iter().map(count).sum::<usize>();
+        sum(Self::len) <= limit
+            || (sum(|tree| tree.leaves.len()) <= limit && trees.iter().flat_map(Self::walk).nth(limit).is_none())
+    }
+
     /// Whether it has no value, not even in nodes that were left out.
     pub(super) fn is_empty(&self) -> bool {
         self.leaves.is_empty() && self.bound == 0

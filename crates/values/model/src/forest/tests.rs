@@ -190,3 +190,15 @@ fn a_full_forest_gives_up_shared_outlines_before_it_merges() {
     forest.fit(100);
     assert_eq!((forest.trees.len(), forest.merged.total()), (0, 15));
 }
+
+#[test]
+fn a_small_part_of_a_large_outline_is_sent_whole() {
+    let source = tree(&(0..5).map(|name| (vec![0, name], 1 + name as i64, 0)).collect::<Vec<_>>());
+    let bound = |max_nodes: usize| {
+        let mut forest = Forest::new(Demand::first(max_nodes));
+        forest.add(on_shared_outline(&source, true));
+        let Pruned::Top(top) = forest.prune() else { panic!("the values are positive") };
+        top.bound()
+    };
+    assert_eq!((bound(1), bound(2)), (4, 0));
+}

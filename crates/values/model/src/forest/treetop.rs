@@ -169,7 +169,7 @@ fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
     let listed = demand.listed_tree();
     let mut descent = Descent::new(trees, listed.as_ref(), demand.heaviest)?;
     // Sending a tree that is not much larger than the demand saves a second round.
-    let is_small = trees[0].iter().map(SourceTree::len).sum::<usize>() / 2 <= demand.heaviest;
+    let is_small = SourceTree::have_at_most(&trees[0], demand.heaviest.saturating_mul(2));
     let (mut taken, mut bound, mut tie) = (Vec::new(), 0, i64::MAX);
     while let Some((total, at)) = descent.pop(0) {
         if taken.len() < demand.heaviest {

@@ -1,12 +1,14 @@
 //! A tree prepared for rendering: sorted, and truncated by the threshold rule (docs/compatibility/query.md#limit-on-nodes).
 
+use std::ops::Range;
+
 use super::drawn::DrawnNodes;
 use super::{ROOT, Tree, threshold};
 
 /// The name of the node that sums up truncated siblings.
 pub const OTHER: &str = "other";
 
-/// The name of a drawn node, with a small number that spares hashing it. Equal ids have equal texts.
+/// The name of a drawn node, with a small number, so that it need not be hashed. Equal ids have equal texts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Label<'a> {
     pub(crate) id: u32,
@@ -44,22 +46,31 @@ pub struct TreeView<'a> {
 
 impl<'a> TreeView<'a> {
     pub(super) fn new(tree: &'a Tree, max_nodes: Option<usize>) -> Self {
-        Self::of_totals(tree, &tree.totals(), max_nodes)
-    }
-
-    /// A node's total can exceed its value and its children's totals. The difference counts as truncated.
-    pub(crate) fn of_totals(tree: &'a Tree, totals: &[i64], max_nodes: Option<usize>) -> Self {
+        let totals = tree.totals();
         let min = threshold(&totals[1..], max_nodes);
         let drawn = DrawnNodes::new(tree, |node| totals[node] != 0 && totals[node] >= min);
-        let cuts = drawn.cuts(|node| tree.nodes[node].value, totals);
-        // Each node can have a child that sums up the truncated ones.
-        let room = drawn.len() + cuts.iter().filter(|cut| **cut != 0).count();
-        let view = Self { nodes: Vec::with_capacity(room), label_ids: Vec::with_capacity(room) };
+        Self::build(tree, &totals, drawn.len(), |node| drawn.children(node).iter().copied())
+    }
+
+    /// Draws all nodes of a tree whose siblings are stored together, in the order of their names. `children` has their range for each node.
+    pub(crate) fn of_sorted(tree: &'a Tree, totals: &[i64], children: &[Range<u32>]) -> Self {
+        Self::build(tree, totals, children.len(), |node| children[node as usize].clone())
+    }
+
+    /// `children` lists the drawn children of a node by name. If a total exceeds the self value and their totals, the rest is truncated.
+    fn build<I: Iterator<Item = u32>>(
+        tree: &'a Tree,
+        totals: &[i64],
+        drawn: usize,
+        children: impl Fn(u32) -> I,
+    ) -> Self {
+        // Each node can have a child that sums up the truncated ones. Room that is never written costs nothing.
+        let view = Self { nodes: Vec::with_capacity(2 * drawn), label_ids: Vec::with_capacity(2 * drawn) };
         let mut builder = Builder { tree, totals, view, open: Vec::new() };
-        builder.push(ROOT, 0);
+        builder.push(ROOT, tree.label(ROOT), 0);
         while let Some((at, source)) = builder.open.pop() {
             let start = builder.view.nodes.len() as u32;
-            builder.push_children(drawn.children(source), cuts[drawn.slot(source)]);
+            builder.push_children(source, children(source));
             let end = builder.view.nodes.len() as u32;
             let node = &mut builder.view.nodes[at];
             (node.children_start, node.children_len) = (start, end - start);
@@ -87,7 +98,7 @@ impl<'a> TreeView<'a> {
     }
 
     /// Indexes of a node's children.
-    pub fn child_indexes(&self, node: usize) -> std::ops::Range<usize> {
+    pub fn child_indexes(&self, node: usize) -> Range<usize> {
         let node = &self.nodes[node];
         node.children_start as usize..(node.children_start + node.children_len) as usize
     }
@@ -102,21 +113,26 @@ struct Builder<'a, 'b> {
     open: Vec<(usize, u32)>,
 }
 
-impl Builder<'_, '_> {
-    fn push(&mut self, node: u32, more: i64) {
+impl<'a> Builder<'a, '_> {
+    fn push(&mut self, node: u32, label: Label<'a>, more: i64) {
         self.open.push((self.view.nodes.len(), node));
         let (value, total) = (self.tree.nodes[node as usize].value, self.totals[node as usize]);
-        self.view.push(self.tree.label(node), value.wrapping_add(more), total.wrapping_add(more));
+        self.view.push(label, value.wrapping_add(more), total.wrapping_add(more));
     }
 
-    /// Appends children in name order. A real function named `other` comes last and absorbs `cut`, the total of the truncated siblings.
-    fn push_children(&mut self, children: &[u32], cut: i64) {
-        let real_other = children.iter().copied().find(|child| self.tree.name_of(*child) == OTHER);
-        for &child in children.iter().filter(|child| Some(**child) != real_other) {
-            self.push(child, 0);
+    /// Appends children in name order. A real function named `other` comes last and absorbs the total of the truncated siblings.
+    fn push_children(&mut self, parent: u32, children: impl Iterator<Item = u32>) {
+        let mut cut = self.totals[parent as usize].wrapping_sub(self.tree.nodes[parent as usize].value);
+        let mut real_other = None;
+        for child in children {
+            cut = cut.wrapping_sub(self.totals[child as usize]);
+            match self.tree.label(child) {
+                label if label.text == OTHER => real_other = Some((child, label)),
+                label => self.push(child, label, 0),
+            }
         }
-        if let Some(other) = real_other {
-            self.push(other, cut);
+        if let Some((other, label)) = real_other {
+            self.push(other, label, cut);
         } else if cut != 0 {
             self.view.push(Label::OTHER, cut, cut);
         }
