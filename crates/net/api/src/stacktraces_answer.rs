@@ -3,6 +3,7 @@
 //! The generated code measures each number once for every message around it, and then writes it byte by byte. That took a tenth of a
 //! query.
 
+use flamelake_pprof::VarintWriter;
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType, encode_key, encode_varint, int64, string};
 use prost::{DecodeError, Message};
@@ -10,7 +11,8 @@ use serde::Serialize;
 
 use crate::querier::v1::{FlameGraph, Level, SelectMergeStacktracesResponse};
 
-const VARINT_BYTES_MAX: usize = 10;
+/// The tag and the length of a field need at most this.
+const HEADER_BYTES_MAX: usize = 11;
 
 /// A response that has the same bytes and the same JSON as the message within.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -25,7 +27,7 @@ impl Message for StacktracesAnswer {
         let (tree, dot, r#async, pprof) = (tree.clone(), dot.clone(), r#async.clone(), pprof.clone());
         let rest = SelectMergeStacktracesResponse { flamegraph: None, tree, dot, r#async, pprof };
         let graph = encode_graph(graph);
-        let mut bytes = Vec::with_capacity(1 + VARINT_BYTES_MAX + graph.len() + rest.encoded_len());
+        let mut bytes = Vec::with_capacity(HEADER_BYTES_MAX + graph.len() + rest.encoded_len());
         put_header(1, graph.len(), &mut bytes);
         bytes.extend_from_slice(&graph);
         rest.encode_raw(&mut bytes);
@@ -58,18 +60,19 @@ impl Message for StacktracesAnswer {
 fn encode_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph) -> Vec<u8> {
     let numbers: usize = levels.iter().map(|level| level.values.len()).sum();
     // Most numbers have at most four bytes.
-    let (mut bytes, mut scratch) =
+    let (mut bytes, mut packed) =
         (Vec::with_capacity(string::encoded_len_repeated(1, names) + 4 * numbers), Vec::new());
     string::encode_repeated(1, names, &mut bytes);
     for Level { values } in levels {
-        let packed = pack(values, &mut scratch);
+        packed.clear();
+        VarintWriter::append(&mut packed, |out| values.iter().for_each(|value| out.put_irregular(*value as u64)));
         if packed.is_empty() {
             put_header(2, 0, &mut bytes);
             continue;
         }
         put_header(2, 1 + prost::length_delimiter_len(packed.len()) + packed.len(), &mut bytes);
         put_header(1, packed.len(), &mut bytes);
-        bytes.extend_from_slice(packed);
+        bytes.extend_from_slice(&packed);
     }
     for (tag, number) in [(3, total), (4, max_self)].into_iter().filter(|(_, number)| **number != 0) {
         int64::encode(tag, number, &mut bytes);
@@ -80,31 +83,6 @@ fn encode_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph) -> V
 fn put_header(tag: u32, length: usize, bytes: &mut Vec<u8>) {
     encode_key(tag, WireType::LengthDelimited, bytes);
     encode_varint(length as u64, bytes);
-}
-
-fn pack<'a>(numbers: &[i64], scratch: &'a mut Vec<u8>) -> &'a [u8] {
-    scratch.resize(scratch.len().max(numbers.len() * VARINT_BYTES_MAX), 0);
-    let mut end = 0;
-    for number in numbers {
-        end += put_varint(number.cast_unsigned(), &mut scratch[end..end + VARINT_BYTES_MAX]);
-    }
-    &scratch[..end]
-}
-
-/// Returns the length. The lengths of a level's numbers look random to the CPU, so up to eight bytes are written without a branch.
-fn put_varint(number: u64, mut place: &mut [u8]) -> usize {
-    let length = prost::encoding::encoded_len_varint(number);
-    if length > 8 {
-        encode_varint(number, &mut place);
-        return length;
-    }
-    // Spreads the bits into groups of 28, then 14, then 7.
-    let spread = (number & 0x0fff_ffff) | (number & 0x00ff_ffff_f000_0000) << 4;
-    let spread = (spread & 0x0000_3fff_0000_3fff) | (spread & 0x0fff_c000_0fff_c000) << 2;
-    let spread = (spread & 0x007f_007f_007f_007f) | (spread & 0x3f80_3f80_3f80_3f80) << 1;
-    let continued = 0x0080_8080_8080_8080_u64 >> (8 * (8 - length));
-    place[..8].copy_from_slice(&(spread | continued).to_le_bytes());
-    length
 }
 
 #[cfg(test)]

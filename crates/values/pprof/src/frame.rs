@@ -14,7 +14,6 @@
 mod codec;
 mod deltas;
 mod encode;
-mod varint_writer;
 mod unchecked;
 
 use flamelake_model::ProfileId;

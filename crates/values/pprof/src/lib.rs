@@ -12,6 +12,7 @@ pub mod reader;
 pub mod scan;
 mod list_interner;
 mod short_varints;
+mod varint_writer;
 mod validate;
 mod language;
 mod id_map;
@@ -50,4 +51,5 @@ pub use tables::{FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, Tabl
 pub use truncate::ExpectedCut;
 pub use unnamed::unnamed_frame;
 pub use validate::ProfileLimits;
+pub use varint_writer::VarintWriter;
 pub use write::finish_encoded;

@@ -3,26 +3,26 @@
 //! The bytes are varints: the greatest common divisor of the values, and then for each sample the distance to the stack before it and the
 //! value in that unit. The values of a CPU profile are small multiples of its period.
 
+use flamelake_pprof::VarintWriter;
+
 /// Appends the samples. They take least room if the stacks are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     let unit = common_divisor(values);
-    put(out, unit as u64);
-    let mut before = 0_u32;
-    for (stack, value) in stacks.iter().zip(values) {
-        put(out, stack.wrapping_sub(before).into());
-        // Most samples then need no division.
-        put(
-            out,
-            if unit == 1 {
-                *value
-            } else if *value == unit {
-                1
-            } else {
-                value / unit
-            } as u64,
-        );
-        before = *stack;
-    }
+    // Most samples need no division.
+    let in_units = |value: i64| match value {
+        _ if unit == 1 => value,
+        _ if value == unit => 1,
+        _ => value / unit,
+    };
+    VarintWriter::append(out, |out| {
+        out.put(unit as u64);
+        let mut before = 0_u32;
+        for (stack, value) in stacks.iter().zip(values) {
+            out.put(stack.wrapping_sub(before).into());
+            out.put(in_units(*value) as u64);
+            before = *stack;
+        }
+    });
 }
 
 /// Appends the samples that one call of [`pack`] has written.
@@ -48,14 +48,6 @@ fn common_divisor(values: &[i64]) -> i64 {
         }
     }
     i64::try_from(divisor).unwrap_or(1).max(1)
-}
-
-fn put(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 fn take(bytes: &mut &[u8]) -> u64 {

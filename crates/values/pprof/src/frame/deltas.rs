@@ -6,8 +6,8 @@
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u16x8};
 
-use super::varint_writer::VarintWriter;
 use crate::reader::{Fault, Reader};
+use crate::varint_writer::VarintWriter;
 
 /// Number of items that are written in one batch.
 const RUN: usize = 64;

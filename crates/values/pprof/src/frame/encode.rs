@@ -3,8 +3,8 @@
 use fearless_simd::Level;
 
 use super::codec::VERSION;
-use super::varint_writer::VarintWriter;
 use super::{Frame, Function, Mapping, ValueType, deltas};
+use crate::varint_writer::VarintWriter;
 
 impl Frame {
     /// Appends the encoded frame to `out`.
@@ -64,13 +64,13 @@ impl Frame {
         let (mut address, mut function, mut line) = (0u64, 0i64, 0i64);
         for location in &self.locations {
             out.put(location.mapping.into());
-            out.put_irregular(location.address.wrapping_sub(address) as i64);
+            out.put_signed_irregular(location.address.wrapping_sub(address) as i64);
             address = location.address;
             let lines = self.location_lines(location);
             out.put((lines.len() as u64) << 1 | u64::from(location.is_folded));
             for at in lines {
-                out.put_irregular(i64::from(at.function) - function);
-                out.put_irregular(at.line.wrapping_sub(line));
+                out.put_signed_irregular(i64::from(at.function) - function);
+                out.put_signed_irregular(at.line.wrapping_sub(line));
                 (function, line) = (at.function.into(), at.line);
             }
         }
@@ -158,8 +158,8 @@ fn encode_functions(functions: &[Function], out: &mut VarintWriter<'_>) {
         out.put_signed(i64::from(function.name) - name);
         name = function.name.into();
         out.put_signed(i64::from(function.system_name) - name);
-        out.put_irregular(i64::from(function.filename) - filename);
+        out.put_signed_irregular(i64::from(function.filename) - filename);
         filename = function.filename.into();
-        out.put_irregular(function.start_line);
+        out.put_signed_irregular(function.start_line);
     }
 }

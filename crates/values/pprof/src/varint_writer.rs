@@ -13,7 +13,8 @@ fn zigzag(value: i64) -> u64 {
 }
 
 /// A buffered writer of varints. [`Self::append`] creates and flushes it.
-pub(super) struct VarintWriter<'a> {
+#[derive(Debug)]
+pub struct VarintWriter<'a> {
     out: &'a mut Vec<u8>,
     buffer: &'a mut [u8; FULL_BYTES + BYTES_MAX],
     len: usize,
@@ -22,14 +23,15 @@ pub(super) struct VarintWriter<'a> {
 impl VarintWriter<'_> {
     /// Runs `write` and appends its varints to `out`.
     #[inline(always)]
-    pub(super) fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut VarintWriter<'_>)) {
+    pub fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut VarintWriter<'_>)) {
         let mut numbers = VarintWriter { out, buffer: &mut [0; FULL_BYTES + BYTES_MAX], len: 0 };
         write(&mut numbers);
         numbers.flush();
     }
 
+    /// Writes a number.
     #[inline(always)]
-    pub(super) fn put(&mut self, mut value: u64) {
+    pub fn put(&mut self, mut value: u64) {
         if self.len > FULL_BYTES {
             self.flush();
         }
@@ -43,24 +45,28 @@ impl VarintWriter<'_> {
     }
 
     #[inline(always)]
-    pub(super) fn put_signed(&mut self, value: i64) {
+    pub(crate) fn put_signed(&mut self, value: i64) {
         self.put(zigzag(value));
     }
 
-    /// Like [`put_signed`](Self::put_signed), for numbers whose lengths follow no pattern. It does not branch on lengths up to four bytes.
+    /// Like [`put`](Self::put), for numbers whose lengths follow no pattern. It does not branch on lengths up to eight bytes.
     #[inline(always)]
-    pub(super) fn put_irregular(&mut self, value: i64) {
-        let value = zigzag(value);
-        if value >= 1 << 28 || self.len > FULL_BYTES {
+    pub fn put_irregular(&mut self, value: u64) {
+        if value >= 1 << 56 || self.len > FULL_BYTES {
             return self.put(value);
         }
-        let value = value as u32;
-        let pairs = value & 0x3fff | (value & 0x0fff_c000) << 2;
-        let sevens = pairs & 0x007f_007f | (pairs & 0x3f80_3f80) << 1;
+        let halves = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
+        let pairs = halves & 0x0000_3fff_0000_3fff | (halves & 0x0fff_c000_0fff_c000) << 2;
+        let sevens = pairs & 0x007f_007f_007f_007f | (pairs & 0x3f80_3f80_3f80_3f80) << 1;
         let last = (sevens | 1).ilog2() / 8;
-        let more = 0x0080_8080 >> (24 - 8 * last);
-        self.buffer[self.len..self.len + 4].copy_from_slice(&(sevens | more).to_le_bytes());
+        let more = 0x0080_8080_8080_8080 >> (56 - 8 * last);
+        self.buffer[self.len..self.len + 8].copy_from_slice(&(sevens | more).to_le_bytes());
         self.len += last as usize + 1;
+    }
+
+    #[inline(always)]
+    pub(crate) fn put_signed_irregular(&mut self, value: i64) {
+        self.put_irregular(zigzag(value));
     }
 
     #[inline(always)]
@@ -91,7 +97,7 @@ mod tests {
             let edges = (0..63).flat_map(|bit| [1_i64 << bit, (1 << bit) - 1, -1 << bit, (-1 << bit) - 1]);
             let values = values.iter().map(|(value, shift)| value >> shift).chain(edges);
             let (mut irregular, mut plain) = (Vec::new(), Vec::new());
-            VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_irregular(value)));
+            VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_signed_irregular(value)));
             VarintWriter::append(&mut plain, |out| values.for_each(|value| out.put_signed(value)));
             prop_assert_eq!(irregular, plain);
         }
