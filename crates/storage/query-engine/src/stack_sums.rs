@@ -15,8 +15,8 @@ const DENSE_SHARE: u32 = 16;
 /// Number of array slots that can be cleared and read in the time of one hash table lookup.
 const SLOTS_PER_SAMPLE: u64 = 32;
 
-/// Number of array slots that can be cleared and read in the time that it takes to list and sort one sample.
-const SLOTS_PER_LISTED_SAMPLE: u64 = 8;
+/// Number of array slots that need the memory of one listed sample, and about its time.
+const SLOTS_PER_LISTED_SAMPLE: u32 = 2;
 
 /// Wrapping sums of sample values by stack.
 pub(crate) enum StackSums {
@@ -31,17 +31,18 @@ impl StackSums {
         Self::Sparse { sums: HashMap::default(), stacks }
     }
 
-    /// Like [`new`](Self::new), for a caller that sorts and adds up the result anyway. While the samples are few, they are only listed, so
+    /// Like [`new`](Self::new), for a caller that adds up the result anyway. While the samples are few, they are only listed, so
     /// that a sum can come in several parts.
     pub(crate) fn in_parts(stacks: u32) -> Self {
-        Self::Listed { parts: Vec::new(), stacks }
+        // Room that is never written costs nothing, and growing would copy everything.
+        Self::Listed { parts: Vec::with_capacity((stacks / SLOTS_PER_LISTED_SAMPLE) as usize), stacks }
     }
 
     /// Switches to a dense array if that is cheaper for this number of samples. Counting distinct stacks is not enough, because the
     /// profiles of a service repeat the same few.
     fn fit_to(&mut self, samples: u64) {
         match *self {
-            Self::Listed { stacks, .. } if samples > u64::from(stacks) / SLOTS_PER_LISTED_SAMPLE => {
+            Self::Listed { stacks, .. } if samples > u64::from(stacks / SLOTS_PER_LISTED_SAMPLE) => {
                 self.densify(stacks)
             }
             Self::Sparse { stacks, .. } if samples > u64::from(stacks) / SLOTS_PER_SAMPLE => self.densify(stacks),
@@ -199,14 +200,14 @@ mod tests {
     #[test]
     fn few_samples_are_listed_and_more_continue_in_an_array() {
         let added = |rounds: usize| {
-            let mut sums = StackSums::in_parts(64);
+            let mut sums = StackSums::in_parts(16);
             for _ in 0..rounds {
-                assert!(sums.add_all(&[7, 63, 9], &[1, 2, -3], true) && sums.add(7, 4));
-                assert!(!sums.add_all(&[64], &[1], true) && !sums.add(64, 1));
+                assert!(sums.add_all(&[7, 15, 9], &[1, 2, -3], true) && sums.add(7, 4));
+                assert!(!sums.add_all(&[16], &[1], true) && !sums.add(16, 1));
             }
             sums.into_parts()
         };
-        assert_eq!(added(1), [(7, 1), (63, 2), (7, 4)]);
-        assert_eq!(added(4), [(7, 20), (63, 8)]);
+        assert_eq!(added(1), [(7, 1), (15, 2), (7, 4)]);
+        assert_eq!(added(4), [(7, 20), (15, 8)]);
     }
 }

@@ -4,6 +4,7 @@
 //! root down instead, the heaviest nodes first, and only as far as the cut. The result is the same as that of [`Tree::view`].
 
 mod outline;
+mod node_sums;
 mod source_tree;
 mod queue;
 mod descent;

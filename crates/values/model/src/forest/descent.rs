@@ -139,7 +139,11 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
 
     /// Takes the heaviest node that is not expanded, with its weight, if that is at least `weight_min`.
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
-        self.queue.pop(weight_min)
+        // Nodes of one weight lie far apart in an outline. If they are loaded together, the CPU waits for many at once.
+        self.queue.pop(weight_min, |at| {
+            let origin = self.origins[self.nodes[at as usize].first_origin as usize];
+            self.sources[origin.source as usize].tree.touch(origin.branch);
+        })
     }
 
     /// Merges the children of the node that was taken last, and queues those that have a value.

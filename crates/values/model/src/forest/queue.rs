@@ -23,14 +23,15 @@ impl Queue {
     }
 
     /// Takes the heaviest node, if its weight is at least `weight_min`. Of equal ones it takes the newest, whose data is still in the CPU's
-    /// cache.
-    pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
+    /// cache. When it comes to a new weight, it first calls `announce` for all nodes that have it.
+    pub(super) fn pop(&mut self, weight_min: i64, mut announce: impl FnMut(u32)) -> Option<(i64, u32)> {
         if self.buckets[0].is_empty() {
             let at = self.buckets.iter().position(|bucket| !bucket.is_empty())?;
             self.top = self.buckets[at].iter().map(|(weight, _)| *weight).max().filter(|top| *top >= weight_min)?;
             let mut nodes = std::mem::take(&mut self.buckets[at]);
             nodes.drain(..).for_each(|(weight, node)| self.push(weight, node));
             self.buckets[at] = nodes;
+            self.buckets[0].iter().for_each(|(_, node)| announce(*node));
         }
         if self.top >= weight_min { self.buckets[0].pop() } else { None }
     }
@@ -56,10 +57,10 @@ mod tests {
                     continue;
                 }
                 let expected = model.peek().copied().filter(|top| *top >= weight).and_then(|_| model.pop());
-                prop_assert_eq!(queue.pop(weight).map(|(weight, _)| weight), expected);
+                prop_assert_eq!(queue.pop(weight, drop).map(|(weight, _)| weight), expected);
                 limit = expected.unwrap_or(limit);
             }
-            let rest: Vec<i64> = std::iter::from_fn(|| queue.pop(0)).map(|(weight, _)| weight).collect();
+            let rest: Vec<i64> = std::iter::from_fn(|| queue.pop(0, drop)).map(|(weight, _)| weight).collect();
             prop_assert_eq!(rest, std::iter::from_fn(|| model.pop()).collect::<Vec<_>>());
         }
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::Outline;
+use super::node_sums::sum_by_node;
 use crate::tree::Tree;
 
 /// What a node can need beyond its outline: its origin in a descent, or its place in a tree that is merged by name.
@@ -39,20 +40,15 @@ pub(super) struct Branch {
 
 impl SourceTree {
     /// Puts self values on the nodes of an outline. They can come in any order, and several for one node.
-    pub fn on(outline: Arc<Outline>, mut values: Vec<(u32, i64)>) -> Self {
-        sort_by_node(&mut values);
-        values.dedup_by(|(node, value), (kept, sum)| {
-            *sum = sum.wrapping_add(if node == kept { *value } else { 0 });
-            node == kept
-        });
+    pub fn on(outline: Arc<Outline>, values: Vec<(u32, i64)>) -> Self {
+        let (leaves, values) = sum_by_node(values, outline.node_count());
         let (mut sums, mut sum, mut is_ordered) = (Vec::with_capacity(values.len() + 1), 0_i64, true);
         sums.push(0);
-        for (_, value) in &values {
+        for value in &values {
             sum = sum.wrapping_add(*value);
             is_ordered &= (sum | value) >= 0;
             sums.push(sum);
         }
-        let leaves = values.iter().map(|(node, _)| *node).collect();
         Self { outline, is_shared: true, leaves, sums, rests: Vec::new(), bound: 0, is_ordered }
     }
 
@@ -117,6 +113,11 @@ impl SourceTree {
 
     pub(super) fn name_of(&self, branch: Branch) -> u32 {
         self.outline.name_of(branch.node)
+    }
+
+    /// Loads what the outline says about a node into the CPU's cache.
+    pub(super) fn touch(&self, branch: Branch) {
+        std::hint::black_box(self.outline.later_children(branch.node).len());
     }
 
     pub(super) fn total(&self, branch: Branch) -> i64 {
@@ -197,27 +198,4 @@ fn count_below(numbers: &[u32], limit: u32) -> usize {
         end *= 8;
     }
     numbers[..end.min(numbers.len())].partition_point(|number| *number < limit)
-}
-
-/// A radix sort, which takes a quarter of the time of a comparison sort for the values of a large service.
-fn sort_by_node(values: &mut Vec<(u32, i64)>) {
-    const BITS: u32 = 10;
-    if values.len() < 1 << BITS || values.is_sorted_by_key(|(node, _)| *node) {
-        return values.sort_unstable_by_key(|(node, _)| *node);
-    }
-    let largest = values.iter().map(|(node, _)| *node).max().unwrap_or(0);
-    let mut sorted = vec![(0, 0); values.len()];
-    for shift in (0..u32::BITS - largest.leading_zeros()).step_by(BITS as usize) {
-        let digit = |node: u32| (node >> shift) as usize % (1 << BITS);
-        let (mut places, mut start) = ([0_usize; 1 << BITS], 0);
-        values.iter().for_each(|(node, _)| places[digit(*node)] += 1);
-        for place in &mut places {
-            start += std::mem::replace(place, start);
-        }
-        for value in values.iter() {
-            sorted[places[digit(value.0)]] = *value;
-            places[digit(value.0)] += 1;
-        }
-        std::mem::swap(values, &mut sorted);
-    }
 }
