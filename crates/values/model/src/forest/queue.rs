@@ -7,8 +7,9 @@
 pub(super) struct Queue {
     /// No node is heavier, and none that is pushed may be.
     top: i64,
-    /// Bucket *n* has the nodes whose weight differs from `top` in the lowest *n* bits only, and is in no earlier bucket.
-    buckets: [Vec<(i64, u32)>; i64::BITS as usize],
+    /// Earlier buckets have heavier nodes. A weight with as many bits as `top` is placed by the highest bit in which it differs. A lighter
+    /// one is placed by its number of bits, so that it stays where it is while `top` is more than twice as heavy.
+    buckets: [Vec<(i64, u32)>; 2 * i64::BITS as usize],
 }
 
 impl Queue {
@@ -19,7 +20,11 @@ impl Queue {
     /// Adds a node that is not heavier than any that was taken.
     pub(super) fn push(&mut self, weight: i64, node: u32) {
         debug_assert!(0 < weight && weight <= self.top);
-        self.buckets[(i64::BITS - (weight ^ self.top).leading_zeros()) as usize].push((weight, node));
+        let at = match weight.leading_zeros() {
+            zeros if zeros > self.top.leading_zeros() => i64::BITS + zeros,
+            _ => i64::BITS - (weight ^ self.top).leading_zeros(),
+        };
+        self.buckets[at as usize].push((weight, node));
     }
 
     /// Takes the heaviest node, if its weight is at least `weight_min`. Of equal ones it takes the newest, whose data is still in the CPU's
