@@ -5,6 +5,7 @@
 pub mod amount;
 pub mod compare;
 pub mod cost;
+pub mod finding;
 pub mod function_name;
 pub mod function_table;
 pub mod goroutines;

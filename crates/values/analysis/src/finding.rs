@@ -1,0 +1,235 @@
+//! Findings and releases, as `GET /api/v1/findings` and `GET /api/v1/releases` send them (docs/findings.md).
+//!
+//! The server computes every sentence and number, and clients display them. All times are Unix milliseconds. Names come from profiles, so
+//! a client must treat them as text.
+
+use serde::{Deserialize, Serialize};
+
+/// What a finding is about.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingKind {
+    /// A release costs more than the version before it for the same work.
+    #[default]
+    Regression,
+    /// Memory or goroutines keep growing.
+    Leak,
+    /// One process costs more than its peers.
+    Outlier,
+    /// A known kind of waste. It never alerts.
+    Advice,
+}
+
+impl FindingKind {
+    /// All kinds.
+    pub const ALL: [Self; 4] = [Self::Regression, Self::Leak, Self::Outlier, Self::Advice];
+
+    /// The name in JSON and in metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Regression => "regression",
+            Self::Leak => "leak",
+            Self::Outlier => "outlier",
+            Self::Advice => "advice",
+        }
+    }
+}
+
+/// Whether a finding still needs attention.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingState {
+    /// The cost is still there.
+    #[default]
+    Open,
+    /// The cost has gone away.
+    Resolved,
+    /// A user has hidden the finding.
+    Dismissed,
+}
+
+/// Something that the server has found in the profiles of one service.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Finding {
+    /// Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes.
+    pub id: String,
+    /// What the finding is about.
+    pub kind: FindingKind,
+    /// Whether it still needs attention.
+    pub state: FindingState,
+    /// The value of `service_name`.
+    pub service: String,
+    /// The release of a regression, or the first version in which anything else was seen. Empty without a version label.
+    pub version: String,
+    /// The ID of the profile type that shows it.
+    pub profile_type: String,
+    /// The function that explains it best.
+    pub function: String,
+    /// Further functions: those that explain the rest of a regression, or the callers of known waste.
+    pub other_functions: Vec<String>,
+    /// The process of an outlier.
+    pub process: String,
+    /// The name of the rule that gave advice.
+    pub rule: String,
+    /// Who the finding is about: `checkout 1.42.0`, `sessions` or `search-3`.
+    pub title: String,
+    /// One sentence of plain text that contains `function`, but neither the title, a time nor a price.
+    pub summary: String,
+    /// What to do about known waste.
+    pub remedy: String,
+    /// The additional cost in `unit`.
+    pub amount: f64,
+    /// `cores`, `bytes/s`, `bytes/h` or `goroutines/h`.
+    pub unit: String,
+    /// The additional CPU use of all processes together.
+    pub cores: f64,
+    /// The memory that a leak holds in all processes together.
+    pub memory_bytes: f64,
+    /// What `cores` and `memory_bytes` cost per year at the current prices, or `None` if they have no price.
+    pub cost_per_year: Option<f64>,
+    /// `cost_per_year` for people, such as `about $48 a year`. Empty if there is no price.
+    pub cost_text: String,
+    /// When the profiles first show it.
+    pub since_ms: i64,
+    /// The end of the newest profiles that show it.
+    pub seen_ms: i64,
+    /// When the server found it.
+    pub found_ms: i64,
+    /// When the cost went away.
+    pub resolved_ms: Option<i64>,
+    /// The queries that show it.
+    pub evidence: Evidence,
+}
+
+/// Queries at fixed times that show a finding. They read the finding's `profile_type`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Evidence {
+    /// The version before a regression, the early part of a leak, or the peers of an outlier. Advice has no baseline.
+    pub baseline: Option<Scope>,
+    /// The release, the late part of a leak, the outlier, or the profiles that contain the waste.
+    pub candidate: Scope,
+    /// For a leak or an outlier: the profiles to draw as one line per process.
+    pub timeline: Option<Scope>,
+    /// The labels that tell the processes apart. Empty if there is only one series.
+    pub process_labels: Vec<String>,
+    /// The restarts within `timeline`.
+    pub restarts: Vec<Restart>,
+}
+
+/// The profiles of a selector in a time range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Scope {
+    /// What people call these profiles, such as `1.41.0`, `early` or `peers`.
+    pub name: String,
+    /// A label selector, such as `{service_name="checkout",version="1.42.0"}`.
+    pub selector: String,
+    /// Start of the range.
+    pub from_ms: i64,
+    /// End of the range.
+    pub until_ms: i64,
+}
+
+/// A moment at which a process lost what it had kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Restart {
+    /// The values of the evidence's `process_labels`, joined by `/`.
+    pub process: String,
+    /// When the new life began.
+    pub at_ms: i64,
+}
+
+/// The answer of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FindingList {
+    /// Open findings come first. Within a state, the most expensive one comes first.
+    pub findings: Vec<Finding>,
+    /// Number of matching findings before the limit was applied.
+    pub total: usize,
+    /// What the server has checked.
+    pub checked: Checked,
+    /// The prices behind `cost_per_year` as a sentence, because they are an assumption.
+    pub price_note: String,
+}
+
+/// What the server has checked, so that an empty list means something.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checked {
+    /// Whether the watch is on for the tenant.
+    pub enabled: bool,
+    /// The end of the newest profiles that were checked, or `None` before the first check.
+    pub until_ms: Option<i64>,
+    /// Number of services that were checked.
+    pub services: usize,
+    /// Number of them that have a version label.
+    pub services_with_versions: usize,
+    /// Number of them that have profiles of memory in use or of goroutines.
+    pub services_with_memory: usize,
+    /// Number of releases of the last seven days that passed or failed.
+    pub releases_judged: usize,
+    /// Number of releases of the last seven days that could not be judged.
+    pub releases_not_judged: usize,
+    /// All of this in one or two sentences, without a time.
+    pub summary: String,
+}
+
+/// What the server says about a release.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// The release has too few profiles so far. Every other verdict is final, unless the range is judged again.
+    #[default]
+    Pending,
+    /// No function costs clearly more for the same work.
+    Pass,
+    /// The release has a regression.
+    Fail,
+    /// The release cannot be compared with the version before it.
+    NotJudged,
+}
+
+/// A new value of a service's version label.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Release {
+    /// The value of `service_name`.
+    pub service: String,
+    /// The value of the version label.
+    pub version: String,
+    /// The name of the version label.
+    pub version_label: String,
+    /// The version that it was compared with. Empty if there is none.
+    pub previous_version: String,
+    /// When its first profile was taken.
+    pub since_ms: i64,
+    /// What the server says about it.
+    pub verdict: Verdict,
+    /// One sentence of plain text: the regression, what was compared, why the release was not judged, or what it is waiting for.
+    pub reason: String,
+    /// The IDs of the profile types that were compared.
+    pub profile_types: Vec<String>,
+    /// The two sides of the comparison, if there was one. They read the first of `profile_types`.
+    pub evidence: Option<Evidence>,
+    /// The regression, if the verdict is `fail`.
+    pub finding: Option<Finding>,
+    /// The verdict for a pull request. It is only filled if the request names a version.
+    pub markdown: String,
+}
+
+/// The answer of `GET /api/v1/releases?service=&version=&limit=`.
+///
+/// If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is
+/// `pending`, or `not_judged` if the service has no version label or is not watched.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReleaseList {
+    /// The newest release comes first.
+    pub releases: Vec<Release>,
+    /// Number of matching releases before the limit was applied.
+    pub total: usize,
+}
