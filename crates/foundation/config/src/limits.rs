@@ -103,6 +103,13 @@ crate::section! {
         /// If true, the two limits on nodes also apply to merged pprof profiles.
         "querier.max-flamegraph-nodes-on-select-merge-profile"
             => pub max_flamegraph_nodes_on_select_merge_profile: bool = false,
+        /// Assumed price of one core for one hour, from which costs per year are calculated. 0 = CPU time has no price.
+        "pricing.core-hour" => pub price_per_core_hour: f64 = 0.0425,
+        /// Assumed price of one GiB of memory in use for one hour. 0 = memory has no price, which fits if `pricing.core-hour` is the price
+        /// of a whole machine divided by its cores.
+        "pricing.gib-hour" => pub price_per_gib_hour: f64 = 0.0,
+        /// Currency of the prices, as a code such as `EUR`. It only labels the amounts, which are never converted.
+        "pricing.currency" => pub price_currency: String = "USD".to_owned(),
         /// Recording rules that always exist, in addition to those that requests create. Each has `metric_name`, `matchers`, and optionally
         /// `group_by`, `external_labels` and `function`.
         "recording-rules.static" => pub recording_rules: StaticRules = StaticRules::default(),
