@@ -115,6 +115,13 @@ crate::section! {
         "recording-rules.static" => pub recording_rules: StaticRules = StaticRules::default(),
         /// Maximum number of recording rules per tenant that requests may create. 0 = no limit.
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
+        /// If true, queriers watch the tenant's profiles for regressions, leaks, outliers and known waste.
+        "findings.enabled" => pub findings_enabled: bool = true,
+        /// Names of the services that are not watched. A name that ends with `*` stands for all names that begin with the rest.
+        "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
+        /// Labels whose new value is a release. For each service, the first label that its profiles have is used.
+        "findings.version-labels" => pub findings_version_labels: Vec<String>
+            = ["service.version", "service_version", "version", "service_git_ref"].map(str::to_owned).into(),
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,

@@ -4,11 +4,13 @@ mod member;
 mod ingester;
 mod store_gateway;
 mod queries;
+mod derived;
 
+pub use self::derived::DerivedData;
 pub use self::ingester::{
     AdminTargets, AppendFrame, AppendRequest, AppendTargets, IngesterAdminApi, IngesterApi, IngesterAppendApi,
     IngesterQuery, IngesterQueryApi, IngesterSet, QueryTargets, SingleIngester, Watermark,
 };
 pub use self::member::Member;
-pub use self::queries::{GroupTotal, MergeStacktraces, SilenceQuery, WindowQuery, WindowTotals};
+pub use self::queries::{GroupTotal, MergeStacktraces, ProfileReads, SilenceQuery, Urgency, WindowQuery, WindowTotals};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayQuery, StoreGateways};

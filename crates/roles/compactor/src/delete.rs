@@ -92,6 +92,10 @@ impl Compactor {
         };
         let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
         let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
+        for data in &self.derived {
+            let erased = data.erase(tenant, &id.to_string(), &predicate.selector, predicate.range).await;
+            erased.map_err(DeleteError::Derived)?;
+        }
         self.purge(tenant, &folder, &request, &rewritten, &state).await
     }
 

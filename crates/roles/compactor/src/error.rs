@@ -100,6 +100,9 @@ pub enum DeleteError {
         /// The ingester's error.
         error: StatusError,
     },
+    /// Data that was derived from the rows, such as findings, cannot be removed.
+    #[error("remove the findings of the deleted profiles: {0}")]
+    Derived(StatusError),
     /// A block cannot be rewritten.
     #[error("rewrite")]
     Rewrite(#[from] MergeError),
@@ -123,6 +126,7 @@ impl Coded for DeleteError {
             Self::Storage { source, .. } => source.code(),
             Self::Damaged { .. } => ErrorCode::DataLoss,
             Self::Ingester { .. } | Self::Contention => ErrorCode::Unavailable,
+            Self::Derived(error) => error.code,
             Self::Rewrite(_) => ErrorCode::Internal,
             Self::Catalog(error) => error.code(),
             Self::TooMany { .. } => ErrorCode::ResourceExhausted,

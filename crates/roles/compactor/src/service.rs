@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::AdminTargets;
+use flamelake_api::roles::{AdminTargets, DerivedData};
 use flamelake_catalog::{CatalogError, CatalogStore, GraceCondition, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
@@ -59,6 +59,8 @@ pub struct Compactor {
     pub(crate) config: CompactorConfig,
     pub(crate) deps: CompactorDeps,
     pub(crate) metrics: Metrics,
+    /// What deletes must remove besides rows.
+    pub(crate) derived: Vec<Arc<dyn DerivedData>>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
     pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
     /// The tenants for which this process has accepted a delete since the last round.
@@ -81,12 +83,20 @@ impl Compactor {
             config,
             deps,
             metrics,
+            derived: Vec::new(),
             shared: SharedTenants::default(),
             excluded: Mutex::default(),
             new_delete_tenants: Mutex::default(),
             delete_accepted: Notify::new(),
             active_merges: ActiveMerges::default(),
         })
+    }
+
+    /// Makes deletes remove the matching part of `data` too.
+    #[must_use]
+    pub fn erasing(mut self, data: Arc<dyn DerivedData>) -> Self {
+        self.derived.push(data);
+        self
     }
 
     /// Runs until `stop` is cancelled. An unfinished merge is then abandoned, which loses no data.

@@ -19,6 +19,8 @@ type Key = Vec<TenantId>;
 #[derive(Debug)]
 pub(crate) struct Admission {
     running: FairTurns<Key>,
+    /// Each permit holds a clone, so the count of references shows whether any query runs.
+    permits: Arc<()>,
     waiting: Mutex<WaitCounts>,
     waiting_max: usize,
     /// The free slots of tenants that have their own concurrency limit. Idle entries are removed when the map grows.
@@ -36,6 +38,7 @@ struct TenantSlots {
 pub(crate) struct QueryPermit {
     _turn: Turn<Key>,
     _own: Option<OwnedSemaphorePermit>,
+    _counted: Arc<()>,
 }
 
 #[derive(Debug, Default)]
@@ -62,7 +65,18 @@ impl Drop for WaitGuard<'_> {
 
 impl Admission {
     pub(crate) fn new(running_max: usize, waiting_max: usize) -> Self {
-        Self { running: FairTurns::new(running_max), waiting: Mutex::default(), waiting_max, own: Mutex::default() }
+        Self {
+            running: FairTurns::new(running_max),
+            permits: Arc::default(),
+            waiting: Mutex::default(),
+            waiting_max,
+            own: Mutex::default(),
+        }
+    }
+
+    /// Whether no query is running.
+    pub(crate) fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.permits) == 1
     }
 
     /// Waits until the query may run. `own_max` is the concurrency limit of these tenants, where 0 means no limit.
@@ -81,12 +95,13 @@ impl Admission {
             },
         };
         if let Some(turn) = self.running.try_acquire() {
-            return Ok(QueryPermit { _turn: turn, _own: own });
+            return Ok(QueryPermit { _turn: turn, _own: own, _counted: Arc::clone(&self.permits) });
         }
         if wait_guard.is_none() {
             wait_guard = Some(self.join_queue(tenants)?);
         }
-        let permit = QueryPermit { _turn: self.running.acquire(tenants).await, _own: own };
+        let permit =
+            QueryPermit { _turn: self.running.acquire(tenants).await, _own: own, _counted: Arc::clone(&self.permits) };
         drop(wait_guard);
         Ok(permit)
     }
@@ -141,8 +156,11 @@ mod tests {
         assert!(waiting.as_mut().now_or_never().is_none());
         assert_eq!(queue.enter(&a, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
         drop(running);
-        let _second = waiting.await.unwrap();
+        let second = waiting.await.unwrap();
         assert_eq!(queue.waiting.lock().all, 0);
+        assert!(!queue.is_idle());
+        drop(second);
+        assert!(queue.is_idle());
     }
 
     #[tokio::test]

@@ -33,6 +33,7 @@ mod functions;
 mod readings;
 mod compare;
 mod window_totals;
+mod profile_reads;
 mod labels;
 mod prometheus_api;
 mod about;

@@ -129,6 +129,11 @@ impl Querier {
         Self { shared: Arc::new(Shared { config, admission, fan_out, limits, clock, metrics }) }
     }
 
+    /// Whether no query is running.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.shared.admission.is_idle()
+    }
+
     /// Returns all limits of a tenant.
     pub(crate) fn limits_of(&self, tenant: &TenantId) -> Arc<Limits> {
         self.shared.limits.for_tenant(tenant)

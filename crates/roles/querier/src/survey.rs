@@ -90,7 +90,7 @@ impl Querier {
     }
 
     /// Queries the pushes of each type. Sample labels that come to light are added to `sample_labels`, and the queries are repeated.
-    async fn fetch_coverage(
+    pub(crate) async fn fetch_coverage(
         &self,
         caller: &Caller,
         input: &SurveyInput,

@@ -1,7 +1,10 @@
-//! Queries that do not come from a client directly: those of recording rules, and queries whose result the client fetches later. The querier
-//! treats them like all others: they wait in the same queue, and the limits of their tenants apply.
+//! Queries that do not come from a client directly: those of recording rules and findings, and queries whose result the client fetches
+//! later. The querier treats them like all others: they wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
+use flamelake_model::coverage::Coverage;
+use flamelake_model::process::SampleLabels;
+use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::recording_rule::RuleValue;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Answer, ProfileType, StatusError, TenantId};
@@ -72,4 +75,34 @@ pub trait WindowTotals: Send + Sync {
     async fn is_silent(&self, _query: SilenceQuery) -> bool {
         false
     }
+}
+
+/// Whether somebody waits for the answer of a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// A client waits.
+    Interactive,
+    /// The query lets the queries of clients go first.
+    Background,
+}
+
+/// Exact results, for services that analyse profiles themselves. The caller must keep ranges within the retention.
+#[async_trait]
+pub trait ProfileReads: WindowTotals {
+    /// Returns the merged result of a query. It fails if any data could not be read.
+    async fn read(
+        &self,
+        tenant: &TenantId,
+        query: PartialQuery,
+        urgency: Urgency,
+    ) -> Result<PartialResult, StatusError>;
+
+    /// Returns the pushes of each process in cells of `cell_ms`, and the labels that do not belong to processes.
+    async fn read_pushes(
+        &self,
+        tenant: &TenantId,
+        selection: Selection,
+        cell_ms: i64,
+        urgency: Urgency,
+    ) -> Result<(Coverage, SampleLabels), StatusError>;
 }

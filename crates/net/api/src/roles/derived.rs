@@ -1,0 +1,22 @@
+//! Data that a service derives from profiles and stores in the bucket. A delete must remove it too.
+
+use std::fmt::Debug;
+
+use async_trait::async_trait;
+use flamelake_model::selector::Selector;
+use flamelake_model::{StatusError, TenantId, TimeRange};
+
+/// Stored data that contains names from profiles.
+#[async_trait]
+pub trait DerivedData: Debug + Send + Sync {
+    /// Removes every stored copy of what may come from the matching profiles. The profiles are no longer in any answer.
+    ///
+    /// It is called several times for one delete, with the same `delete_id`.
+    async fn erase(
+        &self,
+        tenant: &TenantId,
+        delete_id: &str,
+        selector: &Selector,
+        range: TimeRange,
+    ) -> Result<(), StatusError>;
+}

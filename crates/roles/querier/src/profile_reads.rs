@@ -1,0 +1,76 @@
+//! Answers the queries of the watch for findings. A background query waits while clients have queries here.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_api::roles::{ProfileReads, Urgency};
+use flamelake_model::coverage::Coverage;
+use flamelake_model::process::SampleLabels;
+use flamelake_model::query::{PartialQuery, PartialResult, Selection};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+
+use crate::Querier;
+use crate::service::{Answer, Caller, ResultPayload};
+use crate::survey::SurveyInput;
+
+/// A background query checks this often whether the querier is idle.
+const YIELD_PAUSE: Duration = Duration::from_millis(50);
+/// It stops waiting after this many pauses, so that a querier that is never idle still judges releases.
+const YIELD_PAUSES_MAX: u32 = 10;
+
+impl ResultPayload for PartialResult {
+    fn from_result(result: PartialResult) -> Option<Self> {
+        Some(result)
+    }
+}
+
+#[async_trait]
+impl ProfileReads for Querier {
+    async fn read(
+        &self,
+        tenant: &TenantId,
+        query: PartialQuery,
+        urgency: Urgency,
+    ) -> Result<PartialResult, StatusError> {
+        let caller = Caller { tenants: vec![tenant.clone()], utf8_label_names: true };
+        Box::pin(self.run_complete(&caller, urgency, self.execute(&caller, query))).await
+    }
+
+    async fn read_pushes(
+        &self,
+        tenant: &TenantId,
+        selection: Selection,
+        cell_ms: i64,
+        urgency: Urgency,
+    ) -> Result<(Coverage, SampleLabels), StatusError> {
+        let caller = Caller { tenants: vec![tenant.clone()], utf8_label_names: true };
+        let input =
+            SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+        let mut sample_labels = SampleLabels::default();
+        let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
+        let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
+        Ok((parts.pop().unwrap_or_else(|| Coverage::new(cell_ms)), sample_labels))
+    }
+}
+
+impl Querier {
+    /// Missing data would look like a change of the code, so an incomplete answer is an error.
+    async fn run_complete<T>(
+        &self,
+        caller: &Caller,
+        urgency: Urgency,
+        call: impl Future<Output = Result<Answer<T>, StatusError>>,
+    ) -> Result<T, StatusError> {
+        for _ in 0..YIELD_PAUSES_MAX {
+            if urgency == Urgency::Interactive || self.is_idle() {
+                break;
+            }
+            self.sleep(YIELD_PAUSE).await;
+        }
+        let Answer { value, set_aside } = self.run(caller, "Findings", call).await?;
+        match set_aside.first() {
+            None => Ok(value),
+            Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),
+        }
+    }
+}
