@@ -1,5 +1,9 @@
 //! Derives the package of a function from its name. Profiles do not state the language, so the form of the name decides.
 
+mod origin;
+
+pub use self::origin::{Origin, is_own_code, origin_of};
+
 /// The package of names that do not show one, such as functions of C and addresses.
 pub const NO_PACKAGE: &str = "(no package)";
 

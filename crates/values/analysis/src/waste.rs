@@ -1,17 +1,28 @@
 //! Finds well-known kinds of wasted CPU time in the call tree of a service (docs/money.md#known-waste).
 
+mod rules;
+
+use std::collections::{BTreeMap, HashMap};
+
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
+use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
+use crate::amount::format_reading;
+use crate::package::{Origin, origin_of};
+
 /// Waste below this number of cores is not worth an engineer's time.
 pub const CORES_MIN: f64 = 0.1;
+/// At most this many callers are named, and only those that cause this part of the waste.
+const CALLERS_MAX: usize = 3;
+const CALLER_SHARE_MIN: f64 = 0.05;
 
 /// One kind of waste in one service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Waste {
     /// The name of the rule, which never changes: `regexp-compile`.
     pub rule: String,
-    /// What happens, as the rest of a sentence that starts with the service: `compiles regular expressions again and again`.
+    /// What happens, as the rest of a sentence that starts with the service: `compiles regular expressions`.
     pub title: String,
     /// What to do about it, in two sentences.
     pub remedy: String,
@@ -39,6 +50,151 @@ pub struct Caller {
 /// `cpu` holds the CPU time of all processes of a service, which together use `cores`. `allocations` holds their allocated bytes, and
 /// shows whose garbage is collected.
 pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Waste> {
-    let _ = (cpu, cores, allocations);
-    Vec::new()
+    if cores < CORES_MIN {
+        return Vec::new();
+    }
+    let calls = Calls::new(cpu);
+    let apply = |rule: &Rule| {
+        let own = calls.cost_below(rule.functions);
+        let share = own.total / calls.total;
+        if !(share > rule.share_min && share * cores > CORES_MIN) {
+            return None;
+        }
+        let callers = match rule.blame {
+            Blame::CallersOr(others) if own.rank_callers().is_empty() => calls.cost_below(others).rank_callers(),
+            Blame::Callers | Blame::CallersOr(_) => own.rank_callers(),
+            Blame::Allocations => allocations.map(|tree| Calls::new(tree).rank_allocators()).unwrap_or_default(),
+        };
+        Some(Waste {
+            rule: rule.name.to_owned(),
+            title: rule.title.to_owned(),
+            remedy: rule.remedy.to_owned(),
+            function: rank(&own.functions, own.total)
+                .into_iter()
+                .next()
+                .map(|first| first.function)
+                .unwrap_or_default(),
+            cores: share * cores,
+            share,
+            callers,
+        })
+    };
+    let mut found: Vec<Waste> = RULES.iter().filter_map(apply).collect();
+    found.sort_by(|one, other| other.cores.total_cmp(&one.cores));
+    found
 }
+
+impl Waste {
+    /// The function to look at first: the costliest caller, or else the function that the rule matched.
+    pub fn leading_function(&self) -> &str {
+        self.callers.first().map_or(&self.function, |caller| &caller.function)
+    }
+
+    /// The rest of a sentence that starts with the service. It contains [`leading_function`](Self::leading_function).
+    pub fn summary(&self) -> String {
+        let is_garbage = RULES.iter().any(|rule| rule.name == self.rule && rule.blame == Blame::Allocations);
+        let place = match self.callers.first() {
+            Some(Caller { function, .. }) if is_garbage => format!("and {function} allocates most"),
+            Some(Caller { function, share }) if *share < 0.95 => format!("most of all in {function}"),
+            _ => format!("in {}", self.leading_function()),
+        };
+        let cores = format_reading(self.cores, "cores");
+        format!("{} with {:.0} % of its CPU time ({cores}), {place}", self.title, self.share * 100.0)
+    }
+}
+
+/// A call tree whose nodes know their nearest caller in the service's own code. Node 0 is the root.
+struct Calls<'a> {
+    nodes: Vec<Node>,
+    names: Vec<&'a str>,
+    total: f64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Node {
+    parent: usize,
+    name: usize,
+    value: f64,
+    /// The name of the nearest own function at or above the node. If there is none, that of the nearest library, which the service may be.
+    owner: Option<(Origin, usize)>,
+}
+
+/// The cost of some functions with all that they call, by function and by caller.
+#[derive(Default)]
+struct Shares<'a> {
+    total: f64,
+    functions: BTreeMap<&'a str, f64>,
+    callers: BTreeMap<&'a str, f64>,
+}
+
+impl<'a> Calls<'a> {
+    fn new(tree: &'a Tree) -> Self {
+        let mut calls = Self { nodes: vec![Node::default()], names: Vec::new(), total: 0.0 };
+        let mut known = HashMap::new();
+        for (parent, text, value) in tree.iter() {
+            let (name, origin) = *known.entry(text).or_insert_with(|| {
+                calls.names.push(text);
+                (calls.names.len() - 1, origin_of(text))
+            });
+            let above = calls.nodes[parent as usize].owner;
+            let is_owner = origin > Origin::Runtime && above.is_none_or(|(nearest, _)| origin >= nearest);
+            let (owner, value) = (if is_owner { Some((origin, name)) } else { above }, value.max(0) as f64);
+            calls.nodes.push(Node { parent: parent as usize, name, value, owner });
+            calls.total += value;
+        }
+        calls
+    }
+
+    /// A stack that contains several of the functions counts once, for the outermost.
+    fn cost_below(&self, functions: &[&str]) -> Shares<'a> {
+        #[derive(Clone, Copy)]
+        enum Place {
+            Outside,
+            Below(usize),
+            Excused,
+        }
+        let kind = |name: &&str| (matches(name, functions), matches(name, STARTUP) || matches(name, PARSERS));
+        let kinds: Vec<(bool, bool)> = self.names.iter().map(kind).collect();
+        let (mut shares, mut places) = (Shares::default(), vec![Place::Outside]);
+        for (at, node) in self.nodes.iter().enumerate().skip(1) {
+            let place = match (places[node.parent], kinds[node.name]) {
+                (_, (_, true)) => Place::Excused,
+                (Place::Outside, (true, _)) => Place::Below(at),
+                (above, _) => above,
+            };
+            places.push(place);
+            let Place::Below(entry) = place else { continue };
+            let entry = self.nodes[entry];
+            shares.total += node.value;
+            *shares.functions.entry(self.names[entry.name]).or_default() += node.value;
+            if let Some((_, owner)) = entry.owner {
+                *shares.callers.entry(self.names[owner]).or_default() += node.value;
+            }
+        }
+        shares
+    }
+
+    fn rank_allocators(&self) -> Vec<Caller> {
+        let mut costs = BTreeMap::new();
+        for (owner, value) in self.nodes.iter().filter_map(|node| Some((node.owner?.1, node.value))) {
+            *costs.entry(self.names[owner]).or_default() += value;
+        }
+        rank(&costs, self.total)
+    }
+}
+
+impl Shares<'_> {
+    fn rank_callers(&self) -> Vec<Caller> {
+        rank(&self.callers, self.total)
+    }
+}
+
+fn rank(costs: &BTreeMap<&str, f64>, total: f64) -> Vec<Caller> {
+    let mut ranked: Vec<(&str, f64)> = costs.iter().map(|(name, cost)| (*name, cost / total)).collect();
+    ranked.retain(|(_, share)| *share >= CALLER_SHARE_MIN);
+    ranked.sort_by(|one, other| other.1.total_cmp(&one.1));
+    ranked.into_iter().take(CALLERS_MAX).map(|(name, share)| Caller { function: name.to_owned(), share }).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! The table of known waste. Each rule is tested with recordings of a Go program and a Java program, with and without the fault.
+
+use crate::function_name::ends_with_part;
+
+/// Where the code that causes a kind of waste is found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Blame {
+    /// In the callers of the matched functions.
+    Callers,
+    /// Likewise, but if the work runs on a thread of its own, in the callers of these functions.
+    CallersOr(&'static [&'static str]),
+    /// In the functions that allocate most.
+    Allocations,
+}
+
+/// One kind of waste.
+#[derive(Debug)]
+pub(super) struct Rule {
+    pub(super) name: &'static str,
+    pub(super) title: &'static str,
+    pub(super) remedy: &'static str,
+    /// The functions whose cost, with all that they call, is the waste. See [`matches`].
+    pub(super) functions: &'static [&'static str],
+    /// Healthy programs spend up to this part of their CPU time in these functions.
+    pub(super) share_min: f64,
+    pub(super) blame: Blame,
+}
+
+/// Work below these functions happens once, when a program starts.
+pub(super) const STARTUP: &[&str] = &["runtime.doInit", "<clinit>"];
+
+pub(super) const RULES: [Rule; 6] = [
+    Rule {
+        name: "garbage-collection",
+        title: "collects garbage",
+        remedy: "Allocate less in the functions that allocate most, for example by reusing buffers. If there is memory to spare, let the \
+            heap grow with GOGC or GOMEMLIMIT in Go, or with -Xmx on the JVM.",
+        functions: &[
+            "runtime.gcBgMarkWorker",
+            "runtime.gcAssistAlloc",
+            "runtime.bgsweep",
+            "runtime.gcStart",
+            "ConcurrentGCThread::run",
+            // The JVM's pool of workers has had both names. It does hardly anything but collect.
+            "GangWorker::run",
+            "WorkerThread::run",
+            "VM_G1CollectForAllocation::doit",
+        ],
+        share_min: 0.2,
+        blame: Blame::Allocations,
+    },
+    Rule {
+        name: "regexp-compile",
+        title: "compiles regular expressions",
+        remedy: "Compile each expression once, and keep it in a package variable or a static field. Shortcuts such as regexp.MatchString \
+            in Go, and String.matches or replaceAll in Java, compile their pattern on every call.",
+        functions: &["regexp.compile", "regexp.Compile", "regexp.MustCompile", "java/util/regex/Pattern.compile"],
+        share_min: 0.02,
+        blame: Blame::Callers,
+    },
+    Rule {
+        name: "tls-handshake",
+        title: "opens new TLS connections",
+        remedy: "Share one client, and read each response to its end before you close it, so that the connection is reused. Also keep \
+            enough idle connections: MaxIdleConnsPerHost is 2 by default in Go, and http.maxConnections is 5 in Java.",
+        functions: &["crypto/tls.(*Conn).clientHandshake", "sun/security/ssl/SSLSocketImpl.startHandshake"],
+        share_min: 0.05,
+        blame: Blame::CallersOr(&["net/http.(*Transport).getConn"]),
+    },
+    Rule {
+        name: "stack-traces",
+        title: "records stack traces of errors",
+        remedy: "Report expected outcomes with a return value, or with an error that has no stack trace. In Java, pass false for \
+            writableStackTrace to the exception's constructor.",
+        functions: &["java/lang/Throwable.fillInStackTrace", "runtime/debug.Stack", "runtime.Stack"],
+        share_min: 0.05,
+        blame: Blame::Callers,
+    },
+    Rule {
+        name: "boxing",
+        title: "boxes values",
+        remedy: "Keep numbers in arrays, fields and collections of their own type. Each conversion to Long or Integer in Java, or to an \
+            interface in Go, can allocate an object.",
+        functions: &[
+            "java/lang/Integer.valueOf",
+            "java/lang/Long.valueOf",
+            "java/lang/Double.valueOf",
+            "runtime.convT",
+            "runtime.convT32",
+            "runtime.convT64",
+            "runtime.convTnoptr",
+            "runtime.convTstring",
+        ],
+        share_min: 0.05,
+        blame: Blame::Callers,
+    },
+    Rule {
+        name: "growing-collections",
+        title: "copies lists that outgrow their capacity",
+        remedy: "Create each list with the capacity that it will need, as with make([]T, 0, n) in Go or new ArrayList<>(n) in Java. If the \
+            size is unknown, reuse the list from one request to the next.",
+        functions: &["runtime.growslice", "java/util/ArrayList.grow"],
+        share_min: 0.1,
+        blame: Blame::Callers,
+    },
+];
+
+/// The JVM's `valueOf` also parses texts, which is not boxing.
+pub(super) const PARSERS: &[&str] =
+    &["java/lang/Integer.parseInt", "java/lang/Long.parseLong", "java/lang/Double.parseDouble"];
+
+/// Whether a function is one of the listed ones.
+///
+/// Java's profilers separate packages by `/` or by `.`, and some append the arguments. Functions of C++, and `<clinit>`, may follow the
+/// name of their library or class.
+pub(super) fn matches(function: &str, listed: &[&str]) -> bool {
+    let is_same = |(own, wanted): (u8, u8)| own == wanted || (own, wanted) == (b'.', b'/');
+    listed.iter().any(|wanted| {
+        if wanted.contains("::") || wanted.starts_with('<') {
+            let name = function.split('(').next().unwrap_or(function);
+            return name == *wanted
+                || ends_with_part(name, wanted) && !name[..name.len() - wanted.len()].ends_with(':');
+        }
+        let ends = matches!(function.as_bytes().get(wanted.len()), None | Some(b'('));
+        ends && function.len() >= wanted.len() && function.bytes().zip(wanted.bytes()).all(is_same)
+    })
+}
