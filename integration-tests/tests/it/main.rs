@@ -40,6 +40,7 @@ mod live_senders;
 mod mcp;
 mod mistakes;
 mod moment;
+mod money;
 mod old_stores;
 mod lost_ingester;
 mod otlp;

@@ -8,6 +8,7 @@ mod samples;
 mod tables;
 
 use flamelake_analysis::goroutines::leaf_skips;
+use flamelake_analysis::money::Prices;
 use flamelake_analysis::reading::{Note, Readings, Scope, Steps};
 use flamelake_analysis::report::Report;
 use flamelake_analysis::totals::Totals;
@@ -125,6 +126,13 @@ impl Querier {
         cut.into_iter().chain((!set_aside.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
     }
 
+    /// The prices of the caller's tenants. A query of several tenants has no costs if their prices differ.
+    fn prices(&self, caller: &Caller) -> Option<Prices> {
+        let limits = caller.tenants.iter().map(|tenant| self.limits_of(tenant));
+        let mut all = limits.map(|of| Prices::new(of.price_per_core_hour, of.price_per_gib_hour, &of.price_currency));
+        all.next().filter(|first| all.all(|other| other == *first))
+    }
+
     async fn report(&self, caller: &Caller, checked: &CheckedReadings<'_>) -> Result<Answer<Report>, StatusError> {
         let CheckedReadings { input, query, .. } = checked;
         let step_ms = (input.has_steps() && input.is_step_given).then_some(query.step_ms);
@@ -158,6 +166,9 @@ impl Querier {
         let mut report = report?;
         tables::add_functions(&mut report, &mut reader, checked, steps_per_round).await?;
         tables::add_calls(&mut report, &mut reader, checked).await?;
+        if let Some(prices) = self.prices(caller) {
+            report.apply_prices(&prices);
+        }
         hold_until_sent(Charge::of(response_bytes(&report)).await);
         let set_aside = merge_set_aside(merge_set_aside(resolved.set_aside, set_aside), reader.into_set_aside());
         Ok(Answer { value: report, set_aside })

@@ -10,7 +10,7 @@ use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{
     ExemplarKind, PartialPoint, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
 };
-use flamelake_model::{ErrorCode, Labels, ProfileId, StatusError, TimeRange, TimestampMs};
+use flamelake_model::{ErrorCode, Labels, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
 
 use crate::Querier;
 use crate::merge::off_reactor;
@@ -103,7 +103,8 @@ impl Querier {
                 let query = CoverageQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    group_by: input.group_by.clone(),
+                    // The readings take the share that sampling rules keep from the last label.
+                    group_by: [&input.group_by[..], &[label_name::SAMPLED_BY.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
                 };

@@ -72,6 +72,9 @@ pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Optio
     report.callers = join_calls(filled.iter().map(|piece| (&piece.callers[..], &piece.total)), &report.total, weighing);
     report.callees = join_calls(filled.iter().map(|piece| (&piece.callees[..], &piece.total)), &report.total, weighing);
     report.notes = join_notes(pieces, &report);
+    if let Some(prices) = pieces.iter().find_map(|piece| piece.prices.as_ref()) {
+        report.apply_prices(prices);
+    }
     Some(report)
 }
 

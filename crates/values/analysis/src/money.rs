@@ -24,8 +24,10 @@ pub struct Prices {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct YearlyCost {
     /// The amount in the currency of the prices, not rounded. A saving is negative.
+    #[serde(rename = "cost_per_year")]
     pub per_year: f64,
     /// The amount with two significant digits: `$740`.
+    #[serde(rename = "cost_per_year_text")]
     pub text: String,
 }
 

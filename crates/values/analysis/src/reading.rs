@@ -7,6 +7,8 @@ mod stints;
 mod steps;
 mod series;
 mod classes;
+mod sampling;
+mod twins;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
@@ -18,10 +20,13 @@ use serde::{Deserialize, Serialize};
 
 pub use self::classes::Class;
 use self::classes::weigh_snapshots;
+use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::Steps;
 pub use self::stints::Stint;
 use self::stints::{extend_to_edges, hold_bursts, length, unite};
+use self::twins::twins_note;
 use crate::amount::{format_reading, format_value};
+use crate::money::YearlyCost;
 
 /// If profiles cover less than this part of the range, a note says so.
 const COVERED_PART_MIN: f64 = 0.8;
@@ -66,6 +71,9 @@ pub struct Reading {
     pub first_ms: i64,
     /// When the last profile began; 0 without profiles.
     pub last_ms: i64,
+    /// What `together` costs per year, if it has a price. Only the total and the groups of a report have it.
+    #[serde(flatten)]
+    pub cost: Option<YearlyCost>,
 }
 
 /// Something that a person must know to read an answer correctly.
@@ -96,6 +104,8 @@ pub struct Process {
     groups: Vec<GroupSums>,
     /// The weight of each of its snapshots in an average.
     snapshot_weight: f64,
+    /// The share of its profiles that sampling rules keep.
+    kept_share: f64,
 }
 
 /// The processes that agree in the group-by labels, apart from sample labels. A group's average is taken over the pushes of its cohorts.
@@ -163,18 +173,28 @@ pub struct Readings {
 
 impl Readings {
     /// Computes the readings from the pushes of each profile type.
+    ///
+    /// To correct for sampling rules, group the pushes by [`label_name::SAMPLED_BY`] after the labels of the scope.
     pub fn new(parts: Vec<Coverage>, scope: Scope) -> Self {
         let Scope { profile_type, steps, group_by, sample_labels } = scope;
         let are_states = is_state(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
         let part_count = parts.len();
         let mut processes = Vec::new();
         for (part, coverage) in parts.into_iter().enumerate() {
-            processes.extend(coverage.processes.into_iter().map(|process| {
-                let mut stints = hold_bursts(&process.bursts, are_states, steps.range().end().0);
+            processes.extend(coverage.processes.into_iter().map(|mut process| {
+                let kept_share = take_kept_share(&mut process.groups, group_by.len());
+                let mut stints = hold_bursts(&process.bursts, are_states, kept_share, steps.range().end().0);
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     stints[at as usize].sum = stints[at as usize].sum.wrapping_add(sum);
                 }
-                Process { labels: process.labels, stints, part, groups: process.groups, snapshot_weight: 1.0 }
+                Process {
+                    labels: process.labels,
+                    stints,
+                    part,
+                    groups: process.groups,
+                    snapshot_weight: 1.0,
+                    kept_share,
+                }
             }));
         }
         if are_states {
@@ -289,6 +309,10 @@ impl Readings {
                 notes.push(Note::new("no_duration", text));
             }
         }
+        if self.measure == Measure::Rate {
+            notes.extend(sampling_note(&self.processes));
+            notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
+        }
         notes
     }
 
@@ -370,6 +394,7 @@ impl Readings {
             together,
             first_ms,
             last_ms,
+            cost: None,
         }
     }
 }

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::amount::format_reading;
+use crate::kind::{is_same_kind, usual_type};
+use crate::money::{Prices, YearlyCost};
 use crate::reading::{Measure, Note, Reading};
 
 /// The response of `/api/v1/readings`.
@@ -61,6 +63,9 @@ pub struct Report {
     /// The flame graph.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tree: Option<ScaledTree>,
+    /// The prices that the costs per year assume. `None` if the measurement has no price.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prices: Option<Prices>,
     /// What a person must know to read the numbers correctly.
     #[serde(default)]
     pub notes: Vec<Note>,
@@ -88,8 +93,26 @@ impl Report {
             callers: Vec::new(),
             callees: Vec::new(),
             tree: None,
+            prices: None,
             notes: Vec::new(),
         }
+    }
+
+    /// Adds the cost per year to the total, the groups, the functions and the packages. Only cores and memory in use have a price.
+    pub fn apply_prices(&mut self, prices: &Prices) {
+        let is_heap = self.profile_types.iter().all(|id| is_same_kind(id, usual_type("memory")));
+        let cost_of = |reading: &Reading| match reading.measure {
+            Measure::Rate if reading.value_unit == "cores" => prices.of_cores(reading.together),
+            Measure::Average if is_heap => prices.of_memory(reading.together),
+            _ => None,
+        };
+        let Some(total) = cost_of(&self.total).filter(|_| self.total.profiles > 0) else { return };
+        self.groups.iter_mut().for_each(|group| group.reading.cost = cost_of(&group.reading));
+        let of_functions = self.functions.iter_mut().flat_map(|row| [&mut row.own, &mut row.total]);
+        for amount in of_functions.chain(self.packages.iter_mut().map(|row| &mut row.own)) {
+            amount.cost = Some(prices.cost(amount.share * total.per_year));
+        }
+        (self.total.cost, self.prices) = (Some(total), Some(prices.clone()));
     }
 }
 
@@ -122,13 +145,16 @@ pub struct Amount {
     pub share: f64,
     /// `value` for people.
     pub text: String,
+    /// What it costs per year in all processes together, if it has a price. Callers and callees do not have it.
+    #[serde(flatten)]
+    pub cost: Option<YearlyCost>,
 }
 
 impl Amount {
     /// Creates the amount of a part of `total`.
     pub fn new(sum: i64, value: f64, total: &Reading) -> Self {
         let share = if total.value == 0.0 { 0.0 } else { value / total.value };
-        Self { sum, value, share, text: format_reading(value, &total.value_unit) }
+        Self { sum, value, share, text: format_reading(value, &total.value_unit), cost: None }
     }
 }
 
@@ -239,6 +265,34 @@ pub(crate) mod tests {
     /// A total of `value` cores.
     pub(crate) fn cores(value: f64) -> Reading {
         Reading { measure: Measure::Rate, value, value_unit: "cores".to_owned(), ..Reading::default() }
+    }
+
+    #[test]
+    fn only_cores_and_memory_in_use_have_a_price() {
+        let price = |id: &str, measure, unit: &str, prices: &Prices| {
+            let total = Reading {
+                measure,
+                value: 1.0,
+                together: 2.0,
+                profiles: 1,
+                value_unit: unit.to_owned(),
+                ..Reading::default()
+            };
+            let mut report = Report::new(vec![id.to_owned()], String::new(), (1, 2), total.clone());
+            report.functions = vec![FunctionRow { own: Amount::new(1, 0.25, &total), ..FunctionRow::default() }];
+            report.apply_prices(prices);
+            assert_eq!(serde_json::from_value::<Report>(serde_json::to_value(&report).unwrap()).unwrap(), report);
+            assert_eq!(report.prices.is_some(), report.total.cost.is_some());
+            report.functions[0].own.cost.as_ref().map(|cost| cost.text.clone())
+        };
+        let (usual, with_memory) = (Prices::default(), Prices::new(0.0425, f64::from(1 << 30), "USD"));
+        assert_eq!(price(usual_type("cpu"), Measure::Rate, "cores", &usual).as_deref(), Some("$190"));
+        assert_eq!(price(usual_type("cpu"), Measure::Sum, "nanoseconds", &usual), None);
+        assert_eq!(price(usual_type("wall"), Measure::Rate, "seconds/s", &usual), None);
+        assert_eq!(price(usual_type("memory"), Measure::Average, "bytes", &usual), None);
+        assert_eq!(price(usual_type("memory"), Measure::Average, "bytes", &with_memory).as_deref(), Some("$4,400"));
+        assert_eq!(price(usual_type("alloc"), Measure::Rate, "bytes/s", &with_memory), None);
+        assert_eq!(price(usual_type("goroutines"), Measure::Average, "count", &with_memory), None);
     }
 
     #[test]

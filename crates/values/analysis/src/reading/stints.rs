@@ -17,6 +17,10 @@ const EARLY_PART: f64 = 0.9;
 const EDGE_PART: f64 = 0.98;
 /// A running process can have just one profile in a time of up to this many intervals, since its newest may not have arrived yet.
 const SINGLE_INTERVALS_MAX: i64 = 3;
+/// Under a sampling rule, a process is taken to have stopped once its silence is less likely than this. Within its life, the square counts.
+const SILENCE_CHANCE: f64 = 0.005;
+/// The interval of most agents. It is assumed for sampled profiles that have no duration.
+const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of a process within one step, and the time that they stand for.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -64,7 +68,29 @@ impl Stint {
 }
 
 /// The gaps between the pushes of one process.
-struct Rhythm<'a>(&'a [Burst]);
+struct Rhythm<'a>(&'a [Burst], Option<Sampled>);
+
+/// The gaps that a sampling rule leaves. They are random, so neighbouring gaps say nothing about each other.
+#[derive(Clone, Copy)]
+struct Sampled {
+    mean_ms: i64,
+    /// A running process is rarely silent for longer.
+    silence_ms: i64,
+}
+
+impl Sampled {
+    fn new(bursts: &[Burst], kept_share: f64) -> Option<Self> {
+        let (first, last) = (bursts.first().filter(|_| kept_share < 1.0)?, bursts.last()?);
+        let pushes = bursts.iter().map(|burst| burst.pushes).sum::<u64>() as f64;
+        let own_ms = bursts.iter().map(|burst| burst.duration_ns as f64 / 1e6).sum::<f64>() / pushes;
+        // A scraped process is profiled for only a part of its interval, which then shows in the gaps.
+        let seen_ms = (last.last_ms - first.first_ms) as f64 / (pushes - 1.0).max(1.0);
+        let mean_ms = (if own_ms > 0.0 { own_ms } else { USUAL_INTERVAL_MS } / kept_share).max(seen_ms);
+        let intervals = (SILENCE_CHANCE.ln() / (1.0 - kept_share).ln()).max(1.0);
+        let [mean_ms, silence_ms] = [mean_ms, mean_ms * kept_share * intervals].map(|ms| (ms as i64).min(HOLD_MAX_MS));
+        Some(Self { mean_ms, silence_ms })
+    }
+}
 
 impl Rhythm<'_> {
     /// The mean gap inside a burst.
@@ -85,6 +111,7 @@ impl Rhythm<'_> {
         let later = self.within(at + 1).or_else(|| self.after(at + 1));
         let is_alike = |other: i64| gap.max(other) as f64 <= gap.min(other) as f64 * RHYTHM_FACTOR;
         self.0[at + 1].first_ms <= self.0[at].end_ms.saturating_add(SILENCE_MAX_MS)
+            || self.1.is_some_and(|sampled| gap <= 2 * sampled.silence_ms)
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
@@ -101,8 +128,11 @@ impl Rhythm<'_> {
 }
 
 /// Returns one stint for each burst, with a sum of 0. No stint holds for long after `range_end_ms`.
-pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, range_end_ms: i64) -> Vec<Stint> {
-    let rhythm = Rhythm(bursts);
+///
+/// If a sampling rule has kept only `kept_share` of the profiles, each of them also holds for the dropped ones that followed it.
+pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, kept_share: f64, range_end_ms: i64) -> Vec<Stint> {
+    let sampled = Sampled::new(bursts, kept_share);
+    let rhythm = Rhythm(bursts, sampled);
     let measured_ms = length(&unite(bursts.iter().map(|burst| (burst.first_ms, burst.end_ms))));
     let recorded_ms: f64 = bursts.iter().map(|burst| burst.duration_ns as f64 / 1e6).sum();
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
@@ -135,11 +165,12 @@ pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, range_end_ms: i64)
             let next_ms = bursts[at + 1].first_ms;
             if are_states || fits(next_ms) { next_ms } else { next_ms.max(end_ms) }
         } else {
-            stint.closing_ms = rhythm.closing(at).unwrap_or(own_ms);
-            end_ms.max(last_ms + stint.closing_ms).max(first_ms + 1)
+            let interval_ms = sampled.map(|it| it.mean_ms).or_else(|| rhythm.closing(at)).unwrap_or(own_ms);
+            stint.closing_ms = sampled.map_or(interval_ms, |it| it.silence_ms);
+            end_ms.max(last_ms + interval_ms).max(first_ms + 1)
         };
         if at == 0 || !rhythm.continues(at - 1) {
-            stint.opening_ms = rhythm.opening(at).unwrap_or(own_ms);
+            stint.opening_ms = sampled.map(|it| it.silence_ms).or_else(|| rhythm.opening(at)).unwrap_or(own_ms);
         }
         if !are_states {
             let weight = stint.held_ms() as f64 / duration_ms;

@@ -1,6 +1,7 @@
 //! Known loads in many rhythms, and the numbers that a person must read for them.
 
 mod charts;
+mod money;
 
 use flamelake_model::coverage::{Burst, ProcessCoverage};
 use flamelake_model::process::fingerprint;

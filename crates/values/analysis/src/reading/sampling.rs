@@ -1,0 +1,40 @@
+//! Finds out which share of a process's profiles the sampling rules have kept (docs/ingest.md#usage-groups-and-sampling).
+
+use flamelake_model::coverage::GroupSums;
+
+use super::{Note, Process};
+
+/// Removes the annotation of the sampling rule, which follows the first `labels` values of each group, and returns its lowest share.
+pub(super) fn take_kept_share(groups: &mut Vec<GroupSums>, labels: usize) -> f64 {
+    let mut lowest = 1.0_f64;
+    for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
+        lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
+    }
+    // A change of the share has split a group.
+    groups.dedup_by(|next, sums| {
+        let is_same = next.group == sums.group;
+        if is_same {
+            sums.sums.append(&mut next.sums);
+            GroupSums::normalise(&mut sums.sums);
+        }
+        is_same
+    });
+    lowest
+}
+
+/// Reads `{"body":{"source":{"probability":0.25,"usageGroup":"shop"}}}`. Quotes within the group's name are escaped, so it cannot match.
+fn probability(annotation: &str) -> Option<f64> {
+    let (_, rest) = annotation.split_once(r#""probability":"#)?;
+    rest.split([',', '}']).next()?.parse().ok().filter(|share| *share > 0.0)
+}
+
+/// Returns a note if some processes are sampled.
+pub(super) fn sampling_note(processes: &[Process]) -> Option<Note> {
+    let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
+    let is_uniform = processes.iter().all(|process| process.kept_share == lowest);
+    let (percent, extent) = ((lowest * 1e5).round() / 1e3, if is_uniform { "" } else { "as little as " });
+    let text = format!(
+        "Sampling rules keep {extent}{percent} % of these profiles. Rates and costs are scaled up to all profiles, but sums are not."
+    );
+    Some(Note::new("sampled", text))
+}

@@ -1,0 +1,103 @@
+//! Notices when two profilers measure the CPU time of one process, such as an SDK and an eBPF agent. Their profiles would count twice.
+//!
+//! Each profiler labels a process in its own way, so this is a guess. It leads to a warning, and changes no number.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_model::label_name::SERVICE_NAME;
+
+use super::{Note, Process};
+
+/// The labels that name a profiler.
+const PROFILER: [&str; 5] =
+    ["pyroscope_spy", "otel.scope.name", "otel_scope_name", "telemetry.distro.name", "profiler"];
+/// The names under which profilers state the pod, the machine, the container and the process ID.
+const POD: &[&str] = &["pod", "k8s.pod.name", "k8s_pod_name", "pod_name", "kubernetes_pod_name"];
+const HOST: &[&str] = &["host.name", "host_name", "hostname", "host", "node"];
+const CONTAINER: &[&str] = &["container", "k8s.container.name", "k8s_container_name", "container_name"];
+const PID: &[&str] = &["process.pid", "process_pid", "pid"];
+/// Of each pod and each service, this many profilers and processes per profiler are compared, so that the work stays linear.
+const COMPARED_MAX: usize = 8;
+const NAMED_MAX: usize = 5;
+
+/// The stored type, and the values of [`PROFILER`].
+type Profiler<'a> = (usize, [&'a str; 5]);
+
+/// Returns a warning if some processes seem to be measured twice.
+pub(super) fn twins_note(processes: &[Process]) -> Option<Note> {
+    let first = profiler(processes.first()?);
+    if processes.iter().all(|process| profiler(process) == first) {
+        return None;
+    }
+    let mut neighbours: BTreeMap<(usize, &str), BTreeMap<Profiler<'_>, Vec<&Process>>> = BTreeMap::new();
+    for process in processes {
+        let keys = [place(process), Some(service(process))].into_iter().enumerate();
+        for key in keys.filter_map(|(kind, value)| Some((kind, value?))) {
+            let alike = neighbours.entry(key).or_default().entry(profiler(process)).or_default();
+            alike.extend((alike.len() < COMPARED_MAX).then_some(process));
+        }
+    }
+    let mut services = BTreeSet::new();
+    for by_profiler in neighbours.values() {
+        let lists: Vec<&Vec<&Process>> = by_profiler.values().take(COMPARED_MAX).collect();
+        for (at, one) in lists.iter().enumerate().flat_map(|(at, list)| list.iter().map(move |one| (at, one))) {
+            for other in lists[at + 1..].iter().copied().flatten().filter(|other| are_twins(one, other)) {
+                services.extend([service(one), service(other)]);
+            }
+        }
+    }
+    let more = if services.len() > NAMED_MAX { " and others" } else { "" };
+    let names = Vec::from_iter(services.iter().copied().take(NAMED_MAX)).join(", ");
+    let text = format!(
+        "Two profilers seem to measure the same processes of {names}{more}, so their CPU time and its cost count twice. \
+         Select one profiler by its labels, or switch one off."
+    );
+    (!services.is_empty()).then(|| Note::new("two_profilers", text))
+}
+
+fn profiler(process: &Process) -> Profiler<'_> {
+    (
+        process.part,
+        PROFILER.map(|name| process.labels.get(name).filter(|value| *value != "unknown").unwrap_or_default()),
+    )
+}
+
+fn service(process: &Process) -> &str {
+    process.labels.value_or_empty(SERVICE_NAME)
+}
+
+fn value<'a>(process: &'a Process, names: &[&str]) -> Option<&'a str> {
+    names.iter().find_map(|name| process.labels.get(name))
+}
+
+fn place(process: &Process) -> Option<&str> {
+    value(process, POD).or_else(|| value(process, HOST))
+}
+
+fn are_twins(one: &Process, other: &Process) -> bool {
+    let agrees = |names: &[&str]| Some(value(one, names)? == value(other, names)?);
+    let [pod, host, container, pid] = [POD, HOST, CONTAINER, PID].map(agrees);
+    // In a pod, the name of the machine is that of the pod for an SDK, and that of the node for an agent.
+    let same_place = pod.or(host);
+    let describes_profiler = |name: &str| {
+        name == SERVICE_NAME
+            || PROFILER.contains(&name)
+            || HOST.contains(&name)
+            || name.starts_with("__")
+            || name.ends_with("scope.version")
+    };
+    let mut shared = one.labels.iter().filter(|label| !describes_profiler(&label.name));
+    let differs = [same_place, container, pid].contains(&Some(false))
+        || shared.any(|label| other.labels.get(&label.name).is_some_and(|value| value != &*label.value));
+    // Two services can share a pod, and containers of one name can share a machine.
+    let is_identified = same_place == Some(true) && (pid == Some(true) || pod.is_some() && container == Some(true));
+    !differs && (service(one) == service(other) || is_identified) && run_together(one, other)
+}
+
+/// Whether one process runs for most of the other's life. When one profiler replaces another, they overlap only briefly.
+fn run_together(one: &Process, other: &Process) -> bool {
+    let life = |process: &Process| Some((process.stints.first()?.from_ms, process.stints.last()?.until_ms));
+    let (Some(one), Some(other)) = (life(one), life(other)) else { return false };
+    let overlap_ms = one.1.min(other.1) - one.0.max(other.0);
+    overlap_ms > 0 && overlap_ms > (one.1 - one.0).min(other.1 - other.0) / 2
+}
