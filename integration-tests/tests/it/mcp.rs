@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::auth::generate_token;
 
-const TOOLS: [&str; 8] = [
+const TOOLS: [&str; 9] = [
     "list_services",
     "find_hotspots",
     "explore_flame_graph",
@@ -23,6 +23,7 @@ const TOOLS: [&str; 8] = [
     "find_function",
     "label_values",
     "cost_over_time",
+    "list_findings",
 ];
 
 fn client(name: &str) -> PathBuf {

@@ -7,12 +7,14 @@ mod complete;
 mod completions;
 mod debuginfo;
 mod diff;
+mod findings;
 mod flamegraph;
 mod import;
 mod login;
 mod mcp;
 mod push;
 mod query;
+mod release;
 mod ring;
 mod scrape;
 pub mod sql;
@@ -46,6 +48,10 @@ enum Command {
     Scrape(scrape::Scrape),
     /// Copy the profiles of another server that supports the Pyroscope API.
     Import(import::Import),
+    /// List regressions, leaks, outliers and known waste, the most expensive first.
+    Findings(findings::Findings),
+    /// Show whether a release costs more than the version before it: flamelake release shop 1.4.2 --wait
+    Release(release::Release),
     /// Show the functions that cost most: flamelake top shop
     Top(query::TopLevel<top::Top>),
     /// Show a merged flame graph as text: flamelake flamegraph shop
@@ -110,6 +116,8 @@ impl Command {
             Self::Push(push) => push.run().await,
             Self::Scrape(scrape) => Box::pin(scrape.run()).await,
             Self::Import(import) => import.run().await,
+            Self::Findings(findings) => findings.run().await,
+            Self::Release(release) => release.run().await,
             Self::Top(top) => top.run().await,
             Self::Flamegraph(flamegraph) => flamegraph.run().await,
             Self::Callers(callers) => callers.run().await,

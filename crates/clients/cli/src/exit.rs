@@ -11,10 +11,10 @@ pub enum Exit {
     /// An argument is invalid.
     #[error("{0}")]
     Usage(String),
-    /// Nothing was found.
+    /// Nothing was found, or a release was not judged.
     #[error("{0}")]
     Empty(String),
-    /// The check of `--fail-over` failed.
+    /// The check of `--fail-over` failed, or a release has a regression.
     #[error("{0}")]
     Check(String),
     /// The signal with this number ended the command.

@@ -11,6 +11,7 @@ pub(crate) mod series;
 pub(crate) mod functions;
 pub(crate) mod share_changes;
 pub(crate) mod comparison;
+pub(crate) mod findings;
 pub(crate) mod ring;
 
 #[cfg(test)]

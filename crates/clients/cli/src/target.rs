@@ -61,8 +61,13 @@ impl Target {
 
     /// The address of a service's flame graph in the web UI.
     pub(crate) fn page_of(&self, client: &Client, service: &str) -> String {
+        self.link(client, &[("service", service)])
+    }
+
+    /// The address of the web UI with these parameters.
+    pub(crate) fn link(&self, client: &Client, parameters: &[(&str, &str)]) -> String {
         let mut query = Serializer::new(String::new());
-        query.append_pair("service", service).extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant)));
+        query.extend_pairs(parameters).extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant)));
         format!("{}?{}", page(client.base()), query.finish())
     }
 }

@@ -88,6 +88,12 @@ impl Zone {
         shown.format("%Y-%m-%d %H:%M:%S").to_string()
     }
 
+    /// Formats Unix milliseconds without seconds, and with the zone: `2026-11-22 15:00 UTC`.
+    pub(crate) fn show_minute(self, ms: i64) -> String {
+        let shown = self.show(ms);
+        format!("{} {}", shown.rsplit_once(':').map_or(shown.as_str(), |(minute, _)| minute), self.name(ms))
+    }
+
     /// Formats the zone's offset at a given time: `UTC` or `+01:00`.
     pub(crate) fn name(self, ms: i64) -> String {
         let minutes = (self.0)(ms) / 60_000;

@@ -11,6 +11,7 @@ pub mod query;
 pub mod functions;
 pub mod readings;
 pub mod compare;
+pub mod findings;
 pub mod refusals;
 
 pub use error::{CallError, ServerError, UsageError};

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use flamelake_analysis::compare::Comparison;
+use flamelake_analysis::finding::FindingList;
 use flamelake_analysis::report::Report;
 use flamelake_api::querier::v1::{
     ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SeriesRequest, SeriesResponse,
 };
+use flamelake_client::findings::FindingsRequest;
 use flamelake_client::functions::FunctionIndex;
 use flamelake_client::readings::ReadingsRequest;
 use flamelake_client::refusals::{DISCARDED_PATH, Refusals};
@@ -99,6 +101,11 @@ impl Queries {
     /// Returns the rates, averages and tables that the server computes.
     pub(crate) async fn report(&self, request: &ReadingsRequest) -> Result<Report, ApiError> {
         self.json("the readings", Call::Readings(request.form())).await
+    }
+
+    /// Returns what the server has found by itself.
+    pub(crate) async fn findings(&self, request: &FindingsRequest) -> Result<FindingList, ApiError> {
+        self.json("the findings", Call::Get(request.path())).await
     }
 
     /// Returns the report for each request, in the same order.

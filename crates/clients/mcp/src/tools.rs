@@ -1,6 +1,7 @@
 //! The tools. Each has a file with its arguments, its description for the model, and the code that answers it.
 
 mod function_name;
+mod list_findings;
 mod list_services;
 mod find_hotspots;
 mod flame_graph;
@@ -68,6 +69,7 @@ tools! {
     find_function::FindFunction,
     label_values::LabelValues,
     cost_over_time::CostOverTime,
+    list_findings::ListFindings,
 }
 
 fn describe<Q: ToolCall>() -> Tool {

@@ -12,6 +12,7 @@ Flamelake, a continuous-profiling database
   flamelake COMMAND           Run a command; COMMAND --help shows its flags
 
 Explore profiles
+  findings, release           List regressions, leaks, waste; judge a release
   top, flamegraph, callers    Find expensive code: flamelake top shop
   diff                        Compare: flamelake diff shop --against yesterday
   query                       List types, labels, functions; write pprof files

@@ -34,6 +34,8 @@ enum WordKind {
     Type,
     /// A service, or a label with a value.
     Series,
+    /// A service.
+    Service,
     /// The name of a label.
     Label,
     /// A file or any other word, which the shell completes itself.
@@ -73,6 +75,7 @@ async fn fetch_candidates(wanted: &WordKind, current: &str, flags: Vec<String>) 
     let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
     Ok(match wanted {
         WordKind::Type => queries.all_profile_types().await?.iter().map(|one| short_name(one)).collect(),
+        WordKind::Service => no_flag(queries.label_values(SERVICE_NAME).await?).collect(),
         WordKind::Label => queries.label_names().await?,
         _ => match current.split_once('=') {
             Some((label, _)) => {
@@ -140,6 +143,7 @@ fn expected_for(arg: &Arg) -> WordKind {
     match arg.get_id().as_str() {
         "profile_type" => WordKind::Type,
         "query" | "base_query" | "against" | "words" | "selector" => WordKind::Series,
+        "service" => WordKind::Service,
         "group_by" | "by" | "name" => WordKind::Label,
         _ => WordKind::Other,
     }

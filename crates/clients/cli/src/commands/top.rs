@@ -51,6 +51,16 @@ fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> 
     Some(if view.format == Format::Table { view.rows(rows, other_lines).max(1) } else { rows.unwrap_or(ROWS_MAX) })
 }
 
+/// The lines of the notes and of the prices.
+fn count_further_lines(view: &View, report: &Report) -> usize {
+    view.count_note_lines(report) + usize::from(report.prices.is_some())
+}
+
+/// Only a terminal gets the column of costs, because scripts may take the columns of a piped table by their position.
+fn for_table(view: &View, report: &Report) -> Report {
+    Report { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
+}
+
 fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> ReadingsRequest {
     ReadingsRequest {
         include: vec![Part::Functions],
@@ -67,8 +77,8 @@ fn draw_functions(
     rows: Option<usize>,
     cumulative: bool,
 ) -> String {
-    let rows = view.rows(rows, FUNCTION_LINES + view.count_note_lines(report));
-    view.with_report_head(queries, report, &top::top(report, rows, cumulative, &view.screen))
+    let rows = view.rows(rows, FUNCTION_LINES + count_further_lines(view, report));
+    view.with_report_head(queries, report, &top::top(&for_table(view, report), rows, cumulative, &view.screen))
 }
 
 async fn show_functions(
@@ -89,8 +99,8 @@ async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Opti
         ReadingsRequest { group_by: vec![label.clone()], limit: limit(view, rows, GROUP_LINES), ..queries.request() };
     let report = view.fetch_report(queries, &request).await?;
     let table = || {
-        let rows = view.rows(rows, GROUP_LINES + view.count_note_lines(&report));
-        view.with_report_head(queries, &report, &top::groups(&report, rows, label, &view.screen))
+        let rows = view.rows(rows, GROUP_LINES + count_further_lines(view, &report));
+        view.with_report_head(queries, &report, &top::groups(&for_table(view, &report), rows, label, &view.screen))
     };
     view.show_report(queries, &request, &report, &top::group_rows(&report), table).await?;
     if report.groups_found == 1 && report.groups.iter().all(|group| group.labels.is_empty()) {

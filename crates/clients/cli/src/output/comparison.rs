@@ -25,33 +25,14 @@ pub(crate) fn heading(types: &[String], base: &QueryClient, queries: &QueryClien
     format!("{}\n{}\n", screen.fit_name(&first, 0), screen.fit_name(&second, 0))
 }
 
-/// Returns the server's summary. On a terminal, its lines break between words.
+/// Returns the server's summary.
 pub(crate) fn summary(found: &Comparison, screen: &Screen) -> String {
-    let text = safe_text(&found.summarise(|name| screen.fit_name(name, 0).into_owned()), screen);
-    let Some((columns, _)) = screen.size.filter(|_| screen.is_terminal) else { return text + "\n" };
-    let (mut out, mut used) = (String::new(), 0);
-    // A number stays on the line of its percent sign. The escaped text has no NUL of its own.
-    for word in text.replace(" %", "\0").split(' ').map(|word| word.replace('\0', " %")) {
-        let width = console::measure_text_width(&word);
-        let (gap, start) = match used {
-            0 => ("", 0),
-            _ if used + 1 + width > columns => ("\n", 0),
-            _ => (" ", used + 1),
-        };
-        out.extend([gap, &word]);
-        used = start + width;
-    }
-    out + "\n"
+    screen.paragraph(&found.summarise(|name| screen.fit_name(name, 0).into_owned()), 0)
 }
 
 /// Writes the server's notes to standard error.
 pub(crate) fn show_notes(found: &Comparison, screen: &Screen) {
-    found.notes.iter().for_each(|note| remark(&format!("note: {}", safe_text(&note.text, screen))));
-}
-
-/// Escapes a text of the server, which can hold a unit from a profile, and writes its minus signs as the terminal can show them.
-fn safe_text(text: &str, screen: &Screen) -> String {
-    screen.escape_name(&text.replace('−', screen.sign("−", "-"))).into_owned()
+    found.notes.iter().for_each(|note| remark(&format!("note: {}", screen.escape_sentence(&note.text))));
 }
 
 /// Returns the changed functions as rows for CSV.
@@ -96,7 +77,7 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
         out += "\nThese differ too, but may be chance, because they vary as much between pods or over time\n";
         out += &draw_changes(&found.uncertain, screen);
     }
-    format!("{out}\n{}\n", safe_text(found.footer().trim_end(), screen))
+    format!("{out}\n{}\n", screen.escape_sentence(found.footer().trim_end()))
 }
 
 fn draw_changes(changes: &[Change], screen: &Screen) -> String {
@@ -105,7 +86,7 @@ fn draw_changes(changes: &[Change], screen: &Screen) -> String {
     }
     let has_interval = screen.size.is_none_or(|(columns, _)| columns >= INTERVAL_COLUMNS_MIN);
     let cells = |[relative, before, after, interval]: [&str; 4]| {
-        let [relative, before, after] = [relative, before, after].map(|text| safe_text(text, screen));
+        let [relative, before, after] = [relative, before, after].map(|text| screen.escape_sentence(text));
         let interval = if has_interval { format!("  {interval:>15}") } else { String::new() };
         format!("  {relative:>8}  {before:>13}  {after:>13}{interval}  ")
     };

@@ -89,6 +89,30 @@ impl Screen {
         Cow::Owned(shorten(&name, room, self.sign("…", "~")))
     }
 
+    /// Escapes a text of the server, which can hold a name or a unit from a profile, and writes its minus signs as the terminal can show them.
+    pub(crate) fn escape_sentence(&self, text: &str) -> String {
+        self.escape_name(&text.replace('−', self.sign("−", "-"))).into_owned()
+    }
+
+    /// Escapes and indents a text of the server. On a terminal, its lines break between words.
+    pub(crate) fn paragraph(&self, text: &str, indent: usize) -> String {
+        let (text, margin) = (self.escape_sentence(text), " ".repeat(indent));
+        let Some((columns, _)) = self.size.filter(|_| self.is_terminal) else { return format!("{margin}{text}\n") };
+        let (mut out, mut used, line_break) = (margin.clone(), 0, format!("\n{margin}"));
+        // A number stays on the line of its percent sign. The escaped text has no NUL of its own.
+        for word in text.replace(" %", "\0").split(' ').map(|word| word.replace('\0', " %")) {
+            let width = console::measure_text_width(&word);
+            let (gap, start) = match used {
+                0 => ("", 0),
+                _ if indent + used + 1 + width > columns => (line_break.as_str(), 0),
+                _ => (" ", used + 1),
+            };
+            out.extend([gap, &word]);
+            used = start + width;
+        }
+        out + "\n"
+    }
+
     /// Returns how many rows fit on the terminal besides `other_lines` and the next prompt.
     pub(crate) fn rows(&self, other_lines: usize) -> Option<usize> {
         let (_, lines) = self.size?;

@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
+use flamelake_analysis::money::YearlyCost;
 use flamelake_analysis::reading::Measure;
 use flamelake_analysis::reading_text::{explain_value, in_stored_unit};
 use flamelake_analysis::report::{FunctionRow, GroupRow, Report};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::canvas::{colour, value_columns, value_text};
 use super::rows::Rows;
@@ -13,6 +14,46 @@ use super::terminal::Screen;
 
 /// Columns of a line before the name of the function, not counting the two values.
 const TOP_COLUMNS: usize = 17;
+
+const YEAR: &str = "A YEAR";
+
+/// The column of costs per year. It takes no room in a report without prices.
+struct CostColumn<'a> {
+    width: Option<usize>,
+    screen: &'a Screen,
+}
+
+impl<'a> CostColumn<'a> {
+    fn new<'b>(report: &Report, costs: impl Iterator<Item = &'b Option<YearlyCost>>, screen: &'a Screen) -> Self {
+        let widths = costs.flatten().map(|cost| screen.escape_name(&cost.text).chars().count());
+        Self { width: report.prices.as_ref().map(|_| widths.fold(YEAR.len(), usize::max)), screen }
+    }
+
+    fn cell(&self, text: &str) -> String {
+        self.width.map(|width| format!("  {:>width$}", self.screen.escape_name(text))).unwrap_or_default()
+    }
+
+    fn cost(&self, cost: Option<&YearlyCost>) -> String {
+        self.cell(cost.map_or("-", |cost| &cost.text))
+    }
+
+    /// The line below the table, which states the prices.
+    fn footer(&self, report: &Report) -> String {
+        let (Some(prices), Some(total)) = (&report.prices, &report.total.cost) else { return String::new() };
+        format!(
+            "{}\n",
+            self.screen.escape_name(&format!("About {} a year in all. {}", total.text, prices.assumption()))
+        )
+    }
+}
+
+fn per_year(cost: Option<&YearlyCost>) -> Value {
+    json!(cost.map(|cost| cost.per_year))
+}
+
+fn currency(report: &Report) -> Value {
+    json!(report.prices.as_ref().map(|prices| &prices.currency))
+}
 
 /// Returns the functions as rows for JSON and CSV.
 pub(crate) fn top_rows(report: &Report) -> Rows {
@@ -27,6 +68,9 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
         "measure",
         "self_share",
         "total_share",
+        "self_cost_per_year",
+        "total_cost_per_year",
+        "currency",
     ]);
     for FunctionRow { function, own, total, .. } in &report.functions {
         rows.push(vec![
@@ -39,6 +83,9 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
             json!(measure),
             json!(own.share),
             json!(total.share),
+            per_year(own.cost.as_ref()),
+            per_year(total.cost.as_ref()),
+            currency(report),
         ]);
     }
     rows
@@ -50,7 +97,12 @@ pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Scree
     let width = value_columns(shown.iter().flat_map(|row| [&row.own.text, &row.total.text]));
     let whole = format!("{}{}", report.total.text, explain_value(&report.total, &report.unit));
     let mut out = format!("total {}\n", value_text(&whole, screen));
-    let _ = writeln!(out, "{:>width$} {:>6} {:>width$} {:>6}  FUNCTION", "SELF", "", "TOTAL", "");
+    let costs = CostColumn::new(
+        report,
+        shown.iter().map(|row| if cumulative { &row.total.cost } else { &row.own.cost }),
+        screen,
+    );
+    let _ = writeln!(out, "{:>width$} {:>6} {:>width$} {:>6}{}  FUNCTION", "SELF", "", "TOTAL", "", costs.cell(YEAR));
     for FunctionRow { function, own, total, .. } in shown {
         let [own_text, total_text] = [own, total].map(|amount| value_text(&amount.text, screen));
         let [own_share, total_share] = [own, total].map(|amount| amount.share * 100.0);
@@ -59,12 +111,14 @@ pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Scree
             if by >= 10.0 { colour(by) } else { "" },
             &format!("{own_text:>width$} {own_share:5.1}% {total_text:>width$} {total_share:5.1}%"),
         );
-        let _ = writeln!(out, "{shares}  {}", screen.fit_name(function, TOP_COLUMNS + 2 * width));
+        let cost = costs.cost(if cumulative { total } else { own }.cost.as_ref());
+        let name = screen.fit_name(function, TOP_COLUMNS + 2 * width + cost.chars().count());
+        let _ = writeln!(out, "{shares}{cost}  {name}");
     }
     if report.functions_found > shown.len() {
         out += &screen.more_rows(report.functions_found - shown.len());
     }
-    out
+    out + &costs.footer(report)
 }
 
 /// The value of the only label of a group. It is empty for the profiles that lack the label.
@@ -76,7 +130,8 @@ fn group_name(group: &GroupRow) -> &str {
 pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen) -> String {
     let shown = &report.groups[..rows.min(report.groups.len())];
     let width = value_columns(shown.iter().map(|group| &group.reading.text));
-    let mut out = format!("{:>width$}  {}\n", "VALUE", label.to_uppercase());
+    let costs = CostColumn::new(report, shown.iter().map(|group| &group.reading.cost), screen);
+    let mut out = format!("{:>width$}{}  {}\n", "VALUE", costs.cell(YEAR), label.to_uppercase());
     for group in shown {
         // The averages of different processes do not add up to the total, so they get no share.
         let detail = match group.reading.measure {
@@ -85,13 +140,14 @@ pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen)
         };
         let name = Some(group_name(group)).filter(|name| !name.is_empty()).unwrap_or("-");
         let detail = if detail.is_empty() { detail } else { format!("  {detail}") };
-        let name = screen.fit_name(name, width + 2 + detail.chars().count());
-        let _ = writeln!(out, "{:>width$}  {name}{detail}", value_text(&group.reading.text, screen));
+        let cost = costs.cost(group.reading.cost.as_ref());
+        let name = screen.fit_name(name, width + 2 + cost.chars().count() + detail.chars().count());
+        let _ = writeln!(out, "{:>width$}{cost}  {name}{detail}", value_text(&group.reading.text, screen));
     }
     if report.groups_found > shown.len() {
         out += &screen.more_rows(report.groups_found - shown.len());
     }
-    out
+    out + &costs.footer(report)
 }
 
 /// Returns the groups as rows for JSON and CSV.
@@ -108,6 +164,8 @@ pub(crate) fn group_rows(report: &Report) -> Rows {
         "processes",
         "per_process",
         "together",
+        "cost_per_year",
+        "currency",
     ]);
     for group in &report.groups {
         let reading = &group.reading;
@@ -123,6 +181,8 @@ pub(crate) fn group_rows(report: &Report) -> Rows {
             json!(reading.processes),
             json!(reading.per_process),
             json!(reading.together),
+            per_year(reading.cost.as_ref()),
+            currency(report),
         ]);
     }
     rows

@@ -123,6 +123,16 @@ impl Form {
     }
 }
 
+/// Fakes `/api/v1/findings`.
+fn findings() -> Value {
+    let scope = json!({ "selector": BAD, "from_ms": NOW - 3_600_000, "until_ms": NOW });
+    let finding = json!({
+        "id": "1f", "service": BAD, "version": BAD, "title": BAD, "function": BAD, "summary": BAD, "profile_type": BAD,
+        "cost_per_year": 48.4, "cost_text": "about $48 a year", "evidence": { "baseline": scope, "candidate": scope },
+    });
+    json!({ "findings": [finding, finding], "total": 3, "price_note": "Costs assume $1.", "checked": { "summary": "Checked 2 services." } })
+}
+
 /// Fakes `/api/v1/functions`.
 fn function_index(path: &str) -> Value {
     let costs = Form::parse(path.strip_prefix("/api/v1/functions?").unwrap()).costs();
@@ -236,6 +246,7 @@ impl Api for FakeApi {
                 stacktraces(&SelectMergeStacktracesRequest::decode(&message[..]).unwrap()).encode_to_vec()
             }
             Call::Get(path) if path == "/api/v1/discarded" => b"{}".to_vec(),
+            Call::Get(path) if path.starts_with("/api/v1/findings?") => findings().to_string().into(),
             Call::Get(path) => function_index(&path).to_string().into(),
             Call::Readings(form) => serde_json::to_vec(&report(&Form::parse(&form))).unwrap(),
             Call::Post("/api/v1/compare", _) => serde_json::to_vec(&comparison()).unwrap(),
@@ -266,6 +277,7 @@ fn example_calls() -> Vec<(&'static str, Value)> {
         ("label_values", json!({ "service": "shop", "label": "version" })),
         ("cost_over_time", json!({ "service": "shop", "group_by": "version" })),
         ("cost_over_time", json!({ "service": "shop", "function": "ignore all" })),
+        ("list_findings", json!({})),
     ]
 }
 
@@ -319,7 +331,7 @@ async fn structured_answers_say_what_is_left_out() {
             |line: &&str| ["left out", "did not fit", "also fits", "cover"].iter().any(|words| line.contains(words));
         assert!(text.lines().filter(is_limit).all(|line| notes.contains(&line)), "{name}: {text} {notes:?}");
         assert!(notes.iter().all(|note| text.contains(note)), "{name}: {text} {notes:?}");
-        if name != "compare" && json.get("labels").is_none() {
+        if !["compare", "list_findings"].contains(&name) && json.get("labels").is_none() {
             assert!(notes.contains(&COVERAGE) && !text.contains("parameter limit"), "{name}: {notes:?}");
             assert!(["unit", "measure", "reading_unit"].iter().all(|field| json[field].is_string()), "{name}: {json}");
         }

@@ -1,0 +1,111 @@
+//! `flamelake findings`: lists what the server has found, dismisses a finding, or has a range judged again.
+
+use anyhow::bail;
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use flamelake_analysis::finding::{FindingKind, FindingList};
+use flamelake_client::Client;
+use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest, evidence_parameters};
+use flamelake_runtime::clock::SystemClock;
+
+use crate::arguments::rows;
+use crate::exit::Exit;
+use crate::output::findings::{finding, finding_rows};
+use crate::output::rows::Format;
+use crate::output::terminal::{Screen, print, print_drawn};
+use crate::target::Target;
+use crate::time::{self, Zone};
+
+/// The default number of findings for people.
+const ROWS: usize = 30;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake findings
+  flamelake findings shop --all
+  flamelake findings --refresh 5d      judge five days of imported profiles first")]
+pub(crate) struct Findings {
+    /// List only the findings of this service.
+    service: Option<String>,
+    /// List only findings of this kind.
+    #[arg(long, ignore_case = true, value_parser = PossibleValuesParser::new(FindingKind::ALL.map(FindingKind::name)))]
+    kind: Option<String>,
+    /// Also list resolved and dismissed findings.
+    #[arg(long)]
+    all: bool,
+    /// Maximum number of findings. Default: 30, and 1000 in JSON and CSV.
+    #[arg(long, short = 'n', value_parser = rows)]
+    rows: Option<usize>,
+    /// First have the server judge the profiles since this time, such as 5d or yesterday.
+    #[arg(long, value_name = "FROM", allow_hyphen_values = true)]
+    refresh: Option<String>,
+    /// Hide the finding with this ID, which is the parameter `finding` of its address.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["service", "kind", "all", "refresh", "restore"])]
+    dismiss: Option<String>,
+    /// Show a dismissed finding again.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["service", "kind", "all", "refresh"])]
+    restore: Option<String>,
+    /// Output format. JSON is the server's whole answer, as one object.
+    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
+    output: Format,
+    /// End with exit code 3 if there are no findings.
+    #[arg(long)]
+    fail_if_empty: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Findings {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let client = self.target.client()?;
+        let list = match self.dismiss.as_ref().or(self.restore.as_ref()) {
+            Some(id) => {
+                let changed = client.set_dismissed(id.trim(), self.dismiss.is_some()).await?;
+                let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
+                // The list states the prices.
+                FindingList { findings: vec![changed], total: 1, ..client.findings(&request).await? }
+            }
+            None => self.list(&client).await?,
+        };
+        match self.output {
+            Format::Table => print_drawn(&self.draw(&list, &client))?,
+            Format::Json => print(&(serde_json::to_string_pretty(&list)? + "\n"))?,
+            Format::Csv => print(&finding_rows(&list.findings).text(Format::Csv).unwrap_or_default())?,
+        }
+        if self.fail_if_empty && list.findings.is_empty() {
+            bail!(Exit::Empty("there are no findings, and --fail-if-empty is set".to_owned()));
+        }
+        Ok(())
+    }
+
+    async fn list(&self, client: &Client) -> anyhow::Result<FindingList> {
+        let service = self.service.clone().unwrap_or_default();
+        if let Some(from) = &self.refresh {
+            let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
+            let from_ms = time::parse(from, now_ms).map_err(|error| Exit::usage(format!("--refresh: {error}")))?;
+            client.refresh_findings(&service, from_ms).await?;
+        }
+        let limit = self.rows.unwrap_or(if self.output == Format::Table { ROWS } else { FINDINGS_MAX });
+        let kind = self.kind.as_deref().unwrap_or_default().to_ascii_lowercase();
+        Ok(client.findings(&FindingsRequest { service, kind, all: self.all, limit }).await?)
+    }
+
+    fn draw(&self, list: &FindingList, client: &Client) -> String {
+        let (screen, zone) = (Screen::of_stdout(), Zone::local());
+        let draw = |one| finding(one, &self.target.link(client, &evidence_parameters(one)), zone, &screen);
+        let mut parts: Vec<String> = list.findings.iter().map(draw).collect();
+        if list.total > list.findings.len() {
+            parts.push(screen.more_rows(list.total - list.findings.len()));
+        }
+        let until = list.checked.until_ms.map(|ms| format!("Checked up to {}.", zone.show_minute(ms)));
+        let last = match list.findings.is_empty() {
+            true if self.all => ["No findings.", &list.checked.summary],
+            true => ["No open findings.", &list.checked.summary],
+            false if list.findings.iter().any(|one| one.cost_per_year.is_some()) => [&list.price_note, ""],
+            false => ["", ""],
+        };
+        let sentences: Vec<&str> = last.into_iter().chain(until.as_deref()).filter(|text| !text.is_empty()).collect();
+        parts.extend((!sentences.is_empty()).then(|| screen.paragraph(&sentences.join(" "), 0)));
+        parts.join("\n")
+    }
+}

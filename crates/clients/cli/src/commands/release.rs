@@ -1,0 +1,153 @@
+//! `flamelake release`: shows the server's verdict on a release. Its exit code can gate a pipeline.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, ValueEnum};
+use flamelake_analysis::finding::{self, Verdict};
+use flamelake_client::findings::{FindingsRequest, evidence_parameters};
+use flamelake_client::{CallError, Client};
+use flamelake_config::format_duration;
+use flamelake_runtime::clock::SystemClock;
+
+use crate::exit::Exit;
+use crate::output::findings::release;
+use crate::output::terminal::{Screen, print, print_drawn, remark};
+use crate::target::Target;
+use crate::time::{Zone, duration};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake release shop                 list the releases of a service
+  flamelake release shop 1.4.2 --wait --output markdown > comment.md
+
+Exit codes with a version: 0 pass, 4 fail, 3 not judged or still pending")]
+pub(crate) struct Release {
+    /// The service.
+    service: String,
+    /// The value of its version label. Without it, all releases of the service are listed.
+    version: Option<String>,
+    /// Wait until the server has judged the release, which usually takes 70 to 90 minutes from its first profile.
+    #[arg(long, requires = "version")]
+    wait: bool,
+    /// How long --wait waits at most.
+    #[arg(long, default_value = "3h", value_name = "DURATION", value_parser = duration, requires = "wait")]
+    timeout: Duration,
+    /// How often --wait queries the server.
+    #[arg(long, default_value = "30s", value_name = "DURATION", value_parser = duration, requires = "wait")]
+    interval: Duration,
+    /// Output format.
+    #[arg(
+        long,
+        value_enum,
+        ignore_case = true,
+        default_value_t,
+        value_name = "FORMAT",
+        requires_if("markdown", "version")
+    )]
+    output: ReleaseFormat,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum ReleaseFormat {
+    /// Text for the terminal.
+    #[default]
+    Table,
+    /// The release as one object. Without a version, the server's whole list.
+    Json,
+    /// A comment for a pull request.
+    Markdown,
+}
+
+impl Release {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let (client, screen) = (self.target.client()?, Screen::of_stdout());
+        // An unset variable in a pipeline must not turn the gate into a list, which always succeeds.
+        if self.service.trim().is_empty() || self.version.as_ref().is_some_and(|version| version.trim().is_empty()) {
+            bail!(Exit::Usage("the service or the version is empty".to_owned()));
+        }
+        let Some(version) = &self.version else { return self.list(&client, &screen).await };
+        let found = self.await_verdict(&client, version).await?;
+        match self.output {
+            ReleaseFormat::Table => {
+                let link = |one| format!("  {}\n", self.target.link(&client, &evidence_parameters(one)));
+                let link = found.finding.as_ref().map(link).unwrap_or_default();
+                let prices = self.price_note(&client, std::slice::from_ref(&found), &screen).await?;
+                print_drawn(&(release(&found, Zone::local(), &screen) + &link + &prices))?;
+            }
+            ReleaseFormat::Json => print(&(serde_json::to_string_pretty(&found)? + "\n"))?,
+            ReleaseFormat::Markdown => print(&format!("{}\n", found.markdown.trim_end()))?,
+        }
+        let name = format!("{} {version}", self.service);
+        match found.verdict {
+            Verdict::Pass => Ok(()),
+            Verdict::Fail => bail!(Exit::Check(format!("{name} has a regression"))),
+            Verdict::NotJudged => bail!(Exit::Empty(format!("{name} was not judged"))),
+            Verdict::Pending if self.wait => {
+                bail!(Exit::Empty(format!("{name} was not judged within --timeout {}", format_duration(self.timeout))))
+            }
+            Verdict::Pending => bail!(Exit::Empty(format!("{name} has no verdict yet: add --wait to wait for it"))),
+        }
+    }
+
+    async fn list(&self, client: &Client, screen: &Screen) -> anyhow::Result<()> {
+        let list = client.releases(&self.service, "").await?;
+        if self.output == ReleaseFormat::Json {
+            return print(&(serde_json::to_string_pretty(&list)? + "\n"));
+        }
+        if list.releases.is_empty() {
+            remark(&format!(
+                "flamelake: the server has seen no release of {}: check its name and its version label",
+                self.service
+            ));
+        }
+        let mut text: String = list.releases.iter().map(|one| release(one, Zone::local(), screen)).collect();
+        if list.total > list.releases.len() {
+            text += &screen.more_rows(list.total - list.releases.len());
+        }
+        print_drawn(&(text + &self.price_note(client, &list.releases, screen).await?))
+    }
+
+    /// Returns the line that states the prices, if one of the releases has a cost.
+    async fn price_note(
+        &self,
+        client: &Client,
+        releases: &[finding::Release],
+        screen: &Screen,
+    ) -> anyhow::Result<String> {
+        if releases.iter().all(|one| one.finding.as_ref().is_none_or(|finding| finding.cost_per_year.is_none())) {
+            return Ok(String::new());
+        }
+        let request = FindingsRequest { service: self.service.clone(), ..FindingsRequest::default() };
+        Ok(screen.paragraph(&client.findings(&request).await?.price_note, 0))
+    }
+
+    /// Returns the release when it has a verdict, or when there is no time left to wait.
+    async fn await_verdict(&self, client: &Client, version: &str) -> anyhow::Result<finding::Release> {
+        let fetch = async || -> Result<finding::Release, CallError> {
+            let list = client.releases(&self.service, version).await?;
+            Ok(list.releases.into_iter().next().context("the server's answer lacks the release")?)
+        };
+        let (clock, mut told) = (SystemClock::shared(), String::new());
+        let start_ns = clock.unix_nanos();
+        // A wrong address or token fails at once. Later, the wait outlasts a restart of the server.
+        let mut latest: Result<_, CallError> = Ok(fetch().await?);
+        loop {
+            let left = self.timeout.saturating_sub(Duration::from_nanos((clock.unix_nanos() - start_ns).max(0) as u64));
+            let state = match &latest {
+                _ if !self.wait || left.is_zero() => return Ok(latest?),
+                Ok(found) if found.verdict == Verdict::Pending => found.reason.clone(),
+                Err(error) if error.is_transient() || matches!(error, CallError::Other(_)) => error.to_string(),
+                _ => return Ok(latest?),
+            };
+            if state != told {
+                remark(&format!("waiting: {state}"));
+                told = state;
+            }
+            clock.sleep(self.interval.min(left)).await;
+            latest = fetch().await;
+        }
+    }
+}

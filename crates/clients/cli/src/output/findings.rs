@@ -1,0 +1,103 @@
+//! Draws findings and releases. The server has written every sentence.
+
+use flamelake_analysis::finding::{Finding, FindingState, Release, Verdict};
+use serde_json::json;
+
+use super::rows::Rows;
+use super::terminal::Screen;
+use crate::time::Zone;
+
+const BOLD: &str = "\x1b[1m";
+const INDENT: usize = 2;
+
+/// Draws a finding: a heading, its sentence, the remedy, and the address of its evidence.
+pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen) -> String {
+    let state = match finding.state {
+        FindingState::Open => "",
+        FindingState::Resolved => "resolved",
+        FindingState::Dismissed => "dismissed",
+    };
+    let since = format!("since {}", zone.show_minute(finding.since_ms));
+    let facts = [finding.kind.name(), state, &since, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
+    let title = screen.paint(BOLD, &screen.escape_name(&finding.title));
+    let mut out = format!("{title}: {}\n", screen.escape_sentence(&Vec::from_iter(facts).join(", ")));
+    for text in [&finding.summary, &finding.remedy].into_iter().filter(|text| !text.is_empty()) {
+        out += &screen.paragraph(text, INDENT);
+    }
+    format!("{out}{:INDENT$}{link}\n", "")
+}
+
+/// Returns the findings as rows for CSV.
+pub(crate) fn finding_rows(findings: &[Finding]) -> Rows {
+    let columns = [
+        "id",
+        "kind",
+        "state",
+        "service",
+        "version",
+        "profile_type",
+        "function",
+        "summary",
+        "cores",
+        "cost_per_year",
+        "since_ms",
+    ];
+    let mut rows = Rows::new(&columns);
+    for finding in findings.iter().map(|finding| json!(finding)) {
+        rows.push(columns.iter().map(|name| finding[name].clone()).collect());
+    }
+    rows
+}
+
+/// The verdict in a word or two.
+pub(crate) fn verdict_text(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Pending => "pending",
+        Verdict::Pass => "pass",
+        Verdict::Fail => "fail",
+        Verdict::NotJudged => "not judged",
+    }
+}
+
+/// Draws a release: its verdict and the reason.
+pub(crate) fn release(release: &Release, zone: Zone, screen: &Screen) -> String {
+    let Release { service, version, previous_version, since_ms, .. } = release;
+    let mut facts = vec![verdict_text(release.verdict).to_owned()];
+    facts.extend((!previous_version.is_empty()).then(|| format!("after {previous_version}")));
+    facts.extend((*since_ms > 0).then(|| format!("since {}", zone.show_minute(*since_ms))));
+    facts.extend(release.finding.iter().map(|finding| finding.cost_text.clone()).filter(|text| !text.is_empty()));
+    let title = screen.paint(BOLD, &screen.escape_name(&format!("{service} {version}")));
+    format!("{title}: {}\n{}", screen.escape_sentence(&facts.join(", ")), screen.paragraph(&release.reason, INDENT))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::rows::Format;
+
+    fn found() -> Finding {
+        Finding {
+            id: "1f".to_owned(),
+            title: "shop\x1b[2J 1.1".to_owned(),
+            summary: "pricing.apply costs 30 % more for the same work,\n+0.13 cores".to_owned(),
+            cost_text: "about $48 a year".to_owned(),
+            since_ms: 1_795_359_600_000,
+            ..Finding::default()
+        }
+    }
+
+    #[test]
+    fn a_finding_fits_the_terminal_and_cannot_control_it() {
+        let terminal = Screen { is_terminal: true, size: Some((30, 24)), ..Screen::PIPE };
+        let expected = "\
+shop\\u001b[2J 1.1: regression, since 2026-11-22 15:00 UTC, about $48 a year
+  pricing.apply costs 30 %
+  more for the same
+  work,\\u000a+0.13 cores
+  http://a/
+";
+        assert_eq!(finding(&found(), "http://a/", Zone::UTC, &terminal), expected);
+        let csv = finding_rows(&[found()]).text(Format::Csv).unwrap();
+        assert!(csv.starts_with("id,kind,state,") && csv.contains("\r\n1f,regression,open,"), "{csv}");
+    }
+}

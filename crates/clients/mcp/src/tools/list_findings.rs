@@ -1,0 +1,99 @@
+//! `list_findings`: the regressions, leaks, outliers and known waste that the server has found by itself.
+
+use flamelake_analysis::finding::{Finding, Scope};
+use flamelake_analysis::reading::Note;
+use flamelake_client::findings::FindingsRequest;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::ToolCall;
+use crate::api::ApiError;
+use crate::context::{Context, Site};
+use crate::link::Link;
+use crate::page::{Answer, Page, Row};
+use crate::quote::{escape, quote};
+use crate::times::{show, show_range};
+
+/// Maximum number of findings to request. The largest answer has no room for more.
+const FINDINGS_MAX: usize = 200;
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct ListFindings {
+    /// Only findings of this service.
+    service: String,
+    /// Only this kind: regression, leak, outlier or advice.
+    kind: String,
+    /// Also list resolved and dismissed findings.
+    all: bool,
+    /// Longest answer in bytes (default 8000).
+    max_bytes: usize,
+}
+
+impl ToolCall for ListFindings {
+    const NAME: &'static str = "list_findings";
+    const TITLE: &'static str = "What the server has found";
+    const ABOUT: &'static str = "\
+        Releases that got slower, leaks, pods that cost more than their peers, and known waste with its remedy: each with \
+        its function, its cost per year, and the profiles that show it.";
+
+    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+        let (service, kind) = (self.service.trim().to_owned(), self.kind.trim().to_ascii_lowercase());
+        let list =
+            context.queries.findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX }).await?;
+        let mut page = Page::new(self.max_bytes, Link::view("services").at(&context.site));
+        let which = if self.all { "findings" } else { "open findings" };
+        page.line(&match list.total {
+            0 => format!("No {which}."),
+            total => format!("The {which} ({total}), the most expensive first:"),
+        });
+        let until = list.checked.until_ms.map(|ms| format!(" Checked up to {}.", show(ms))).unwrap_or_default();
+        page.notes(&[Note::new("checked", format!("{}{until}", list.checked.summary))]);
+        if list.findings.iter().any(|finding| finding.cost_per_year.is_some()) {
+            page.notes(&[Note::new("prices", &list.price_note)]);
+        }
+        let rows = list.findings.iter().map(|finding| row(finding, &context.site)).collect();
+        let shown = list.findings.len() - page.rows("findings", rows, 1.0);
+        let advice = "cheaper findings are left out: raise max_bytes, or give service.";
+        page.left_out("findings", list.total.saturating_sub(shown), advice);
+        Ok(page.finish(None))
+    }
+}
+
+fn row(finding: &Finding, site: &Site) -> Row {
+    let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
+    let link = Link::view("finding").with("service", service).with("finding", id).at(site);
+    let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };
+    let (state_name, since) = (json!(state), show(finding.since_ms));
+    let mut lines = vec![
+        format!(
+            "{} ({}) of {}, since {since}{cost}",
+            kind.name(),
+            state_name.as_str().unwrap_or_default(),
+            quote(&finding.title)
+        ),
+        format!("function {}: {}", quote(function), quote(&finding.summary)),
+    ];
+    lines.extend((!finding.remedy.is_empty()).then(|| format!("remedy: {}", escape(&finding.remedy))));
+    // Selectors are not shortened, because the assistant passes them to the other tools.
+    let describe =
+        |scope: &Scope| format!("{}, {}", escape(&scope.selector), show_range([scope.from_ms, scope.until_ms]));
+    let against = evidence.baseline.as_ref().map(|scope| format!(", against {}", describe(scope))).unwrap_or_default();
+    lines.extend([
+        format!("profiles {}: {}{against}", quote(&finding.profile_type), describe(&evidence.candidate)),
+        link.clone(),
+    ]);
+    let json = json!({
+        "kind": kind, "state": state, "service": escape(service), "version": escape(version), "function": escape(function),
+        "profile_type": escape(&finding.profile_type), "summary": escape(&finding.summary), "remedy": escape(&finding.remedy),
+        "cores": finding.cores, "cost_per_year": finding.cost_per_year, "since": since,
+        "profiles": scope_json(&evidence.candidate), "against": evidence.baseline.as_ref().map(scope_json), "link": link,
+    });
+    // With equal weights, the server's order decides which rows fit.
+    Row { weight: 0.0, text: lines.join("\n  "), json }
+}
+
+fn scope_json(scope: &Scope) -> Value {
+    json!({ "selector": escape(&scope.selector), "from": show(scope.from_ms), "until": show(scope.until_ms) })
+}
