@@ -6,7 +6,9 @@ import { mkdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { launch } from './browser.mjs';
 import { front } from './dist.mjs';
+import { FLAGS, seedFindings } from './findings.mjs';
 import { seed } from './seed.mjs';
+import { startServer } from './server.mjs';
 
 const args = process.argv.slice(2).filter((arg) => !arg.startsWith('--'));
 const server = args[0] ?? 'http://127.0.0.1:4040';
@@ -16,7 +18,8 @@ const base = 'service=shop%2Fcheckout&type=process_cpu%3Acpu%3Ananoseconds%3Acpu
 const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.4.0%22';
 
 export const SHOTS = [
-  { name: 'services-light', scheme: 'light', query: '' },
+  { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 600, hasFindings: true },
+  { name: 'leak-dark', scheme: 'dark', query: '', height: 720, hasFindings: true, before: async (page) => { await page.getByRole('link', { name: /^sessions/ }).click(); await page.locator('.flame-scroll canvas').waitFor(); } },
   { name: 'labels-dark', scheme: 'dark', query: base, before: async (page) => { await page.keyboard.press('v'); await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor(); } },
   { name: 'explore-light', scheme: 'light', query: base },
   { name: 'explore-dark', scheme: 'dark', query: `${base}&group=version` },
@@ -36,12 +39,19 @@ const browser = await launch();
 if (browser) {
   mkdirSync(folder, { recursive: true });
   const only = process.env.ONLY;
-  for (const { name, scheme, query, width = 1280, height = 800, before } of SHOTS) {
+  // Findings take days of profiles, which would change all other pictures.
+  let fleet;
+  for (const { name, scheme, query, width = 1280, height = 800, before, hasFindings } of SHOTS) {
     if (only && !name.includes(only)) continue;
+    if (hasFindings && !fleet) {
+      fleet = await startServer({ flags: FLAGS });
+      await seedFindings(fleet.url, Date.now());
+    }
+    const at = !hasFindings ? url : url === server ? fleet.url : await front(fleet.url);
     const page = await browser.newPage({ viewport: { width, height }, colorScheme: scheme, deviceScaleFactor: width < 500 ? 2 : 1 });
     page.on('console', (message) => message.type() === 'error' && console.log(name, message.text()));
     page.on('pageerror', (error) => console.log(name, error.message));
-    await page.goto(`${url}/?${query}`);
+    await page.goto(`${at}/?${query}`);
     await page.waitForLoadState('networkidle');
     await page.locator('main[aria-busy=false]').filter({ hasNot: page.locator('.skeleton') }).waitFor();
     await before?.(page);
@@ -53,4 +63,5 @@ if (browser) {
     await page.close();
   }
   await browser.close();
+  await fleet?.stop();
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
 /** The first view's scripts may weigh this much, zipped. */
-const BUDGET = 170 * 1024;
+const BUDGET = 175 * 1024;
 
 function files(folder) {
   return readdirSync(folder).flatMap((name) => {

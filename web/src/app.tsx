@@ -4,6 +4,7 @@ import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { cancelAll, useActivities } from './data/activity';
 import { longestRange, services, stats } from './data/api';
 import { useToken } from './data/auth';
+import { useFindingsOf } from './data/findings';
 import { kindsOf, NO_KINDS } from './data/kinds';
 import { findObstacle } from './data/link';
 import { hourOf, newestOf } from './data/newest';
@@ -31,8 +32,10 @@ import { TimePicker } from './ui/time-picker';
 import { useShortcuts } from './ui/shortcuts';
 import { Cardinality } from './views/cardinality';
 import { Compare } from './views/compare';
+import { FindingBanner, FindingView } from './views/evidence';
 import { Explore, lastDay } from './views/explore';
 import { Files } from './views/files';
+import { Findings } from './views/findings';
 import { Functions, FunctionSearch } from './views/functions';
 import { Heatmap } from './views/heatmap';
 import { Help } from './views/help';
@@ -97,8 +100,8 @@ export function App() {
   const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
   const span = `${state.tenant}|${range.start}|${range.end}`;
   const isFiles = state.view === 'files';
-  // These views depend on neither a service nor a time range.
-  const isStandalone = isFiles || state.view === 'cardinality';
+  // These views have no bar to choose a service and a time range.
+  const isStandalone = isFiles || state.view === 'cardinality' || state.view === 'finding';
   const obstacle = findObstacle(state, now);
   const isUnread = obstacle !== null;
   // Without a service the other views have nothing to show: all are listed, and the chosen one opens in the view.
@@ -121,10 +124,13 @@ export function App() {
   const recent = useRefusals(state.tenant, now, known.data !== undefined);
   const refusals = useMemo(() => ({ recent, show: () => setDialog('refusals') }), [recent]);
 
-  // Of one service there is nothing to choose.
+  const findings = useFindingsOf(state.tenant, isList && !isUnread ? (state.findings === 'all' ? 'all' : 'open') : null);
+  const isQuiet = findings.error !== null || findings.cancelled || (!findings.stale && findings.data?.total === 0);
+
+  // Of one service there is nothing to choose, unless it has findings.
   useEffect(() => {
-    if (!state.service && state.view === 'explore' && known.data?.length === 1 && !known.stale) update({ service: known.data[0] }, 'replace');
-  }, [known.data, known.stale, state.service, state.view, update]);
+    if (!state.service && state.view === 'explore' && known.data?.length === 1 && !known.stale && isQuiet) update({ service: known.data[0] }, 'replace');
+  }, [known.data, known.stale, isQuiet, state.service, state.view, update]);
   useEffect(() => {
     if (isFleet || !ids?.length || ids.includes(state.type)) return;
     // A link may name the type as another profiler does, or by the name of its kind.
@@ -158,7 +164,7 @@ export function App() {
     // Who clicked goes on to type; who pressed a key may press the next one.
     if (byHand && view === 'functions') requestAnimationFrame(() => document.getElementById('search')?.focus());
   };
-  const current = isList ? 'services' : state.view;
+  const current = isList || state.view === 'finding' ? 'services' : state.view;
   const refused = known.error && barred(known.code, known.error);
   const content = (
     <>
@@ -187,6 +193,10 @@ export function App() {
       <IgnoredNotice />
       {isFiles ? (
         <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
+      ) : state.view === 'finding' ? (
+        <main id="content" className="evidence" aria-busy={busy} tabIndex={-1}>
+          <FindingView theme={theme} />
+        </main>
       ) : isStandalone ? (
         <main id="content" aria-busy={busy} tabIndex={-1}>
           <Cardinality>
@@ -212,6 +222,7 @@ export function App() {
             <Refresh now={now} refresh={refresh} isLive={state.until === 'now'} />
           </div>
           <main id="content" className={current} aria-busy={busy} tabIndex={-1}>
+            {!obstacle && !refused && (isList ? (known.data?.length || findings.data?.total ? <Findings answer={findings} /> : null) : <FindingBanner />)}
             {obstacle ? (
               <ObstacleNotice obstacle={obstacle} />
             ) : refused ? (

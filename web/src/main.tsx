@@ -8,6 +8,7 @@ import './styles/charts.css';
 import './styles/compare.css';
 import './styles/cardinality.css';
 import './styles/refusals.css';
+import './styles/findings.css';
 import { applyStoredTheme } from './ui/theme';
 
 applyStoredTheme();

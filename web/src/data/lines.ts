@@ -21,6 +21,7 @@ export interface Chart {
   /** From when on more profiles are to come, in milliseconds. */
   unfinished: number | null;
   total: Reading;
+  prices?: Report['prices'];
   notes: Note[];
 }
 
@@ -34,7 +35,7 @@ export async function chartOf(query: Query, points: number, options: Pick<Report
   const lines = options.groupBy?.length
     ? report.groups.map(({ labels, series = [], ...reading }) => ({ labels, reading, ...stepsOf(report, series) }))
     : [{ labels: {}, reading: total, ...stepsOf(report, report.series) }];
-  return { step: report.step_ms / 1000, unit: total.value_unit, lines: lines.filter(({ times }) => times.length > 0), found: report.groups_found, unfinished: unfinished(report, now), total, notes };
+  return { step: report.step_ms / 1000, unit: total.value_unit, lines: lines.filter(({ times }) => times.length > 0), found: report.groups_found, unfinished: unfinished(report, now), total, prices: report.prices, notes };
 }
 
 /** A step without profiles has no value, which is not the same as zero. */

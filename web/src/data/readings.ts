@@ -6,8 +6,14 @@ import { timeText } from './time';
 /** What a value means: an amount per second, the average of a state, or a sum of profiles that have no duration. */
 export type Measure = 'rate' | 'average' | 'sum';
 
+/** The cost per year, if the measurement has a price. Whatever shows it must also show the report's `prices`. */
+export interface Priced {
+  cost_per_year?: number;
+  cost_per_year_text?: string;
+}
+
 /** What a selection of profiles, or one of its groups, costs. */
-export interface Reading {
+export interface Reading extends Priced {
   sum: number;
   /** The number of pushes. */
   profiles: number;
@@ -28,7 +34,7 @@ export interface Reading {
 }
 
 /** A part of the total. */
-export interface Amount {
+export interface Amount extends Priced {
   sum: number;
   value: number;
   /** From 0 to 1. */
@@ -99,8 +105,13 @@ export interface Report {
   callees: CallRow[];
   /** A node's value multiplied by `scale` is in the `value_unit` of the total. */
   tree?: { flamebearer: { names?: string[]; levels?: number[][] }; scale: number };
+  /** What the costs per year assume, such as `$0.0425 per core-hour`. */
+  prices?: { text: string };
   notes: Note[];
 }
+
+/** `about $740 a year at an assumed $0.0425 per core-hour`, or '' without a price. */
+export const yearlyText = ({ total, prices }: Pick<Report, 'total' | 'prices'>): string => (prices && total.cost_per_year_text ? `about ${total.cost_per_year_text} a year at an assumed ${prices.text}` : '');
 
 export type Part = 'series' | 'functions' | 'function_series' | 'packages' | 'callers' | 'callees' | 'tree';
 

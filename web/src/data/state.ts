@@ -33,6 +33,7 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
     ...('file' in patch || 'against' in patch ? { thread: '' } : {}),
     ...('profile' in patch ? { about: '' } : {}),
     ...('view' in patch || 'type' in patch || 'filter' in patch ? { cell: '' } : {}),
+    ...(before.finding && ('view' in patch || 'service' in patch) ? { finding: '' } : {}),
     ...(otherType ? { left: { ...before.left, type: '' }, right: { ...before.right, type: '' } } : {}),
   };
 }

@@ -40,7 +40,8 @@ export function tableOf(reports: Pick<Report, 'functions' | 'functions_found'>[]
     for (const { function: label, ...amounts } of functions) {
       const row = rows.get(label) ?? { label, self: 0, total: 0, leftSelf: 0, leftTotal: 0, rightSelf: 0, rightTotal: 0 };
       const [self, total] = [valueOf(amounts.self, side, source), valueOf(amounts.total, side, source)];
-      const ofSide = !source.sides ? {} : side === 0 ? { leftSelf: self, leftTotal: total } : { rightSelf: self, rightTotal: total };
+      const yearly = amounts.total.cost_per_year_text ? { yearly: { self: amounts.self.cost_per_year_text ?? '', total: amounts.total.cost_per_year_text } } : {};
+      const ofSide = !source.sides ? yearly : side === 0 ? { leftSelf: self, leftTotal: total } : { rightSelf: self, rightTotal: total };
       rows.set(label, { ...row, self: row.self + self, total: row.total + total, ...ofSide });
     }
   });
@@ -59,7 +60,7 @@ export async function functionTable(source: Source, options: Pick<ReportOptions,
 export function rowsBelow(rows: FunctionRow[], path: string[], inTree: FunctionRow[]): FunctionRow[] {
   const above = new Set(path.filter((name) => name !== path.at(-1)));
   const totals = new Map(inTree.map(({ label, total }) => [label, total]));
-  return rows.map((row) => (above.has(row.label) ? { ...row, total: Math.max(row.self, totals.get(row.label) ?? 0) } : row)).filter(({ total }) => total > 0);
+  return rows.map((row) => (above.has(row.label) ? { ...row, yearly: undefined, total: Math.max(row.self, totals.get(row.label) ?? 0) } : row)).filter(({ total }) => total > 0);
 }
 
 /** The callers and the callees of a function, as two trees whose root is that function; null if it has no cost. */

@@ -5,7 +5,7 @@ import type { SortKey } from '../flame/functions';
 import type { Orientation } from '../flame/layout';
 import type { Range } from './time';
 
-export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality';
+export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'finding';
 export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
@@ -81,6 +81,10 @@ export interface State {
   order: 'cost' | 'change' | 'name';
   /** What the ranking of all services lists. */
   rank: 'functions' | 'packages';
+  /** What the start page lists above the services. */
+  findings: 'open' | 'all' | 'releases';
+  /** The id of the finding whose evidence is shown. */
+  finding: string;
   left: Side;
   right: Side;
 }
@@ -134,12 +138,15 @@ export const DEFAULTS: State = {
   load: 'any',
   order: 'cost',
   rank: 'functions',
+  findings: 'open',
+  finding: '',
   left: SIDE,
   right: SIDE,
 };
 
 const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
-  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality'],
+  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'finding'],
+  findings: ['open', 'all', 'releases'],
   pane: ['both', 'flame', 'table', 'sandwich', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],
   color: ['package', 'function'],

@@ -10,6 +10,8 @@ export interface FunctionRow {
   leftTotal: number;
   rightSelf: number;
   rightTotal: number;
+  /** The server's texts for the costs per year, if the row is from the server and has a price. */
+  yearly?: { self: string; total: string };
 }
 
 /**

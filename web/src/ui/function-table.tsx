@@ -21,6 +21,8 @@ interface Props {
   /** Whether each value is written as the server writes it. Otherwise a column has one unit. */
   isReading: boolean;
   isPerProcess: boolean;
+  /** Whether there is room for a column of costs per year. Otherwise they show on hover. */
+  isWide: boolean;
   search: string;
   sort: SortKey;
   ascending: boolean;
@@ -46,7 +48,7 @@ const DOUBLE: { key: SortKey; text: string }[] = [
   { key: 'change', text: 'Change' },
 ];
 
-export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerProcess, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
+export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerProcess, isWide, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
   const scroller = useRef<HTMLDivElement>(null);
   const sides = tree.sides;
   const confirmed = useMemo(() => confirmedChanges(tree), [tree]);
@@ -66,6 +68,8 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerPr
   const [active, setActive] = useState(0);
   useLayoutEffect(() => setActive(0), [rows]);
   const whole = tree.total[root] || 1;
+  const showsYearly = isWide && all.some((row) => row.yearly);
+  const priced = key === 'total' ? 'total' : 'self';
   const format = useMemo(() => (isReading ? (value: number) => formatValue(value, unit) : columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides)), [isReading, sides, whole, unit]);
   const go = (index: number) => {
     const next = Math.max(0, Math.min(rows.length - 1, index));
@@ -80,7 +84,7 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerPr
       role="table"
       aria-label="Functions"
       aria-rowcount={rows.length + 1}
-      aria-colcount={columns.length}
+      aria-colcount={columns.length + Number(showsYearly)}
       onCopy={copyNames}
       onKeyDown={(event) => {
         const steps: Record<string, number> = { ArrowDown: 1, ArrowUp: -1, PageDown: 15, PageUp: -15 };
@@ -107,6 +111,7 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerPr
             </button>
           </div>
         ))}
+        {showsYearly && <div role="columnheader" className="cell number yearly">{priced === 'self' ? 'Self' : 'Total'} per year</div>}
       </div>
       <div style={{ height, position: 'relative' }} role="rowgroup">
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
@@ -123,8 +128,9 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerPr
                   <Compared row={row} wholes={[left, right]} format={sides.byShare ? null : format} confirmed={confirmed && (confirmed.get(row.label) ?? 0)} />
                 ) : (
                   <>
-                    <Value value={row.self} whole={whole} text={format(row.self)} />
-                    <Value value={row.total} whole={whole} text={format(row.total)} />
+                    <Value value={row.self} whole={whole} text={format(row.self)} yearly={row.yearly?.self} />
+                    <Value value={row.total} whole={whole} text={format(row.total)} yearly={row.yearly?.total} />
+                    {showsYearly && <div role="cell" className="cell number yearly">{row.yearly?.[priced]}</div>}
                   </>
                 )}
               </div>
@@ -146,11 +152,11 @@ function copyNames(event: React.ClipboardEvent): void {
   event.preventDefault();
 }
 
-function Value({ value, whole, text }: { value: number; whole: number; text: string }) {
+function Value({ value, whole, text, yearly }: { value: number; whole: number; text: string; yearly?: string }) {
   // The head of the table says "in cores", which leaves more room for names.
   const [shown, unit] = text.split(/(?= cores$)/);
   return (
-    <div role="cell" className="cell number">
+    <div role="cell" className="cell number" title={yearly && `About ${yearly} a year`}>
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, value / whole)})` }} aria-hidden="true" />
       <span className="value">
         {shown}

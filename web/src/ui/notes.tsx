@@ -5,7 +5,7 @@ import type { Note } from '../data/readings';
 /** Each list says by itself how many rows it leaves out. */
 const OF_LISTS = 'rows_left_out';
 /** These notes explain a complete result. All others mean that data is missing. */
-const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration'];
+const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration', 'sampled'];
 
 export function Notes({ notes }: { notes: readonly Note[] | undefined }) {
   const shown = new Map((notes ?? []).filter(({ kind }) => kind !== OF_LISTS).map(({ kind, text }) => [text, kind]));

@@ -45,6 +45,8 @@ interface Props {
   zoomOut?: () => void;
   /** The line of a week earlier, and releases. */
   backdrop?: Backdrop;
+  /** Moments that are marked on the time axis, each in the colour of the line with that index. */
+  marks?: readonly { time: number; line: number }[];
 }
 
 export const LINES_MAX = 41;
@@ -130,7 +132,7 @@ export function stack([xs, ...columns]: uPlot.AlignedData): uPlot.AlignedData {
   ];
 }
 
-export function TimeChart({ lines, unit, type = '', range, step, theme, label, height, color, brush, lit = null, stacked = false, top = 0, unfinished = null, zoomOut, backdrop }: Props) {
+export function TimeChart({ lines, unit, type = '', range, step, theme, label, height, color, brush, lit = null, stacked = false, top = 0, unfinished = null, zoomOut, backdrop, marks }: Props) {
   const zone = useSetting('zone');
   const open = useRef(unfinished);
   open.current = unfinished;
@@ -139,6 +141,8 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
   const versions = backdrop?.versions ?? null;
   const behind = useRef({ earlier, versions });
   behind.current = { earlier, versions };
+  const marked = useRef(marks);
+  marked.current = marks;
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const onBrush = useRef(brush);
@@ -196,6 +200,7 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
           (self) => {
             if (behind.current.earlier) drawEarlier(self, behind.current.earlier, theme);
             shade(self, open.current, theme);
+            drawMarks(self, marked.current ?? []);
             if (behind.current.versions) drawReleases(self, behind.current.versions, range, theme);
           },
         ],
@@ -214,7 +219,7 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
   // eslint-disable-next-line react-hooks/exhaustive-deps -- the data come by the effect below
   }, [theme, unit, height, shape, range.start, range.end, color]);
 
-  useEffect(() => plot.current?.setData(data), [data, unfinished, earlier, versions]);
+  useEffect(() => plot.current?.setData(data), [data, unfinished, earlier, versions, marks]);
   useEffect(() => {
     plot.current?.series.forEach((each, i) => {
       if (i > 0) each.alpha = !lit || lit.has(i - 1) ? 1 : DIM;
@@ -276,6 +281,21 @@ function shade(plot: uPlot, from: number | null, theme: Theme): void {
     ctx.lineTo(x + height, top);
   }
   ctx.stroke();
+  ctx.restore();
+}
+
+/** A mark of a line that the chart does not show is left out. */
+function drawMarks(plot: uPlot, marks: NonNullable<Props['marks']>): void {
+  const { ctx, bbox } = plot;
+  const size = 4 * devicePixelRatio;
+  ctx.save();
+  for (const { time, line } of marks) {
+    const series = line < 0 ? undefined : plot.series[line + 1];
+    if (!series) continue;
+    ctx.fillStyle = paintOf(series);
+    ctx.globalAlpha = series.alpha ?? 1;
+    ctx.fill(new Path2D(`M${plot.valToPos(time / 1000, 'x', true) - size} ${bbox.top + bbox.height + size}h${2 * size}l${-size} ${-2 * size}z`));
+  }
   ctx.restore();
 }
 

@@ -155,6 +155,7 @@ export function Analysis(props: Props & Shown) {
       stale={rowsStale}
       isReading={graph !== undefined}
       isPerProcess={graph !== undefined && isPerProcess(graph.total)}
+      isWide={pane === 'table'}
       places={places}
       unit={unit}
       search={query}

@@ -5,6 +5,7 @@ import { labelNames, type Query, type Stacks } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { averagePprof, graphOf } from '../data/graph';
 import { chartOf, type Chart } from '../data/lines';
+import { yearlyText } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { ALL, selector, serviceLabel, withMatcher, withoutLabel } from '../data/selector';
 import { copy, fileName, save, zip } from '../data/share';
@@ -198,6 +199,7 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
         <span className="muted">
           {chart && !answer.stale && chart.total.profiles > 0 && [readingText(chart.total), processesText(chart.total), chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`].filter(Boolean).join(' · ')}
         </span>
+        {chart?.prices && !answer.stale && <span className="price-note" title={yearlyText(chart)}>{yearlyText(chart)}</span>}
         <span className="spacer" />
         {isZoomed && (
           <>

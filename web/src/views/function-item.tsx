@@ -28,11 +28,14 @@ export function Cost({ amount, total, services = 0 }: { amount: Amount; total: R
   // An average over the processes of all services would include those that do not run the function.
   const value = total.measure === 'average' ? amount.share * total.together : amount.value;
   return (
-    <p className="ranked-cost">
-      <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, amount.share)})` }} aria-hidden="true" />
-      <span className="value">{formatValue(value, total.value_unit)}</span> <span className="muted in-services">in {services === 1 ? '1 service' : `${formatCount(services)} services`}</span>{' '}
-      <span className="muted share">{formatShare(amount.share, 1)}</span>
-    </p>
+    <>
+      <p className="ranked-cost">
+        <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, amount.share)})` }} aria-hidden="true" />
+        <span className="value">{formatValue(value, total.value_unit)}</span> <span className="muted in-services">in {services === 1 ? '1 service' : `${formatCount(services)} services`}</span>{' '}
+        <span className="muted share">{formatShare(amount.share, 1)}</span>
+      </p>
+      {amount.cost_per_year_text && <span className="ranked-yearly">{amount.cost_per_year_text} a year</span>}
+    </>
   );
 }
 

@@ -3,7 +3,7 @@
 import { useDeferredValue, useMemo } from 'react';
 import { functionIndex } from '../data/api';
 import { chosenKind, NO_KINDS, typeFields } from '../data/kinds';
-import { readings } from '../data/readings';
+import { readings, yearlyText } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
@@ -107,6 +107,7 @@ export function Functions({ range }: { range: Instants }) {
       <div className="card-head ranking-head">
         <h1>{rank === 'packages' ? 'Packages' : 'Functions'}</h1>
         <span className="muted" role="status">{summary.filter(Boolean).join(' · ')}</span>
+        {report?.prices && <span className="price-note" title={yearlyText(report)}>{yearlyText(report)}</span>}
         <span className="spacer" />
         {rank === 'functions' && !wanted && (
           <Segmented

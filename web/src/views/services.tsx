@@ -5,7 +5,7 @@ import { inventory } from '../data/api';
 import { filterNames } from '../data/filter';
 import { chosenKind, kindLabel, NO_KINDS, typeFields, type Kind } from '../data/kinds';
 import { stepsOf, unfinished, type Steps } from '../data/lines';
-import { readings, ROWS_MAX, type GroupRow, type Reading, type Report } from '../data/readings';
+import { readings, ROWS_MAX, yearlyText, type GroupRow, type Reading, type Report } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
@@ -143,6 +143,7 @@ export function Services() {
           {total && total.profiles > 0 && !current.stale && ` · ${formatValue(total.together, total.value_unit)} together`}
           {current.loading && ' · loading costs…'}
         </span>
+        {current.data?.prices && !current.stale && <span className="price-note" title={yearlyText(current.data)}>{yearlyText(current.data)}</span>}
         <span className="spacer" />
         <button type="button" className="button quiet" title="One flame graph of all services" onClick={openAll}>
           All services
@@ -178,6 +179,7 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
   const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
   const most = rows.reduce((largest, { cost }) => Math.max(largest, cost ?? 0), Number.MIN_VALUE);
   const isState = total?.measure === 'average';
+  const isPriced = total?.cost_per_year !== undefined;
   const head = (order: State['order'], text: string, title: string) => (
     <div role="columnheader" className={`cell ${order}`} aria-sort={state.order === order ? (state.ascending ? 'ascending' : 'descending') : 'none'}>
       <button type="button" title={title} onClick={() => update({ order, ascending: state.order === order && !state.ascending }, 'replace')}>
@@ -188,7 +190,7 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
   );
   return (
     <div
-      className="service-table"
+      className={isPriced ? 'service-table priced' : 'service-table'}
       role="table"
       aria-label="Services"
       aria-rowcount={rows.length + 1}
@@ -208,6 +210,7 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
       <div className="service-head" role="row" aria-rowindex={1}>
         {head('name', 'Service', 'Sort by name')}
         {head('cost', isState ? `${label} per process` : label, isState ? 'Average over the profiles of a process' : 'Rate over the time that has profiles')}
+        {isPriced && <div role="columnheader" className="cell yearly" title="What all its processes cost if this goes on for a year">Per year</div>}
         <div role="columnheader" className="cell line">Over time</div>
         {head('change', 'vs. yesterday', 'Compared with the same time yesterday. Sorts by the increase in cost')}
         <div role="columnheader" className="cell types">Profiles</div>
@@ -236,6 +239,7 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
                     </>
                   )}
                 </div>
+                {isPriced && <div role="cell" className="cell yearly">{group?.cost_per_year_text}</div>}
                 <div role="cell" className="cell line">
                   <Spark times={row.times} values={row.values} range={range} />
                 </div>

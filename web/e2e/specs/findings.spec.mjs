@@ -1,0 +1,79 @@
+// The findings on the start page, and their evidence.
+
+import { FLAGS, LEAKING, ODD, seedFindings, SLOWER, WASTEFUL } from '../findings.mjs';
+import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
+import { drawn, expectAccessible, RENDERED, settled, state } from '../page.mjs';
+
+const test = base.extend({ server: [({}, use) => provideServer(seedFindings, use, FLAGS), PER_WORKER] });
+
+const row = (page, kind) => page.locator('.finding-list .finding').filter({ has: page.locator(`.badge.${kind}`) });
+const marked = (page) => page.locator('.table-row.marked [data-name]');
+
+test('the start page leads with findings by cost, and one click opens each kind of evidence', async ({ open }) => {
+  const page = await open('');
+  await expect(page.locator('.finding .badge')).toHaveText(['Outlier', 'Regression', 'Advice', 'Leak']);
+  await expect(page.getByRole('region', { name: 'Findings' })).toContainText('$0.0425 per core-hour');
+  await expect(page.locator('.service-row').first()).toHaveText(/^search[\s\S]*cores[\s\S]*\$[\d,]+00\n/, RENDERED);
+  await expectAccessible(page, 'findings');
+  const follow = async (kind, name) => {
+    await row(page, kind).getByRole('link').click();
+    await drawn(page);
+    await expect(page.getByRole('region', { name: 'Finding', exact: true }).locator('code')).toHaveAttribute('title', name);
+    await expect(marked(page)).toHaveAttribute('data-name', name);
+  };
+
+  await follow('regression', SLOWER);
+  expect(['left.filter', 'right.filter'].map((name) => state(page).get(name))).toEqual(['version="1.41.0"', 'version="1.42.0"']);
+  expect(page.url()).not.toContain('now');
+  await expect(page.locator('.headline')).toContainText('applyDiscounts');
+  await page.goBack();
+
+  await follow('outlier', ODD);
+  expect(state(page).get('right.filter')).toContain('pod="search-3"');
+  await page.goBack();
+
+  await follow('advice', WASTEFUL);
+  await expect(page.locator('#search')).toHaveValue('"regexp.MustCompile"');
+  await expect(page.locator('.finding-banner')).toContainText('Compile each expression once');
+  await page.goBack();
+
+  await follow('leak', LEAKING);
+  await expect(page.getByRole('list', { name: 'Lines' }).getByRole('listitem')).toHaveCount(6);
+  await expect(page.getByRole('region', { name: 'Processes' })).toContainText(/\d+ restarts/);
+  await expect(page.locator('.table-row [data-name]').first()).toHaveAttribute('data-name', LEAKING);
+  await expectAccessible(page, 'leak');
+});
+
+test('a link from the command line opens the evidence, also in the dark on a phone', async ({ open, server }) => {
+  const { findings } = await (await fetch(`${server.url}/api/v1/findings`)).json();
+  const options = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' };
+  for (const { service, id } of findings.filter(({ kind }) => kind === 'leak' || kind === 'regression')) {
+    const page = await open(`view=finding&service=${service}&finding=${id}`, options);
+    await drawn(page);
+    await expect(page.locator('.finding-banner')).toContainText(service);
+    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
+  }
+  const page = await open('view=finding&finding=0', options);
+  await page.getByRole('button', { name: 'Show all findings' }).click();
+  await expectAccessible(page, 'findings');
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
+});
+
+test('releases have verdicts, findings can be dismissed and restored, and a quiet page says what was checked', async ({ open }) => {
+  const page = await open('findings=releases');
+  await expect(row(page, 'fail')).toContainText('checkout 1.42.0');
+  await expect(row(page, 'pass')).toContainText('catalog 0.10.0');
+  await page.getByText('Open', { exact: true }).click();
+  for (let left = 4; left > 0; left--) {
+    await expect(page.getByRole('button', { name: /^Dismiss/ })).toHaveCount(left);
+    await page.getByRole('button', { name: /^Dismiss/ }).first().click();
+  }
+  await expect(page.locator('.findings-head')).toContainText(/No open findings\. .*5 services.*Checked up to/);
+  await page.getByText('History', { exact: true }).click();
+  for (let left = 4; left > 0; left--) {
+    await expect(page.getByRole('button', { name: /^Restore/ })).toHaveCount(left);
+    await page.getByRole('button', { name: /^Restore/ }).first().click();
+  }
+  await settled(page);
+  await expect(page.locator('.finding.open')).toHaveCount(4);
+});

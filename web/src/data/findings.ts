@@ -1,0 +1,108 @@
+// The client of `/api/v1/findings` and `/api/v1/releases`, and the address of a finding's evidence. Fields keep their names on the wire.
+
+import { get, postJson, type Call } from './api';
+import { formatMatcher, parseMatchers } from './selector';
+import { usePage } from './state';
+import { fixedRange } from './time';
+import { DEFAULTS, type Side, type State } from './url';
+import { useQuery, type QueryState } from './use-query';
+
+/** The profiles of a selector in a time range. */
+export interface Scope {
+  name: string;
+  selector: string;
+  from_ms: number;
+  until_ms: number;
+}
+
+export interface Evidence {
+  baseline: Scope | null;
+  candidate: Scope;
+  timeline: Scope | null;
+  process_labels: string[];
+  restarts: { process: string; at_ms: number }[];
+}
+
+export interface Finding {
+  id: string;
+  kind: 'regression' | 'leak' | 'outlier' | 'advice';
+  state: 'open' | 'resolved' | 'dismissed';
+  service: string;
+  profile_type: string;
+  function: string;
+  other_functions: string[];
+  title: string;
+  summary: string;
+  remedy: string;
+  cost_text: string;
+  since_ms: number;
+  resolved_ms: number | null;
+  evidence: Evidence;
+  /** Of advice: the function of the runtime or library that the rule matched. */
+  waste?: { function: string } | null;
+}
+
+export interface FindingList {
+  findings: Finding[];
+  total: number;
+  checked: { enabled: boolean; until_ms: number | null; summary: string };
+  price_note: string;
+}
+
+export type Verdict = 'pending' | 'pass' | 'fail' | 'not_judged';
+
+export interface JudgedRelease {
+  service: string;
+  version: string;
+  since_ms: number;
+  verdict: Verdict;
+  reason: string;
+  profile_types: string[];
+  evidence: Evidence | null;
+  finding: Finding | null;
+}
+
+export const VERDICTS: Record<Verdict, string> = { pending: 'Pending', pass: 'Pass', fail: 'Regression', not_judged: 'Not judged' };
+/** The largest `limit` that the server accepts. */
+const LIMIT = '1000';
+
+/** Lists open findings, or all. An empty service means all services, and null runs no query. */
+export function useFindings(which: 'open' | 'all' | null, service = ''): QueryState<FindingList> {
+  const { tenant } = usePage().state;
+  return useFindingsOf(tenant, which, service);
+}
+
+/** Like `useFindings`, outside of a page. */
+export const useFindingsOf = (tenant: string, which: 'open' | 'all' | null, service = ''): QueryState<FindingList> =>
+  useQuery('the findings', which && `findings|${tenant}|${which}|${service}`, (signal) => get<FindingList>('api/v1/findings', { state: which ?? '', service, limit: LIMIT }, { tenant, signal }));
+
+export const releasesOf = (call: Call): Promise<{ releases: JudgedRelease[]; total: number }> => get('api/v1/releases', { limit: LIMIT }, call);
+
+export const setDismissed = (id: string, isDismissed: boolean, call: Call): Promise<Finding> => postJson(`api/v1/findings/${isDismissed ? 'dismiss' : 'restore'}?${new URLSearchParams({ id })}`, {}, call);
+
+export const rangeOf = ({ from_ms: start, until_ms: end }: Scope) => ({ start, end });
+
+/** The matchers of a scope without its service, which has a place of its own in the address. */
+function filterOf({ selector }: Scope): string {
+  const parsed = parseMatchers(selector);
+  return 'matchers' in parsed ? parsed.matchers.filter(({ name }) => name !== 'service_name').map(formatMatcher).join(', ') : selector;
+}
+
+/** The comparison of the two sides of some evidence, at fixed times. Nothing else of the present address carries over. */
+export function comparisonState(tenant: string, service: string, type: string, { baseline, candidate }: Evidence): State {
+  const side = (scope: Scope): Side => ({ ...DEFAULTS.left, filter: filterOf(scope), ...fixedRange(rangeOf(scope)) });
+  const before = baseline ?? candidate;
+  const whole = fixedRange({ start: Math.min(before.from_ms, candidate.from_ms), end: Math.max(before.until_ms, candidate.until_ms) });
+  return { ...DEFAULTS, tenant, service, type, view: 'compare', ...whole, left: side(before), right: side(candidate), sort: 'change' };
+}
+
+/** The address of a finding's evidence, in which its function is marked. */
+export function evidenceState(tenant: string, finding: Finding): State {
+  const { id, kind, service, profile_type: type, evidence } = finding;
+  const own = { finding: id, func: finding.function };
+  if (kind === 'leak') return { ...DEFAULTS, tenant, service, view: 'finding', ...own };
+  if (evidence.baseline) return { ...comparisonState(tenant, service, type, evidence), ...own };
+  // Who causes waste shows among the callers of the function that the rule matched.
+  const search = `"${finding.waste?.function ?? finding.function}"`;
+  return { ...DEFAULTS, tenant, service, type, filter: filterOf(evidence.candidate), ...fixedRange(rangeOf(evidence.candidate)), sort: 'total', search, ...own };
+}

@@ -1,0 +1,82 @@
+// One finding or release as a row: who, what, how much. All sentences come from the server, and stay text.
+
+import type { MouseEvent, ReactNode } from 'react';
+import { evidenceState, setDismissed, type Finding } from '../data/findings';
+import { usePage } from '../data/state';
+import { localDate, localTime } from '../data/time';
+import { format, type State } from '../data/url';
+import { messageOf } from '../data/use-query';
+import { shortName } from '../flame/draw';
+
+const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advice: 'Advice' };
+
+/** `20:45` today, and with its date on other days. */
+export const momentText = (time: number, now: number): string => `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
+
+/** A real link, so that it can be copied or opened in a new tab. */
+export function StateLink({ to, children }: { to: State; children: ReactNode }) {
+  const { update } = usePage();
+  const follow = (event: MouseEvent) => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    event.preventDefault();
+    update(to);
+  };
+  return (
+    <a className="finding-link" href={format(to)} onClick={follow}>
+      {children}
+    </a>
+  );
+}
+
+/** A sentence in which the name of a function stands out, without its path. */
+export function Sentence({ text, name }: { text: string; name: string }) {
+  const at = name ? text.indexOf(name) : -1;
+  if (at < 0) return text;
+  return (
+    <>
+      {text.slice(0, at)}
+      <code title={name}>{shortName(name)}</code>
+      {text.slice(at + name.length)}
+    </>
+  );
+}
+
+/** Above its evidence, a finding is not a link, and has its remedy and further functions. */
+export function FindingRow({ finding, isEvidence = false }: { finding: Finding; isEvidence?: boolean }) {
+  const { state, now, refresh, notify } = usePage();
+  const { id, kind, title, summary, remedy, other_functions: others } = finding;
+  const isDismissed = finding.state === 'dismissed';
+  const toggle = () =>
+    setDismissed(id, !isDismissed, { tenant: state.tenant }).then(
+      () => {
+        notify(isDismissed ? 'Restored' : 'Dismissed. To restore it, open the history');
+        refresh();
+      },
+      (error: unknown) => notify(`Not ${isDismissed ? 'restored' : 'dismissed'}: ${messageOf(error)}`),
+    );
+  const end = finding.state === 'resolved' && finding.resolved_ms ? `, resolved ${momentText(finding.resolved_ms, now)}` : isDismissed ? ', dismissed' : '';
+  const text = (
+    <>
+      <b>{title}</b> <Sentence text={summary} name={finding.function} />
+    </>
+  );
+  return (
+    <li className={`finding ${finding.state}`}>
+      <span className={`badge ${kind}`}>{KINDS[kind] ?? kind}</span>
+      <div className="finding-text">
+        <p>{isEvidence ? text : <StateLink to={evidenceState(state.tenant, finding)}>{text}</StateLink>}</p>
+        {isEvidence && others.length > 0 && <p className="muted">Also: {others.map(shortName).join(', ')}</p>}
+        {isEvidence && remedy && <p>{remedy}</p>}
+      </div>
+      <span className="finding-time muted">since {momentText(finding.since_ms, now)}{end}</span>
+      <span className="finding-cost">{finding.cost_text}</span>
+      <span className="finding-action">
+        {finding.state !== 'resolved' && (
+          <button type="button" className="button quiet" aria-label={`${isDismissed ? 'Restore' : 'Dismiss'}: ${kind} of ${title}`} onClick={() => void toggle()}>
+            {isDismissed ? 'Restore' : 'Dismiss'}
+          </button>
+        )}
+      </span>
+    </li>
+  );
+}

@@ -1,0 +1,143 @@
+// The evidence of a finding. Explore and Compare show most kinds, below the finding itself; a leak has a view of its own.
+
+import { useEffect, useMemo, useState } from 'react';
+import type { Query } from '../data/api';
+import { diffOf } from '../data/comparison';
+import { comparisonState, evidenceState, rangeOf, useFindings, type Finding, type FindingList, type Scope } from '../data/findings';
+import { chartOf } from '../data/lines';
+import { fileName } from '../data/share';
+import { usePage } from '../data/state';
+import { describeRange, fixedRange } from '../data/time';
+import { typeLabel } from '../data/types';
+import { formatCount, formatValue } from '../data/units';
+import { useQuery } from '../data/use-query';
+import type { Theme } from '../flame/color';
+import { growthOf } from '../flame/diff';
+import { isEmpty } from '../flame/tree';
+import { barred } from '../ui/access';
+import { FindingRow, StateLink } from '../ui/finding-row';
+import { GraphState } from '../ui/graph-state';
+import { Notes } from '../ui/notes';
+import { Notice } from '../ui/notice';
+import { lineColor, TimeChart } from '../ui/time-chart';
+import { Analysis } from './analysis';
+
+const POINTS = 240;
+const LINES_MAX = 40;
+
+/** The finding of the address, above whatever shows its evidence. */
+export function FindingBanner() {
+  const { state } = usePage();
+  const { data } = useFindings(state.finding ? 'all' : null, state.service);
+  const finding = data?.findings.find(({ id }) => id === state.finding);
+  return data && finding ? <Banner finding={finding} list={data} /> : null;
+}
+
+function Banner({ finding, list }: { finding: Finding; list: FindingList }) {
+  return (
+    <section className="card finding-banner" aria-label="Finding">
+      <ul>
+        <FindingRow finding={finding} isEvidence />
+      </ul>
+      {finding.cost_text && <p className="price-note">{list.price_note}</p>}
+    </section>
+  );
+}
+
+/** The view that links from outside open. For other kinds than leaks, it leads on to their evidence. */
+export function FindingView({ theme }: { theme: Theme }) {
+  const { state, update } = usePage();
+  const answer = useFindings('all', state.service);
+  const finding = answer.data?.findings.find(({ id }) => id === state.finding);
+  useEffect(() => {
+    if (finding && finding.kind !== 'leak') update(evidenceState(state.tenant, finding), 'replace');
+  }, [finding, state.tenant, update]);
+  const refused = answer.error && barred(answer.code, answer.error);
+  if (refused) return refused;
+  return (
+    <GraphState query={answer}>
+      {answer.data && !finding && (
+        <Notice title="This finding does not exist" action={{ text: 'Show all findings', run: () => update({ view: 'services', service: '', findings: 'all' }) }}>
+          It may have been deleted with its profiles, or belong to another tenant.
+        </Notice>
+      )}
+      {answer.data && finding?.kind === 'leak' && (
+        <>
+          <Banner finding={finding} list={answer.data} />
+          <Processes finding={finding} theme={theme} />
+          <Growth finding={finding} theme={theme} />
+        </>
+      )}
+    </GraphState>
+  );
+}
+
+const queryOf = (finding: Finding, scope: Scope): Query => ({ type: finding.profile_type, selector: scope.selector, ...rangeOf(scope) });
+
+/** One line per process, with its restarts. */
+function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
+  const { state, now } = usePage();
+  const { timeline, candidate, process_labels: groupBy, restarts } = finding.evidence;
+  const query = queryOf(finding, timeline ?? candidate);
+  const answer = useQuery('the time series', `processes|${state.tenant}|${JSON.stringify([query, groupBy])}`, (signal) => chartOf(query, POINTS, { groupBy, limit: LINES_MAX }, now, { tenant: state.tenant, signal }));
+  const chart = answer.data;
+  const lines = useMemo(() => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: groupBy.map((name) => labels[name] ?? '').join('/') })), [chart, groupBy]);
+  const marks = useMemo(() => restarts.map(({ process, at_ms: time }) => ({ time, line: lines.findIndex(({ label }) => label === process) })), [restarts, lines]);
+  const named = useMemo(() => lines.map((line) => ({ ...line, label: line.label || finding.service })), [lines, finding.service]);
+  const [over, setOver] = useState(-1);
+  const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
+  const label = typeLabel(finding.profile_type);
+  const facts = [describeRange(fixedRange(query), now), chart && chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`, restarts.length ? `▲ ${formatCount(restarts.length)} ${restarts.length === 1 ? 'restart' : 'restarts'}` : 'no restarts'];
+  return (
+    <section className={answer.stale && !answer.error ? 'card series stale' : 'card series'} aria-label="Processes">
+      <div className="card-head">
+        <h2>{label} of each process</h2>
+        <span className="muted">{facts.filter(Boolean).join(' · ')}</span>
+      </div>
+      {answer.error ? (
+        <Notice tone="error" title="The series could not be read" line action={{ text: 'Try again', run: answer.retry }}>{answer.error}</Notice>
+      ) : (
+        <TimeChart lines={named} unit={chart?.unit ?? ''} type={query.type} range={query} step={chart?.step ?? 60} theme={theme} label={`${label} of each process`} height={148} lit={lit} marks={marks} />
+      )}
+      <ul className="legend processes" aria-label="Lines" tabIndex={0}>
+        {named.map((line, i) => (
+          <li key={line.label} onPointerEnter={() => setOver(i)} onPointerLeave={() => setOver(-1)}>
+            <i style={{ background: lineColor(i, named.length, theme) }} />
+            {line.label}
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+/** The flame graph of late minus early. */
+function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
+  const { state, now } = usePage();
+  const { evidence, service, profile_type: type } = finding;
+  const [early, late] = [evidence.baseline ?? evidence.candidate, evidence.candidate].map((scope) => queryOf(finding, scope));
+  const answer = useQuery('the flame graph', `growth|${state.tenant}|${JSON.stringify([early, late])}|${state.nodes}`, (signal, progress) => diffOf(early, late, state.nodes, { tenant: state.tenant, signal, progress }));
+  const diff = answer.data;
+  const tree = useMemo(() => diff && growthOf(diff.tree), [diff]);
+  const side = (query: Query, at: number) => diff && `${formatValue(diff.totals[at].value, diff.totals[at].value_unit)} (${describeRange(fixedRange(query), now)})`;
+  return (
+    <GraphState query={answer}>
+      {diff && tree && (
+        <>
+          <p className="growth-legend">
+            <span>
+              <b>Late minus early</b> <span className="muted">A process went from {side(early, 0)} to {side(late, 1)}. The graph has the stacks that grew.</span>
+            </span>
+            <StateLink to={{ ...comparisonState(state.tenant, service, type, evidence), scale: 'value', load: 'same', finding: finding.id }}>Open in Compare</StateLink>
+          </p>
+          <Notes notes={diff.notes.filter(({ kind }) => kind !== 'partial_coverage')} />
+          {isEmpty(tree) ? (
+            <Notice title="No stack grew">The profiles of this finding may have expired or been deleted.</Notice>
+          ) : (
+            <Analysis tree={tree} unit={diff.totals[1].value_unit} theme={theme} title={`${service} · late minus early`} name={fileName(service, 'growth')} stale={answer.stale} />
+          )}
+        </>
+      )}
+    </GraphState>
+  );
+}
