@@ -10,9 +10,10 @@ import subprocess
 import sys
 import tempfile
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib"), str(pathlib.Path(__file__).resolve().parent / "findings")]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from findings import recordings
+
 import exercised
-import recordings
 
 FLAGS = ["--validation.reject-older-than=0", "--distributor.ingestion-rate-limit-mb=0"]
 

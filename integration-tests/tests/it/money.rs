@@ -14,7 +14,7 @@ const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const START: i64 = 1_700_000_040;
 
 fn options() -> ServerOptions {
-    ServerOptions::new().flags(["--validation.reject-older-than=0", "--retention-period=0"])
+    ServerOptions::new().flags(["validation.reject-older-than=0", "retention-period=0"])
 }
 
 async fn read(client: &Client, query: &str) -> anyhow::Result<Value> {
@@ -148,10 +148,10 @@ async fn two_cores_cost_the_same_in_pprof_jfr_and_otlp() -> anyhow::Result<()> {
 #[tokio::test]
 async fn costs_follow_prices_and_sampling_rules_and_warn_of_two_profilers() -> anyhow::Result<()> {
     let options = options().flags([
-        "--pricing.core-hour=0.085",
-        "--pricing.currency=eur",
-        r#"--distributor.usage-groups={"few":"{service_name=\"sampled\"}"}"#,
-        r#"--distributor.sampling={"usage_groups":{"few":{"probability":0.2}}}"#,
+        "pricing.core-hour=0.085",
+        "pricing.currency=eur",
+        r#"distributor.usage-groups={"few":"{service_name=\"sampled\"}"}"#,
+        r#"distributor.sampling={"usage_groups":{"few":{"probability":0.2}}}"#,
     ]);
     let server = Server::start(options).await?;
     let (client, start) = (server.client(), START * SECOND);

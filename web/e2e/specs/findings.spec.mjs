@@ -1,8 +1,10 @@
 // The findings on the start page, and their evidence.
 
+import { spawnSync } from 'node:child_process';
 import { FLAGS, LEAKING, ODD, seedFindings, SLOWER, WASTEFUL } from '../findings.mjs';
 import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
 import { drawn, expectAccessible, RENDERED, settled, state } from '../page.mjs';
+import { binary } from '../server.mjs';
 
 const test = base.extend({ server: [({}, use) => provideServer(seedFindings, use, FLAGS), PER_WORKER] });
 
@@ -57,6 +59,29 @@ test('a link from the command line opens the evidence, also in the dark on a pho
   await page.getByRole('button', { name: 'Show all findings' }).click();
   await expectAccessible(page, 'findings');
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
+});
+
+test('the command line and MCP report the same findings, and the exit code of a release is its verdict', async ({ server }) => {
+  const run = (...words) => spawnSync(binary(), [...words, '--url', server.url], { encoding: 'utf8' });
+  const { findings } = await (await fetch(`${server.url}/api/v1/findings`)).json();
+  const listed = run('findings').stdout;
+  for (const { id, summary, cost_text: cost } of findings) for (const text of [`finding=${id}`, summary, cost, '$0.0425 per core-hour']) expect(listed).toContain(text);
+  expect(JSON.parse(run('findings', 'sessions', '--kind', 'LEAK', '--output', 'json').stdout).findings).toMatchObject([{ function: LEAKING }]);
+  expect(run('findings', 'catalog', '--fail-if-empty')).toMatchObject({ status: 3, stdout: expect.stringMatching(/^No open findings\./) });
+  expect(run('findings', '--dismiss', findings[0].id).stdout).toContain(', dismissed,');
+  expect(run('findings').stdout).not.toContain(findings[0].id);
+  expect(run('findings', '--restore', findings[0].id).status).toBe(0);
+
+  expect(run('release', 'checkout', '1.42.0', '--wait', '--output', 'markdown')).toMatchObject({ status: 4, stdout: expect.stringContaining('applyDiscounts') });
+  expect(run('release', 'catalog', '0.10.0', '--wait')).toMatchObject({ status: 0, stdout: expect.stringMatching(/^catalog 0\.10\.0: pass, after 0\.9\.0/) });
+  expect(run('release', 'catalog', '0.9.0').status).toBe(3);
+  expect(run('release', 'catalog', '0.11.0', '--wait', '--timeout', '200ms')).toMatchObject({ status: 3, stderr: expect.stringContaining('within --timeout 200ms') });
+  expect(run('release', 'catalog', '').status).toBe(2);
+  expect(run('release', 'checkout').stdout).toContain('checkout 1.42.0: fail');
+
+  const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'list_findings', arguments: {} } });
+  const answer = await fetch(`${server.url}/mcp`, { method: 'POST', headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' }, body });
+  expect((await answer.json()).result.structuredContent.findings.map((each) => each.function)).toEqual(findings.map((each) => each.function));
 });
 
 test('releases have verdicts, findings can be dismissed and restored, and a quiet page says what was checked', async ({ open }) => {

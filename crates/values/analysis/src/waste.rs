@@ -55,14 +55,14 @@ pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Was
     }
     let calls = Calls::new(cpu);
     let apply = |rule: &Rule| {
-        let own = calls.cost_below(rule.functions);
+        let own = calls.cost_below(rule.functions, rule.blame == Blame::Creators);
         let share = own.total / calls.total;
         if !(share > rule.share_min && share * cores > CORES_MIN) {
             return None;
         }
         let callers = match rule.blame {
-            Blame::CallersOr(others) if own.rank_callers().is_empty() => calls.cost_below(others).rank_callers(),
-            Blame::Callers | Blame::CallersOr(_) => own.rank_callers(),
+            Blame::CallersOr(others) if own.rank_callers().is_empty() => calls.cost_below(others, false).rank_callers(),
+            Blame::Callers | Blame::CallersOr(_) | Blame::Creators => own.rank_callers(),
             Blame::Allocations => allocations.map(|tree| Calls::new(tree).rank_allocators()).unwrap_or_default(),
         };
         Some(Waste {
@@ -115,7 +115,7 @@ struct Node {
     parent: usize,
     name: usize,
     value: f64,
-    /// The name of the nearest own function at or above the node. If there is none, that of the nearest library, which the service may be.
+    /// The name of the nearest own function at or above the node. A library counts if the stack has no own code, since the service may be that library.
     owner: Option<(Origin, usize)>,
 }
 
@@ -146,28 +146,33 @@ impl<'a> Calls<'a> {
     }
 
     /// A stack that contains several of the functions counts once, for the outermost.
-    fn cost_below(&self, functions: &[&str]) -> Shares<'a> {
+    fn cost_below(&self, functions: &[&str], skips_constructors: bool) -> Shares<'a> {
         #[derive(Clone, Copy)]
         enum Place {
             Outside,
-            Below(usize),
+            /// Holds the name of the outermost of the functions, and the node that called it.
+            Below(usize, usize),
             Excused,
         }
         let kind = |name: &&str| (matches(name, functions), matches(name, STARTUP) || matches(name, PARSERS));
         let kinds: Vec<(bool, bool)> = self.names.iter().map(kind).collect();
-        let (mut shares, mut places) = (Shares::default(), vec![Place::Outside]);
+        let is_skipped: Vec<bool> =
+            self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
+        // `callers` has, for each node, the nearest node at or above it that is not skipped.
+        let (mut shares, mut places, mut callers) = (Shares::default(), vec![Place::Outside], vec![0]);
         for (at, node) in self.nodes.iter().enumerate().skip(1) {
+            let caller = callers[node.parent];
+            callers.push(if is_skipped[node.name] { caller } else { at });
             let place = match (places[node.parent], kinds[node.name]) {
                 (_, (_, true)) => Place::Excused,
-                (Place::Outside, (true, _)) => Place::Below(at),
+                (Place::Outside, (true, _)) => Place::Below(node.name, caller),
                 (above, _) => above,
             };
             places.push(place);
-            let Place::Below(entry) = place else { continue };
-            let entry = self.nodes[entry];
+            let Place::Below(function, caller) = place else { continue };
             shares.total += node.value;
-            *shares.functions.entry(self.names[entry.name]).or_default() += node.value;
-            if let Some((_, owner)) = entry.owner {
+            *shares.functions.entry(self.names[function]).or_default() += node.value;
+            if let Some((_, owner)) = self.nodes[caller].owner {
                 *shares.callers.entry(self.names[owner]).or_default() += node.value;
             }
         }

@@ -15,7 +15,7 @@ use super::terminal::Screen;
 /// Columns of a line before the name of the function, not counting the two values.
 const TOP_COLUMNS: usize = 17;
 
-const YEAR: &str = "A YEAR";
+const YEAR: &str = "PER YEAR";
 
 /// The column of costs per year. It takes no room in a report without prices.
 struct CostColumn<'a> {

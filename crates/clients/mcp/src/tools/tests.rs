@@ -402,7 +402,7 @@ async fn mistakes_come_back_with_a_way_out() {
 #[test]
 fn descriptions_are_short_and_whole() {
     let tools = list();
-    assert_eq!(tools.len(), 8);
+    assert_eq!(tools.len(), 9);
     for tool in &tools {
         let properties = tool.input_schema["properties"].as_object().unwrap();
         assert!(properties.values().all(|one| one["description"].is_string() && one["type"].is_string()), "{tool:?}");
@@ -420,5 +420,5 @@ fn descriptions_are_short_and_whole() {
     }
     // The descriptions take up context in every conversation.
     let bytes = serde_json::to_string(&tools).unwrap().len();
-    assert!(bytes < 16_000, "{bytes} bytes of descriptions");
+    assert!(bytes < 17_000, "{bytes} bytes of descriptions");
 }

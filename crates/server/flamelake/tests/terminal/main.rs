@@ -232,10 +232,11 @@ fn programs_read_too(server: &Server) {
     let top = server.run(&["query", "top", "--output", "json"]);
     assert!(top.starts_with("[\n") && top.contains("\"function\": \"work\"") && top.contains("900000000"), "{top}");
     let top = server.run(&["query", "top", "--output=csv", "-n", "1"]);
-    let columns = "function,self,total,self_reading,total_reading,reading_unit,measure,self_share,total_share";
+    let columns = "function,self,total,self_reading,total_reading,reading_unit,measure,self_share,total_share,\
+        self_cost_per_year,total_cost_per_year,currency";
     assert_eq!(
         top,
-        format!("{columns}\r\nwork,900000000,900000000,900000000.0,900000000.0,nanoseconds,sum,0.75,0.75\r\n")
+        format!("{columns}\r\nwork,900000000,900000000,900000000.0,900000000.0,nanoseconds,sum,0.75,0.75,,,\r\n")
     );
     assert!(server.run(&["watch", "--window", "1h", "--times", "1"]).contains("900.0ms  75.0%"));
     let code = |arguments: &[&str]| {

@@ -16,7 +16,7 @@ const POD: &[&str] = &["pod", "k8s.pod.name", "k8s_pod_name", "pod_name", "kuber
 const HOST: &[&str] = &["host.name", "host_name", "hostname", "host", "node"];
 const CONTAINER: &[&str] = &["container", "k8s.container.name", "k8s_container_name", "container_name"];
 const PID: &[&str] = &["process.pid", "process_pid", "pid"];
-/// Of each pod and each service, this many profilers and processes per profiler are compared, so that the work stays linear.
+/// The number of profilers, and of processes per profiler, that are compared within a pod or a service. It keeps the work linear.
 const COMPARED_MAX: usize = 8;
 const NAMED_MAX: usize = 5;
 

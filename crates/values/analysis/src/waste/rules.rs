@@ -9,6 +9,8 @@ pub(super) enum Blame {
     Callers,
     /// Likewise, but if the work runs on a thread of its own, in the callers of these functions.
     CallersOr(&'static [&'static str]),
+    /// In the code that creates an object. The matched functions run in its constructors.
+    Creators,
     /// In the functions that allocate most.
     Allocations,
 }
@@ -74,7 +76,7 @@ pub(super) const RULES: [Rule; 6] = [
             writableStackTrace to the exception's constructor.",
         functions: &["java/lang/Throwable.fillInStackTrace", "runtime/debug.Stack", "runtime.Stack"],
         share_min: 0.05,
-        blame: Blame::Callers,
+        blame: Blame::Creators,
     },
     Rule {
         name: "boxing",
@@ -111,7 +113,7 @@ pub(super) const PARSERS: &[&str] =
 
 /// Whether a function is one of the listed ones.
 ///
-/// Java's profilers separate packages by `/` or by `.`, and some append the arguments. Functions of C++, and `<clinit>`, may follow the
+/// Java's profilers separate packages by `/` or by `.`, and some append the arguments. Functions of C++, `<init>` and `<clinit>` may follow the
 /// name of their library or class.
 pub(super) fn matches(function: &str, listed: &[&str]) -> bool {
     let is_same = |(own, wanted): (u8, u8)| own == wanted || (own, wanted) == (b'.', b'/');

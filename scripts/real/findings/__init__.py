@@ -1,0 +1,1 @@
+"""The programs that findings-test.py records."""
