@@ -27,7 +27,7 @@ test('the start page leads with findings by cost, and one click opens each kind 
   await follow('regression', SLOWER);
   expect(['left.filter', 'right.filter'].map((name) => state(page).get(name))).toEqual(['version="1.41.0"', 'version="1.42.0"']);
   expect(page.url()).not.toContain('now');
-  await expect(page.locator('.headline')).toContainText('applyDiscounts');
+  await expect(page.locator('.headline')).toHaveText(/^Regression.*this is a regression: \S*applyDiscounts/);
   await page.goBack();
 
   await follow('outlier', ODD);

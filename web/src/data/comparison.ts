@@ -37,6 +37,8 @@ export interface Comparison {
   asked: CompareOptions;
   /** The result in a few sentences. */
   summary: string;
+  /** If the sides are two versions with enough history, the verdict that a release would get. The summary ends with it. */
+  verdict?: 'pass' | 'fail';
   sides: [ComparedSide, ComparedSide];
   /** The unit of the sides' values. */
   unit: string;
@@ -80,6 +82,7 @@ interface WireChange {
 
 interface WireComparison {
   summary: string;
+  release?: { verdict: 'pass' | 'fail' };
   baseline: ComparedSide;
   candidate: ComparedSide;
   value_unit: string;
@@ -117,6 +120,7 @@ export async function compareFunctions(left: Query, right: Query, asked: Compare
   return {
     asked,
     summary: answer.summary,
+    verdict: answer.release?.verdict,
     sides: [answer.baseline, answer.candidate],
     unit: answer.value_unit,
     perProcess: answer.per_process,

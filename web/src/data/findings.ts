@@ -63,8 +63,8 @@ export interface JudgedRelease {
 }
 
 export const VERDICTS: Record<Verdict, string> = { pending: 'Pending', pass: 'Pass', fail: 'Regression', not_judged: 'Not judged' };
-/** The largest `limit` that the server accepts. */
-const LIMIT = '1000';
+/** A tenant keeps at most this many findings, and as many releases. */
+const LIMIT = '2000';
 
 /** Lists open findings, or all. An empty service means all services, and null runs no query. */
 export function useFindings(which: 'open' | 'all' | null, service = ''): QueryState<FindingList> {
@@ -96,11 +96,14 @@ export function comparisonState(tenant: string, service: string, type: string, {
   return { ...DEFAULTS, tenant, service, type, view: 'compare', ...whole, left: side(before), right: side(candidate), sort: 'change' };
 }
 
+/** Whether the evidence is growth over time. Goroutines that the runtime has found to be leaked need no earlier time to compare with. */
+export const isGrowth = ({ kind, evidence }: Finding): boolean => kind === 'leak' && evidence.baseline !== null;
+
 /** The address of a finding's evidence, in which its function is marked. */
 export function evidenceState(tenant: string, finding: Finding): State {
-  const { id, kind, service, profile_type: type, evidence } = finding;
+  const { id, service, profile_type: type, evidence } = finding;
   const own = { finding: id, func: finding.function };
-  if (kind === 'leak') return { ...DEFAULTS, tenant, service, view: 'finding', ...own };
+  if (isGrowth(finding)) return { ...DEFAULTS, tenant, service, view: 'finding', ...own };
   if (evidence.baseline) return { ...comparisonState(tenant, service, type, evidence), ...own };
   // Who causes waste shows among the callers of the function that the rule matched.
   const search = `"${finding.waste?.function ?? finding.function}"`;

@@ -3,6 +3,7 @@
 import { useCallback, useMemo, useState } from 'react';
 import { useVersions } from '../data/backdrop';
 import { diffOf, perWhat, scaleDiff, type Comparison, type Diff, type ScaledDiff } from '../data/comparison';
+import { VERDICTS } from '../data/findings';
 import { graphOf } from '../data/graph';
 import { lastReleases } from '../data/releases';
 import { queryKey } from '../data/selection';
@@ -167,7 +168,10 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
   if (!data) return <p className="headline-waiting">Comparing…</p>;
   return (
     <p className={stale ? 'headline stale' : 'headline'} role="status">
-      <b>{data.summary}</b>
+      <b>
+        {data.verdict && <span className={`badge ${data.verdict}`}>{VERDICTS[data.verdict]}</span>}
+        {data.summary}
+      </b>
       <span>
         {data.sides.map(({ value }) => formatValue(value, data.unit)).join(' → ')}
         {perWhat(data)}

@@ -3,7 +3,7 @@
 import { useEffect, useMemo, useState } from 'react';
 import type { Query } from '../data/api';
 import { diffOf } from '../data/comparison';
-import { comparisonState, evidenceState, rangeOf, useFindings, type Finding, type FindingList, type Scope } from '../data/findings';
+import { comparisonState, evidenceState, isGrowth, rangeOf, useFindings, type Finding, type FindingList, type Scope } from '../data/findings';
 import { chartOf } from '../data/lines';
 import { fileName } from '../data/share';
 import { usePage } from '../data/state';
@@ -50,7 +50,7 @@ export function FindingView({ theme }: { theme: Theme }) {
   const answer = useFindings('all', state.service);
   const finding = answer.data?.findings.find(({ id }) => id === state.finding);
   useEffect(() => {
-    if (finding && finding.kind !== 'leak') update(evidenceState(state.tenant, finding), 'replace');
+    if (finding && !isGrowth(finding)) update(evidenceState(state.tenant, finding), 'replace');
   }, [finding, state.tenant, update]);
   const refused = answer.error && barred(answer.code, answer.error);
   if (refused) return refused;
@@ -61,7 +61,7 @@ export function FindingView({ theme }: { theme: Theme }) {
           It may have been deleted with its profiles, or belong to another tenant.
         </Notice>
       )}
-      {answer.data && finding?.kind === 'leak' && (
+      {answer.data && finding && isGrowth(finding) && (
         <>
           <Banner finding={finding} list={answer.data} />
           <Processes finding={finding} theme={theme} />

@@ -10,8 +10,8 @@ use url::form_urlencoded::Serializer;
 use crate::readings::lacks_route;
 use crate::{CallError, Client};
 
-/// The most findings or releases that the server returns.
-pub const FINDINGS_MAX: usize = 1000;
+/// The number of findings that a tenant keeps at most.
+pub const FINDINGS_MAX: usize = 2000;
 
 /// Which findings to list. An empty text selects all.
 #[derive(Clone, Debug, Default)]

@@ -33,7 +33,7 @@ pub(crate) struct Findings {
     /// Also list resolved and dismissed findings.
     #[arg(long)]
     all: bool,
-    /// Maximum number of findings. Default: 30, and 1000 in JSON and CSV.
+    /// Maximum number of findings. Default: 30, and all in JSON and CSV.
     #[arg(long, short = 'n', value_parser = rows)]
     rows: Option<usize>,
     /// First have the server judge the profiles since this time, such as 5d or yesterday.
