@@ -22,5 +22,7 @@ export default defineConfig({
     // The policy of the page allows no data: in scripts and styles.
     assetsInlineLimit: 0,
     reportCompressedSize: true,
+    // The limit that counts is on compressed bytes, in scripts/compress.mjs.
+    chunkSizeWarningLimit: 600,
   },
 });
