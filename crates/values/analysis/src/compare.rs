@@ -6,7 +6,7 @@
 //! 1. `totals` chooses the two numbers that are compared, and `series` puts the functions of both sides on one scale.
 //! 2. `mix` learns which functions rise and fall together, and `work` estimates the candidate's work from those that did not change.
 //! 3. `spread` measures the noise over time and between processes, and `judge` tests each function against it.
-//! 4. `summary`, `markdown` and `picture` present the result.
+//! 4. `summary`, `markdown` and `picture` present the result. For two versions of a service, `release` adds the verdict of their history.
 
 mod observations;
 mod result;
@@ -21,6 +21,7 @@ mod shuffle;
 mod noise;
 mod spread;
 mod judge;
+mod release;
 mod summary;
 mod markdown;
 mod picture;
@@ -29,7 +30,9 @@ use flamelake_model::function_series::FunctionValue;
 
 pub use self::judge::PROFILES_MIN;
 use self::judge::{Estimate, Judge, Verdict, Verdicts};
+pub(crate) use self::markdown::{format_code, format_words};
 pub use self::observations::{Observations, ProcessCost, Sums, Table};
+pub use self::release::{ReleaseJudgement, ReleaseQuestion};
 pub use self::result::{Change, Comparison, FunctionShares, Regression, SameWork, Side, UntestedFunction};
 pub use self::summary::format_change;
 use self::summary::{format_percent, sign};

@@ -3,7 +3,12 @@
 //! The server computes every sentence and number, and clients display them. All times are Unix milliseconds. Names come from profiles, so
 //! a client must treat them as text.
 
+mod text;
+
 use serde::{Deserialize, Serialize};
+
+use crate::money::Prices;
+use crate::waste::Waste;
 
 /// What a finding is about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -78,9 +83,12 @@ pub struct Finding {
     pub summary: String,
     /// What to do about known waste.
     pub remedy: String,
+    /// The details of advice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waste: Option<Waste>,
     /// The additional cost in `unit`.
     pub amount: f64,
-    /// `cores`, `bytes/s`, `bytes/h` or `goroutines/h`.
+    /// `cores`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The amounts of leaks per hour are those of one process.
     pub unit: String,
     /// The additional CPU use of all processes together.
     pub cores: f64,
@@ -106,7 +114,7 @@ pub struct Finding {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
-    /// The version before a regression, the early part of a leak, or the peers of an outlier. Advice has no baseline.
+    /// The version before a regression, the early part of a leak, or the peers of an outlier. Advice and blocked goroutines have no baseline.
     pub baseline: Option<Scope>,
     /// The release, the late part of a leak, the outlier, or the profiles that contain the waste.
     pub candidate: Scope,
@@ -154,6 +162,8 @@ pub struct FindingList {
     pub checked: Checked,
     /// The prices behind `cost_per_year` as a sentence, because they are an assumption.
     pub price_note: String,
+    /// Those prices.
+    pub prices: Prices,
 }
 
 /// What the server has checked, so that an empty list means something.

@@ -21,4 +21,5 @@ pub mod step_costs;
 pub mod totals;
 pub mod type_name;
 pub mod waste;
+pub mod watch;
 pub mod weighted_tree;

@@ -16,7 +16,7 @@ impl Comparison {
         }
         self.write_table(&mut out, "Within the noise", &self.uncertain);
         for note in &self.notes {
-            let _ = writeln!(out, "{}\n", note.text.split(' ').map(format_text).collect::<Vec<_>>().join(" "));
+            let _ = writeln!(out, "{}\n", format_words(&note.text));
         }
         out.push_str(&self.write_footer(format_text));
         if !self.unjudged.is_empty() {
@@ -95,6 +95,11 @@ fn row(change: &Change) -> String {
     )
 }
 
+/// Keeps each word of a sentence from becoming markup.
+pub(crate) fn format_words(text: &str) -> String {
+    text.split(' ').map(format_text).collect::<Vec<_>>().join(" ")
+}
+
 /// Keeps an amount or a word of a note from becoming markup, because it can hold a unit or a name from a profile.
 fn format_text(text: &str) -> String {
     let is_plain = |char: char| char.is_alphanumeric() || " ./,:%()+−".contains(char);
@@ -117,7 +122,7 @@ fn format_number(value: f64) -> String {
 }
 
 /// Formats a function name as code that cannot break out of its table cell.
-fn format_code(name: &str) -> String {
+pub(crate) fn format_code(name: &str) -> String {
     let plain: String = name
         .chars()
         .map(|char| match char {

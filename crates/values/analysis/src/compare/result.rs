@@ -3,6 +3,8 @@
 use flamelake_model::function_series::FunctionValue;
 use serde::{Deserialize, Serialize};
 
+use super::release::ReleaseJudgement;
+use crate::finding::Verdict;
 use crate::reading::{Note, Reading};
 
 /// One side of a comparison.
@@ -144,6 +146,9 @@ pub struct Comparison {
     pub left_out: usize,
     /// If requested, all functions, largest difference first, truncated to the limit.
     pub functions: Vec<FunctionShares>,
+    /// If the sides are two versions of a service with enough history, the verdict that a release would get.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<ReleaseJudgement>,
     /// What a person must know to read the result.
     pub notes: Vec<Note>,
 }
@@ -161,7 +166,11 @@ impl Comparison {
     /// Returns the growth beyond the noise that exceeds `bound`, which is a fraction of the baseline's total.
     pub fn find_regression(&self, bound: f64) -> Option<Regression<'_>> {
         let changes = self.changed.iter().map(|change| (change.function.as_str(), &change.same_work));
-        self.find_growth(changes, self.total_changed, bound)
+        let Some(release) = &self.release else { return self.find_growth(changes, self.total_changed, bound) };
+        let unexplained = changes.filter(|(function, _)| release.explained.iter().all(|name| name != function));
+        let of_history = Regression { function: Some(&release.function), growth: release.growth };
+        let of_history = Some(of_history).filter(|found| release.verdict == Verdict::Fail && found.growth > bound);
+        of_history.or_else(|| self.find_growth(unexplained, self.total_changed, bound))
     }
 
     /// Like [`Self::find_regression`], but among `functions`, whether by chance or not.

@@ -61,7 +61,9 @@ impl Comparison {
             false => (format!(" Work {}.", format_change(self.work_change.unwrap_or_default())), "work"),
         };
         let caveat = if self.tested == 0 { " There are too few profiles to rule out chance." } else { "" };
-        format!("{total}{work} For the same {same}, {}.{caveat}", self.describe_cost(&quote))
+        let verdict =
+            self.release.as_ref().map(|release| format!(" {}", release.summarise(&quote))).unwrap_or_default();
+        format!("{total}{work} For the same {same}, {}.{caveat}{verdict}", self.describe_cost(&quote))
     }
 
     fn describe_denominator(&self) -> String {

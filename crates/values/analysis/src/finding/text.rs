@@ -1,0 +1,105 @@
+//! The texts of findings and releases that depend on the request: prices, what was checked, and Markdown.
+
+use super::{Checked, Finding, FindingState, Release, Verdict};
+use crate::compare::{format_code, format_words};
+use crate::money::Prices;
+
+impl Finding {
+    /// Fills `cost_per_year` and `cost_text`.
+    pub fn set_price(&mut self, prices: &Prices) {
+        let of_cores = prices.of_cores(self.cores).filter(|_| self.cores > 0.0);
+        let cost = of_cores.or_else(|| prices.of_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
+        self.cost_per_year = cost.as_ref().map(|cost| cost.per_year);
+        self.cost_text = cost.map(|cost| format!("about {} a year", cost.text)).unwrap_or_default();
+    }
+}
+
+impl Checked {
+    /// States the counts in one or two sentences.
+    pub fn summarise(&self) -> String {
+        if !self.enabled {
+            return "Findings are switched off for this tenant.".to_owned();
+        }
+        if self.until_ms.is_none() {
+            return "Nothing has been checked yet. The first check comes within 20 minutes of the first profile."
+                .to_owned();
+        }
+        let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
+        let not_judged = match self.releases_not_judged {
+            0 => String::new(),
+            number => format!(", and could not judge {number}"),
+        };
+        format!(
+            "Checked {}: {} with a version label for regressions, and {} with profiles of memory or goroutines for leaks. Judged {} in the \
+             last seven days{not_judged}.",
+            count(self.services, "service"),
+            self.services_with_versions,
+            self.services_with_memory,
+            count(self.releases_judged, "release"),
+        )
+    }
+}
+
+impl Release {
+    /// Returns the verdict in GitHub's Markdown. `price_note` is the assumption behind its cost.
+    pub fn to_markdown(&self, price_note: &str) -> String {
+        let verdict = match self.verdict {
+            Verdict::Pending => "waiting for profiles",
+            Verdict::Pass => "no regression",
+            Verdict::Fail => "regression",
+            Verdict::NotJudged => "not judged",
+        };
+        let mut blocks = vec![format!("### {} {}: {verdict}", format_code(&self.service), format_code(&self.version))];
+        blocks.push(self.finding.as_ref().map_or_else(|| format_words(&self.reason), describe));
+        let others = self.finding.iter().flat_map(|finding| &finding.other_functions).map(|name| format_code(name));
+        let others = others.collect::<Vec<_>>().join(", ");
+        blocks.extend((!others.is_empty()).then(|| format!("Also more expensive: {others}.")));
+        let is_priced = self.finding.as_ref().is_some_and(|finding| finding.cost_per_year.is_some());
+        let compared = (!self.previous_version.is_empty())
+            .then(|| format!("Compared with {}.", format_code(&self.previous_version)));
+        let footer: Vec<String> = compared.into_iter().chain(is_priced.then(|| format_words(price_note))).collect();
+        blocks.extend((!footer.is_empty()).then(|| footer.join(" ")));
+        blocks.join("\n\n") + "\n"
+    }
+}
+
+fn describe(finding: &Finding) -> String {
+    let rest = finding.summary.strip_prefix(&finding.function).unwrap_or(&finding.summary).trim_start();
+    let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", finding.cost_text) };
+    let state = match finding.state {
+        FindingState::Open => "",
+        FindingState::Resolved => " This cost has since gone away.",
+        FindingState::Dismissed => " The finding was dismissed.",
+    };
+    format!("{} {}.{state}", format_code(&finding.function), format_words(&format!("{rest}{cost}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text_in_markdown() {
+        let function = "shop.`a` [b](c)".to_owned();
+        let mut finding = Finding {
+            summary: format!("{function} is new and costs 2.00 cores"),
+            function,
+            cores: 2.0,
+            ..Finding::default()
+        };
+        finding.set_price(&Prices::new(0.0425, 0.0, "CHF"));
+        let (service, version, previous_version) = ("@team".to_owned(), "2".to_owned(), "1".to_owned());
+        let release = Release {
+            service,
+            version,
+            previous_version,
+            verdict: Verdict::Fail,
+            finding: Some(finding),
+            ..Release::default()
+        };
+        assert_eq!(
+            release.to_markdown("A note."),
+            "### `@team` `2`: regression\n\n`shop.'a' [b](c)` is new and costs 2.00 cores, about 740 CHF a year.\n\nCompared with `1`. A note.\n"
+        );
+    }
+}

@@ -1,0 +1,352 @@
+//! The processes of one service with their totals over time. It is cheap to read, and shows which stacks are worth reading.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_model::Labels;
+use flamelake_model::selector::Selector;
+
+use crate::reading::{Readings, Stint};
+
+/// One minute.
+pub const MINUTE_MS: i64 = 60_000;
+/// One hour.
+pub const HOUR_MS: i64 = 60 * MINUTE_MS;
+/// A process has one point per cell of this length.
+pub const CELL_MS: i64 = 10 * MINUTE_MS;
+/// New code is not judged for this long, because caches are cold and compilers are busy.
+pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
+/// A shorter time without profiles does not end a run.
+const PAUSE_MS: i64 = 15 * MINUTE_MS;
+/// Processes that differ in one of these labels serve different traffic, so they are not compared.
+const ENVIRONMENT_LABELS: [&str; 13] = [
+    "env",
+    "environment",
+    "deployment.environment",
+    "deployment.environment.name",
+    "deployment_environment",
+    "deployment_environment_name",
+    "namespace",
+    "k8s.namespace.name",
+    "k8s_namespace_name",
+    "cluster",
+    "k8s.cluster.name",
+    "region",
+    "container",
+];
+/// The labels by which people know a process, the best first.
+const NAME_LABELS: [&str; 10] = [
+    "pod",
+    "k8s.pod.name",
+    "k8s_pod_name",
+    "pod_name",
+    "instance",
+    "service.instance.id",
+    "service_instance_id",
+    "hostname",
+    "host.name",
+    "host",
+];
+
+/// A time range in Unix milliseconds. The end is exclusive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Span {
+    /// The start.
+    pub from_ms: i64,
+    /// The end.
+    pub until_ms: i64,
+}
+
+impl Span {
+    /// Creates a span.
+    pub fn new(from_ms: i64, until_ms: i64) -> Self {
+        Self { from_ms, until_ms }
+    }
+
+    /// Its length, or 0 if it ends before it starts.
+    pub fn length_ms(self) -> i64 {
+        (self.until_ms - self.from_ms).max(0)
+    }
+
+    /// The part that is also in `other`.
+    #[must_use]
+    pub fn within(self, other: Self) -> Self {
+        Self::new(self.from_ms.max(other.from_ms), self.until_ms.min(other.until_ms))
+    }
+
+    /// The last `length_ms` of the span, or all of it.
+    #[must_use]
+    pub fn last(self, length_ms: i64) -> Self {
+        Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
+    }
+
+    pub(super) fn contains(self, at_ms: i64) -> bool {
+        (self.from_ms..self.until_ms).contains(&at_ms)
+    }
+}
+
+/// Profiles whose stacks a rule needs.
+#[derive(Clone, Debug)]
+pub struct Part {
+    /// Selects their series.
+    pub selector: Selector,
+    /// When they began.
+    pub span: Span,
+}
+
+/// What a process pushed within one cell.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Point {
+    /// The time that the profiles stand for.
+    pub span: Span,
+    /// Number of pushes.
+    pub pushes: u64,
+    /// For amounts, the stored unit per second. For states, the average snapshot.
+    pub value: f64,
+}
+
+impl Point {
+    pub(super) fn cell(&self) -> i64 {
+        self.span.from_ms.div_euclid(CELL_MS)
+    }
+}
+
+/// One process.
+#[derive(Clone, Debug)]
+pub struct Process {
+    /// Its labels, without sample labels.
+    pub labels: Labels,
+    /// Ascending, and never empty.
+    pub points: Vec<Point>,
+}
+
+impl Process {
+    /// From its first profile to the end of its last.
+    pub fn span(&self) -> Span {
+        let ends = self.points.first().zip(self.points.last());
+        ends.map_or_else(Span::default, |(first, last)| Span::new(first.span.from_ms, last.span.until_ms))
+    }
+
+    /// The time within `span` for which it has profiles.
+    pub(super) fn time_in(&self, span: Span) -> i64 {
+        self.points.iter().map(|point| point.span.within(span).length_ms()).sum()
+    }
+}
+
+/// What some processes used within a span.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Usage {
+    /// The average value of one process.
+    pub per_process: f64,
+    /// How many ran at once, on average.
+    pub processes: f64,
+}
+
+impl Usage {
+    /// The value of all processes together.
+    pub fn together(self) -> f64 {
+        self.per_process * self.processes
+    }
+}
+
+/// One value of the version label.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    /// The value. It is empty for processes without the label.
+    pub name: String,
+    /// The times in which it ran without a long pause. Ascending, and never empty.
+    pub runs: Vec<Span>,
+}
+
+impl Version {
+    /// From its first profile to the end of its last.
+    pub fn span(&self) -> Span {
+        let ends = self.runs.first().zip(self.runs.last());
+        ends.map_or_else(Span::default, |(first, last)| Span::new(first.from_ms, last.until_ms))
+    }
+}
+
+/// The processes that a selector matches, with one profile type.
+#[derive(Clone, Debug)]
+pub struct Fleet {
+    /// Selects exactly these processes.
+    pub selector: Selector,
+    /// The name of the version label, or empty.
+    pub version_label: String,
+    /// The processes.
+    pub processes: Vec<Process>,
+}
+
+impl Fleet {
+    /// Creates a fleet. Its version label is the first of `version_labels` that any process has.
+    pub fn new(selector: Selector, mut processes: Vec<Process>, version_labels: &[String]) -> Self {
+        processes.retain(|process| !process.points.is_empty());
+        let is_used = |name: &&String| processes.iter().any(|process| process.labels.get(name).is_some());
+        Self { selector, version_label: version_labels.iter().find(is_used).cloned().unwrap_or_default(), processes }
+    }
+
+    /// Like [`new`](Self::new), from readings whose cells are [`CELL_MS`] long.
+    pub fn of_readings(selector: Selector, readings: &Readings, are_states: bool, version_labels: &[String]) -> Self {
+        let processes = readings
+            .processes()
+            .iter()
+            .map(|process| Process { labels: process.labels.clone(), points: to_points(&process.stints, are_states) });
+        Self::new(selector, processes.collect(), version_labels)
+    }
+
+    /// From the first profile to the end of the last. `None` without profiles.
+    pub fn span(&self) -> Option<Span> {
+        let spans = self.processes.iter().map(Process::span);
+        spans.reduce(|all, one| Span::new(all.from_ms.min(one.from_ms), all.until_ms.max(one.until_ms)))
+    }
+
+    /// The version of a process, or an empty text.
+    pub fn version_of<'a>(&self, process: &'a Process) -> &'a str {
+        process.labels.value_or_empty(&self.version_label)
+    }
+
+    /// All versions, the oldest first.
+    pub fn versions(&self) -> Vec<Version> {
+        let mut spans: BTreeMap<&str, Vec<Span>> = BTreeMap::new();
+        for process in &self.processes {
+            spans.entry(self.version_of(process)).or_default().extend(process.points.iter().map(|point| point.span));
+        }
+        let version = |(name, spans): (&str, _)| Version { name: name.to_owned(), runs: join_spans(spans, PAUSE_MS) };
+        let mut versions: Vec<Version> = spans.into_iter().map(version).collect();
+        versions.sort_by_key(Version::span);
+        versions
+    }
+
+    /// The processes whose label `name` has this value.
+    #[must_use]
+    pub fn having(&self, name: &str, value: &str) -> Self {
+        let processes = self.processes.iter().filter(|process| process.labels.value_or_empty(name) == value);
+        Self {
+            selector: if name.is_empty() {
+                self.selector.clone()
+            } else {
+                self.selector.clone().with_equal(name, value)
+            },
+            version_label: self.version_label.clone(),
+            processes: processes.cloned().collect(),
+        }
+    }
+
+    /// The processes that match a selector that adds conditions of equality to the fleet's own.
+    #[must_use]
+    pub fn matching(&self, selector: &Selector) -> Self {
+        let own = self.selector.matchers();
+        let further = selector.matchers().iter().filter(|matcher| !own.contains(matcher));
+        further.fold(self.clone(), |fleet, matcher| fleet.having(matcher.name(), matcher.value()))
+    }
+
+    /// The processes of one version.
+    #[must_use]
+    pub fn of_version(&self, version: &str) -> Self {
+        self.having(&self.version_label, version)
+    }
+
+    /// The profiles of all processes within a span.
+    pub fn part(&self, span: Span) -> Part {
+        Part { selector: self.selector.clone(), span }
+    }
+
+    /// What the processes used within a span, while any of them ran.
+    pub fn usage(&self, span: Span) -> Usage {
+        let points = self.processes.iter().flat_map(|process| &process.points);
+        let inside = points.map(|point| (point.span.within(span), point.value)).filter(|it| it.0.length_ms() > 0);
+        let (spans, values): (Vec<Span>, Vec<f64>) = inside.unzip();
+        let process_ms: f64 = spans.iter().map(|span| span.length_ms() as f64).sum();
+        let amount: f64 = spans.iter().zip(values).map(|(span, value)| span.length_ms() as f64 * value).sum();
+        let covered_ms: i64 = join_spans(spans, 0).iter().map(|span| span.length_ms()).sum();
+        Usage { per_process: amount / process_ms.max(1.0), processes: process_ms / covered_ms.max(1) as f64 }
+    }
+
+    /// Number of pushes in the cells that begin within a span.
+    pub fn count_pushes(&self, span: Span) -> u64 {
+        let points = self.processes.iter().flat_map(|process| &process.points);
+        points.filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
+    }
+
+    /// The time within a span for which processes have profiles, added up over all of them.
+    pub(super) fn time_in(&self, span: Span) -> i64 {
+        self.processes.iter().map(|process| process.time_in(span)).sum()
+    }
+
+    /// The labels in which the processes differ.
+    fn differing_labels(&self) -> BTreeSet<&str> {
+        let mut names: BTreeSet<&str> =
+            self.processes.iter().flat_map(|process| process.labels.iter().map(|label| &*label.name)).collect();
+        names.retain(|name| self.processes.windows(2).any(|pair| pair[0].labels.get(name) != pair[1].labels.get(name)));
+        names
+    }
+
+    /// The labels of an environment in which the processes differ.
+    pub(super) fn environment_labels(&self) -> Vec<&'static str> {
+        let differing = self.differing_labels();
+        ENVIRONMENT_LABELS.into_iter().filter(|name| differing.contains(name)).collect()
+    }
+
+    /// The fewest labels that tell the processes of one version apart.
+    pub fn process_labels(&self) -> Vec<String> {
+        let differing = self.differing_labels();
+        let is_enough = |name: &&str| {
+            let key = |process| (self.version_of(process), process.labels.get(name));
+            differing.contains(name)
+                && self.processes.iter().map(key).collect::<BTreeSet<_>>().len() == self.processes.len()
+        };
+        match NAME_LABELS.into_iter().find(is_enough) {
+            Some(name) => vec![name.to_owned()],
+            None => differing.into_iter().filter(|name| *name != self.version_label).map(str::to_owned).collect(),
+        }
+    }
+
+    /// Selects one process. `labels` are the [`process_labels`](Self::process_labels).
+    pub(super) fn select(&self, process: &Process, labels: &[String]) -> Selector {
+        let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
+        let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
+        let with = |selector: Selector, name: &String| selector.with_equal(name, process.labels.value_or_empty(name));
+        version.into_iter().chain(labels).fold(self.selector.clone(), with)
+    }
+}
+
+/// Names a process by the values of some labels.
+pub(super) fn name_of(process: &Process, labels: &[String]) -> String {
+    labels.iter().map(|name| process.labels.value_or_empty(name)).collect::<Vec<_>>().join("/")
+}
+
+/// Sorts spans, and joins those with at most `pause_ms` between them.
+pub(super) fn join_spans(mut spans: Vec<Span>, pause_ms: i64) -> Vec<Span> {
+    spans.sort_unstable();
+    spans.dedup_by(|next, span| {
+        let belongs = next.from_ms <= span.until_ms + pause_ms;
+        if belongs {
+            span.until_ms = span.until_ms.max(next.until_ms);
+        }
+        belongs
+    });
+    spans
+}
+
+fn to_points(stints: &[Stint], are_states: bool) -> Vec<Point> {
+    let point = |stints: &[Stint]| {
+        let (from_ms, pushes) = (stints[0].first_ms, stints.iter().map(|stint| stint.pushes).sum::<u64>());
+        let held_ms: i64 = stints.iter().map(Stint::held_ms).sum();
+        let until_ms = stints.iter().map(|stint| stint.until_ms).max().unwrap_or(from_ms);
+        // Amounts without a duration are spread over their cell.
+        let (held_ms, until_ms) = if held_ms > 0 { (held_ms, until_ms) } else { (CELL_MS, from_ms + CELL_MS) };
+        let value = match are_states {
+            true => stints.iter().map(|stint| stint.sum as f64).sum::<f64>() / pushes.max(1) as f64,
+            false => stints.iter().map(|stint| stint.sum as f64 * stint.weight).sum::<f64>() * 1000.0 / held_ms as f64,
+        };
+        Point { span: Span::new(from_ms, until_ms), pushes, value }
+    };
+    let cell = |stint: &Stint| stint.first_ms.div_euclid(CELL_MS);
+    stints.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
+}
+
+/// Returns the value that `part` of the values do not exceed, or 0 if there are none.
+pub(super) fn quantile(values: impl IntoIterator<Item = f64>, part: f64) -> f64 {
+    let mut values: Vec<f64> = values.into_iter().collect();
+    let Some(last) = values.len().checked_sub(1) else { return 0.0 };
+    *values.select_nth_unstable_by((last as f64 * part).round() as usize, f64::total_cmp).1
+}

@@ -1,0 +1,146 @@
+//! Learns a service's kinds of work from its history.
+//!
+//! The tree is cut at the outermost call paths below which everything rises and falls together. Paths that rise and fall with each other
+//! then form one kind. Slices are compared only within one version, so earlier releases do not look like changes of the mix.
+
+use std::ops::Range;
+
+use super::skeleton::{Column, Skeleton};
+
+/// Two costs move together if their ratio varies by less than this, beyond the noise of sampling.
+const TOGETHER: f64 = 0.06;
+/// A kind can stand in for another if their ratio varies by less than this.
+const SIMILAR: f64 = 0.15;
+/// A path with a smaller part of the history's cost does not split its callers, and does not found a kind.
+const SHARE_MIN: f64 = 0.002;
+const KINDS_MAX: usize = 64;
+
+/// Slices of time, in samples.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    pub(super) columns: Vec<Column>,
+    /// The ranges of `columns` that have the same code.
+    pub(super) runs: Vec<Range<usize>>,
+}
+
+/// How much the ratio of two costs varies over time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Scatter {
+    /// Pearson's statistic, its degrees of freedom, and how much it grows with the variance of the ratio.
+    chi_square: f64,
+    freedom: f64,
+    leverage: f64,
+}
+
+impl Scatter {
+    /// The relative variance beyond the noise of sampling. It can be negative by chance, and is infinite if there is nothing to compare.
+    fn variance(self) -> f64 {
+        if self.leverage > 0.0 { (self.chi_square - self.freedom) / self.leverage } else { f64::INFINITY }
+    }
+
+    /// The variance to reckon with. A short history may have been calm by chance.
+    pub(super) fn cautious_variance(self) -> f64 {
+        if self.freedom > 0.0 { self.variance().max(0.0) * (1.0 + 6.0 / self.freedom) } else { 0.0 }
+    }
+
+    /// Whether the ratio varies by more than `bound`, and not by chance.
+    fn exceeds(self, bound: f64) -> bool {
+        self.chi_square > self.freedom + 3.0 * (2.0 * self.freedom).sqrt() + bound * bound * self.leverage
+    }
+}
+
+impl History {
+    pub(super) fn series(&self, paths: &[Range<usize>]) -> Vec<f64> {
+        self.columns.iter().map(|column| column.of_all(paths)).collect()
+    }
+
+    /// Number of slices that can be compared with another.
+    pub(super) fn count_freedom(&self) -> usize {
+        self.runs.iter().map(|run| run.len().saturating_sub(1)).sum()
+    }
+
+    /// Compares two series of sample counts.
+    pub(super) fn scatter(&self, one: &[f64], other: &[f64]) -> Scatter {
+        let mut scatter = Scatter::default();
+        for run in &self.runs {
+            let (one, other) = (&one[run.clone()], &other[run.clone()]);
+            let (own, rest) = (one.iter().sum::<f64>(), other.iter().sum::<f64>());
+            if own < 1.0 || rest < 1.0 {
+                continue;
+            }
+            let share = own / (own + rest);
+            for (count, all) in one.iter().zip(other).map(|(one, other)| (one, one + other)).filter(|it| it.1 > 0.0) {
+                let variance = all * share * (1.0 - share);
+                scatter.chi_square += (count - all * share).powi(2) / variance;
+                scatter.leverage += variance * (1.0 - all / (own + rest));
+                scatter.freedom += 1.0;
+            }
+            scatter.freedom -= 1.0;
+        }
+        scatter
+    }
+}
+
+/// Call paths that rise and fall together.
+#[derive(Debug, Default)]
+pub(super) struct Kind {
+    /// Ascending and disjoint.
+    pub(super) paths: Vec<Range<usize>>,
+    /// The kinds that can stand in for this one, the most similar first.
+    pub(super) similar: Vec<usize>,
+    series: Vec<f64>,
+}
+
+/// Returns the kinds. Paths without any history are in none of them.
+pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History) -> Vec<Kind> {
+    let nodes = 0..skeleton.count_nodes();
+    let all = Column::of_nodes(nodes.map(|node| history.columns.iter().map(|column| column.own(node)).sum()));
+    let least = all.total() * SHARE_MIN;
+    let mut pieces = cut(skeleton, history, &all, least);
+    pieces.sort_by(|left, right| all.of(right).total_cmp(&all.of(left)));
+    let mut kinds: Vec<Kind> = Vec::new();
+    for piece in pieces.into_iter().filter(|piece| all.of(piece) > 1e-3) {
+        let series = history.series(std::slice::from_ref(&piece));
+        let scatters = kinds.iter().map(|kind| history.scatter(&series, &kind.series)).enumerate();
+        let nearest = scatters.min_by(|left, right| left.1.variance().total_cmp(&right.1.variance()));
+        let may_found = all.of(&piece) >= least && kinds.len() < KINDS_MAX;
+        match nearest.filter(|(_, scatter)| !may_found || scatter.freedom > 0.0 && !scatter.exceeds(TOGETHER)) {
+            Some((at, _)) => {
+                kinds[at].paths.push(piece);
+                kinds[at].series.iter_mut().zip(series).for_each(|(sum, count)| *sum += count);
+            }
+            None => kinds.push(Kind { paths: vec![piece], similar: Vec::new(), series }),
+        }
+    }
+    for at in 0..kinds.len() {
+        let variance = |other: usize| (other, history.scatter(&kinds[at].series, &kinds[other].series).variance());
+        let mut similar: Vec<_> = (0..kinds.len()).filter(|other| *other != at).map(variance).collect();
+        similar.retain(|(_, variance)| *variance <= SIMILAR * SIMILAR);
+        similar.sort_by(|left, right| left.1.total_cmp(&right.1));
+        kinds[at].similar = similar.into_iter().map(|(other, _)| other).collect();
+        kinds[at].paths.sort_by_key(|path| path.start);
+    }
+    kinds
+}
+
+/// Returns the outermost paths that are all of a piece, and the own cost of each node above them.
+fn cut(skeleton: &Skeleton, history: &History, all: &Column, least: f64) -> Vec<Range<usize>> {
+    let is_of_a_piece = |path: &Range<usize>| {
+        let (whole, cost) = (history.series(std::slice::from_ref(path)), all.of(path));
+        let differs = |inner: &Range<usize>| {
+            let own = history.series(std::slice::from_ref(inner));
+            let rest: Vec<f64> = whole.iter().zip(&own).map(|(whole, own)| (whole - own).max(0.0)).collect();
+            history.scatter(&own, &rest).exceeds(TOGETHER)
+        };
+        let inner = (path.start + 1..path.end).map(|node| skeleton.below(node));
+        !inner.filter(|inner| all.of(inner) >= least && cost - all.of(inner) >= least).any(|inner| differs(&inner))
+    };
+    let (mut pieces, mut node) = (Vec::new(), 0);
+    while node < skeleton.count_nodes() {
+        let path = skeleton.below(node);
+        let piece = if is_of_a_piece(&path) { path } else { node..node + 1 };
+        node = piece.end;
+        pieces.push(piece);
+    }
+    pieces
+}

@@ -1,0 +1,34 @@
+//! Chooses the function that best explains additional cost. All callers of a function grow with it, and so do its callees.
+
+use crate::package::is_own_code;
+
+/// Functions whose scores are within this part of the best explain the cost equally well.
+const ALIKE: f64 = 0.9;
+
+/// A function that costs more than expected.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Suspect<'a> {
+    pub(super) name: &'a str,
+    pub(super) depth: usize,
+    pub(super) actual: f64,
+    pub(super) expected: f64,
+}
+
+impl Suspect<'_> {
+    pub(super) fn excess(&self) -> f64 {
+        self.actual - self.expected
+    }
+
+    /// It is high if the function has much of the additional cost, and little else.
+    fn score(&self) -> f64 {
+        self.excess().powi(2) / (self.actual + self.expected)
+    }
+}
+
+/// Returns the position of the best suspect. Among equals, it is the innermost of the service's own code, or else the outermost.
+pub(super) fn choose_lead(suspects: &[Suspect<'_>]) -> Option<usize> {
+    let best = suspects.iter().map(Suspect::score).fold(0.0, f64::max);
+    let equals = || (0..suspects.len()).filter(|at| suspects[*at].score() >= ALIKE * best);
+    let own = equals().filter(|at| is_own_code(suspects[*at].name)).max_by_key(|at| suspects[*at].depth);
+    own.or_else(|| equals().min_by_key(|at| suspects[*at].depth))
+}

@@ -1,0 +1,99 @@
+//! Cuts the memory of a process into lives, and measures how the floor rises in each.
+//!
+//! A pod keeps its labels when it is killed, so a restart is recognised by its effect: most of what was gained is lost at once.
+
+use super::fleet::{HOUR_MS, Span, quantile};
+
+/// In a shorter life, a cache that fills cannot be told from a leak, and neither can a buffer that is emptied.
+pub(super) const LIFE_MIN_MS: i64 = 4 * HOUR_MS;
+const POINTS_MIN: usize = 7;
+/// A life has this many parts, each with its own floor.
+const PARTS: usize = 6;
+/// A restart loses this part of what was gained, this part of the whole, and this many times the usual change between two points.
+const LOST_OF_GAIN: f64 = 0.6;
+const LOST_OF_LEVEL: f64 = 0.1;
+const LOST_OF_JITTER: f64 = 6.0;
+/// Growth that slows down faster than with this time constant is levelling off.
+const LEVELLING_MS: f64 = 7.0 * HOUR_MS as f64;
+
+/// The level of a process in the time of one cell.
+pub(super) type Level = (Span, f64);
+
+/// The time between two restarts.
+#[derive(Clone, Debug)]
+pub(super) struct Life {
+    pub(super) span: Span,
+    /// Whether it begins and ends with a restart, instead of the edge of what is known.
+    pub(super) restarts: [bool; 2],
+    /// The floor of each part. Empty if the life is too short.
+    floors: Vec<f64>,
+    /// The usual change between two points.
+    jitter: f64,
+}
+
+/// Cuts the levels of one process at its restarts.
+pub(super) fn cut_lives(levels: &[Level]) -> Vec<Life> {
+    let jitter = quantile(levels.windows(2).map(|pair| (pair[1].1 - pair[0].1).abs()), 0.5);
+    let (mut lives, mut start, mut lowest) = (Vec::new(), 0, f64::INFINITY);
+    for at in 0..levels.len() {
+        let value = |at: usize| levels[at.min(levels.len() - 1)].1;
+        // The point before a restart can be an average of both lives, and a single high or low point is neither.
+        let high = value(at.saturating_sub(2).max(start)).min(value(at.saturating_sub(3).max(start)));
+        let lost = high - value(at);
+        let least = (LOST_OF_GAIN * (high - lowest)).max(LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
+        if at > start + 1 && lost > least && high - value(at + 1) > lost / 2.0 {
+            lives.push(Life::new(&levels[start..at], [start > 0, true], jitter));
+            (start, lowest) = (at, f64::INFINITY);
+        }
+        // The first point of a life is still warming up.
+        lowest = if at == start + 1 { value(at) } else { lowest.min(value(at)) };
+    }
+    lives.extend((!levels.is_empty()).then(|| Life::new(&levels[start..], [start > 0, false], jitter)));
+    lives
+}
+
+impl Life {
+    fn new(levels: &[Level], restarts: [bool; 2], jitter: f64) -> Self {
+        let (span, warm) = (Span::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms), &levels[1..]);
+        let floor = |part: usize| {
+            quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
+        };
+        let is_long = span.length_ms() >= LIFE_MIN_MS && levels.len() >= POINTS_MIN;
+        Self { span, restarts, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
+    }
+
+    pub(super) fn is_long(&self) -> bool {
+        !self.floors.is_empty()
+    }
+
+    /// How much the floor rose from one part to a later one.
+    fn rise_between(&self, from: usize, to: usize) -> f64 {
+        self.floors.get(to).map_or(0.0, |floor| floor - self.floors[from])
+    }
+
+    /// How much the floor rose in the whole life.
+    pub(super) fn rise(&self) -> f64 {
+        self.rise_between(0, PARTS - 1) * PARTS as f64 / (PARTS - 1) as f64
+    }
+
+    /// Whether the floor rose by `least`, never clearly fell, rose in most parts, and still rises at the end.
+    pub(super) fn keeps_rising(&self, least: f64) -> bool {
+        let usual = self.rise() / PARTS as f64;
+        let steps = || (1..PARTS).map(|to| self.rise_between(to - 1, to));
+        self.rise() >= least.max(5.0 * self.jitter)
+            && steps().all(|step| step > -0.3 * usual)
+            && steps().filter(|step| *step >= 0.3 * usual).count() >= 3
+            && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
+    }
+
+    /// Whether the floor rose at all in the later half. A leak may rest at night.
+    pub(super) fn has_risen_lately(&self, least: f64) -> bool {
+        self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
+    }
+
+    /// The rise of the last third, and what a cache that levels off would leave of the rise of the first third.
+    pub(super) fn late_rises(&self) -> [f64; 2] {
+        let decay = (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp();
+        [self.rise_between(PARTS - 3, PARTS - 1), self.rise_between(0, 2) * decay]
+    }
+}

@@ -1,0 +1,227 @@
+//! The call paths that matter in two trees. Any other tree can be laid over them, so that many trees take little memory.
+//!
+//! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference
+//! of two running sums.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use flamelake_model::tree::Tree;
+
+/// A path is kept if it has this part of either tree. The cost of smaller paths counts as their caller's own.
+const SHARE_MIN: f64 = 2e-4;
+const NODES_MAX: usize = 30_000;
+/// What follows one of these in a name differs between processes or builds.
+const UNSTABLE_AFTER: [&str; 4] = ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$"];
+/// The length of the hash that ends a Rust symbol, with its `::h`.
+const RUST_HASH_BYTES: usize = 19;
+
+/// The call paths. Node 0 is the root.
+#[derive(Debug, Default)]
+pub(super) struct Skeleton {
+    parents: Vec<usize>,
+    /// One more than the last node below each node.
+    ends: Vec<usize>,
+    children: HashMap<(usize, usize), usize>,
+    numbers: HashMap<String, usize>,
+    pub(super) functions: Vec<Function>,
+}
+
+/// A function, and where it occurs.
+#[derive(Debug)]
+pub(super) struct Function {
+    pub(super) name: String,
+    /// The paths that begin with a call of it, without recursive calls. Ascending and disjoint.
+    pub(super) paths: Vec<Range<usize>>,
+    /// The depth of its outermost call.
+    pub(super) depth: usize,
+}
+
+/// The costs of one tree in the nodes of a skeleton, as running sums.
+#[derive(Clone, Debug)]
+pub(super) struct Column(Vec<f64>);
+
+impl Column {
+    pub(super) fn of_nodes(costs: impl IntoIterator<Item = f64>) -> Self {
+        let sums = costs.into_iter().scan(0.0, |sum, cost| {
+            *sum += cost;
+            Some(*sum)
+        });
+        Self(std::iter::once(0.0).chain(sums).collect())
+    }
+
+    pub(super) fn of(&self, nodes: &Range<usize>) -> f64 {
+        self.0[nodes.end] - self.0[nodes.start]
+    }
+
+    pub(super) fn of_all(&self, paths: &[Range<usize>]) -> f64 {
+        paths.iter().map(|nodes| self.of(nodes)).sum()
+    }
+
+    pub(super) fn own(&self, node: usize) -> f64 {
+        self.0[node + 1] - self.0[node]
+    }
+
+    pub(super) fn total(&self) -> f64 {
+        self.0[self.0.len() - 1]
+    }
+}
+
+impl Skeleton {
+    pub(super) fn new(trees: [&Tree; 2]) -> Self {
+        // The union holds the sum of both trees' shares, in fixed point.
+        const ONE: f64 = (1_u64 << 40) as f64;
+        let mut union = Tree::new();
+        for tree in trees {
+            let scale = ONE / tree.iter().map(|(_, _, value)| value.max(0) as f64).sum::<f64>().max(1.0);
+            let share = |value: i64| (value.max(0) as f64 * scale) as i64;
+            let nodes = (1..).zip(tree.iter());
+            union.merge_nodes(nodes.map(|(id, (parent, name, value))| (id, parent, stable_name(name), share(value))));
+        }
+        let nodes: Vec<(u32, &str, i64)> = std::iter::once((0, "", 0)).chain(union.iter()).collect();
+        let mut totals: Vec<i64> = nodes.iter().map(|node| node.2).collect();
+        for at in (1..nodes.len()).rev() {
+            totals[nodes[at].0 as usize] += totals[at];
+        }
+        let mut least = (SHARE_MIN * ONE) as i64;
+        if totals.len() > NODES_MAX {
+            least = least.max(*totals.clone().select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1);
+        }
+        let mut kept: Vec<usize> = (1..nodes.len()).filter(|at| totals[*at] > least).collect();
+        // The order of a tree's nodes depends on where its profiles are stored, and the verdict must not.
+        kept.sort_unstable_by_key(|at| std::cmp::Reverse(nodes[*at].1));
+        let mut below: HashMap<usize, Vec<usize>> = HashMap::new();
+        kept.into_iter().for_each(|at| below.entry(nodes[at].0 as usize).or_default().push(at));
+
+        let (mut skeleton, mut names) = (Self::default(), Vec::new());
+        let mut pending = vec![(0, 0, 0)];
+        while let Some((at, parent, depth)) = pending.pop() {
+            let node = skeleton.parents.len();
+            skeleton.parents.push(parent);
+            names.push((nodes[at].1, depth));
+            pending.extend(below.remove(&at).unwrap_or_default().into_iter().map(|child| (child, node, depth + 1)));
+        }
+        skeleton.index(&names);
+        skeleton
+    }
+
+    fn index(&mut self, names: &[(&str, usize)]) {
+        self.ends = (1..=names.len()).collect();
+        for node in (1..names.len()).rev() {
+            self.ends[self.parents[node]] = self.ends[self.parents[node]].max(self.ends[node]);
+        }
+        for (node, &(name, depth)) in names.iter().enumerate().skip(1) {
+            let number = *self.numbers.entry(name.to_owned()).or_insert(self.functions.len());
+            if number == self.functions.len() {
+                self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth });
+            }
+            self.children.insert((self.parents[node], number), node);
+            let function = &mut self.functions[number];
+            function.depth = function.depth.min(depth);
+            if function.paths.last().is_none_or(|outer| outer.end <= node) {
+                function.paths.push(node..self.ends[node]);
+            }
+        }
+    }
+
+    /// Returns the costs of a tree in multiples of `unit`.
+    pub(super) fn lay_over(&self, tree: &Tree, unit: f64) -> Column {
+        let mut costs = vec![0.0; self.count_nodes()];
+        // For each node of the tree: the nearest node of the skeleton, and whether it is the same path.
+        let mut places = vec![(0, true)];
+        for (parent, name, value) in tree.iter() {
+            let (above, is_same) = places[parent as usize];
+            let number = is_same.then(|| self.numbers.get(stable_name(name))).flatten();
+            let own = number.and_then(|number| self.children.get(&(above, *number)));
+            let place = own.map_or((above, false), |node| (*node, true));
+            costs[place.0] += value.max(0) as f64 / unit;
+            places.push(place);
+        }
+        Column::of_nodes(costs)
+    }
+
+    pub(super) fn count_nodes(&self) -> usize {
+        self.parents.len()
+    }
+
+    /// A node with everything below it.
+    pub(super) fn below(&self, node: usize) -> Range<usize> {
+        node..self.ends[node]
+    }
+
+    pub(super) fn parent(&self, node: usize) -> usize {
+        self.parents[node]
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<&Function> {
+        self.numbers.get(name).map(|number| &self.functions[*number])
+    }
+}
+
+/// The nodes that are in both lists of ascending, disjoint ranges.
+pub(super) fn intersect(left: &[Range<usize>], right: &[Range<usize>]) -> Vec<Range<usize>> {
+    let (mut both, mut at_left, mut at_right) = (Vec::new(), 0, 0);
+    while let (Some(one), Some(other)) = (left.get(at_left), right.get(at_right)) {
+        both.extend(Some(one.start.max(other.start)..one.end.min(other.end)).filter(|nodes| !nodes.is_empty()));
+        *(if one.end <= other.end { &mut at_left } else { &mut at_right }) += 1;
+    }
+    both
+}
+
+/// The nodes that are not in a list of ascending, disjoint ranges.
+pub(super) fn complement(paths: &[Range<usize>], nodes: usize) -> Vec<Range<usize>> {
+    let starts = std::iter::once(0).chain(paths.iter().map(|path| path.end));
+    let ends = paths.iter().map(|path| path.start).chain([nodes]);
+    starts.zip(ends).map(|(start, end)| start..end).filter(|nodes| !nodes.is_empty()).collect()
+}
+
+/// Sorts ranges, and joins those that overlap.
+pub(super) fn join_ranges(mut paths: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    paths.sort_by_key(|path| path.start);
+    paths.dedup_by(|next, path| {
+        let overlaps = next.start <= path.end;
+        if overlaps {
+            path.end = path.end.max(next.end);
+        }
+        overlaps
+    });
+    paths
+}
+
+fn stable_name(name: &str) -> &str {
+    if name.contains(['$', 'G'])
+        && let Some(end) = UNSTABLE_AFTER.iter().find_map(|mark| Some(name.find(mark)? + mark.len()))
+    {
+        return &name[..end];
+    }
+    let is_hash = |end: &str| end.strip_prefix("::h").is_some_and(|hash| hash.bytes().all(|it| it.is_ascii_hexdigit()));
+    let parts = name.len().checked_sub(RUST_HASH_BYTES).and_then(|at| name.split_at_checked(at));
+    parts.filter(|(_, end)| is_hash(end)).map_or(name, |(start, _)| start)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tree(stacks: &[(&str, i64)]) -> Tree {
+        let mut tree = Tree::new();
+        stacks.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+        tree
+    }
+
+    #[test]
+    fn recursion_counts_once_and_unknown_paths_count_for_their_caller() {
+        let known = tree(&[("main;a;b;a", 3), ("main;c;a", 4), ("main;c", 5)]);
+        let skeleton = Skeleton::new([&known, &known]);
+        let column = skeleton.lay_over(&tree(&[("main;a;b;a", 1), ("main;c;x;a", 2), ("main;c;a", 4), ("y", 8)]), 1.0);
+        let cost = |name| column.of_all(&skeleton.find(name).unwrap().paths);
+        assert_eq!([cost("a"), cost("b"), cost("c"), cost("main"), column.total()], [5.0, 1.0, 6.0, 7.0, 15.0]);
+    }
+
+    #[test]
+    fn generated_names_lose_their_numbers() {
+        assert_eq!(stable_name("shop/Cart$$Lambda$12/0x0000000800c0.apply"), "shop/Cart$$Lambda");
+        assert_eq!(stable_name("shop::cart::total::h0123456789abcdef"), "shop::cart::total");
+        assert_eq!(stable_name("größer.äöüäöüäöüäöü"), "größer.äöüäöüäöüäöü");
+    }
+}

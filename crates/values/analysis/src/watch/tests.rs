@@ -1,0 +1,102 @@
+//! Tests the rules against simulated services whose truth is known. The simulation answers each [`Part`] as the storage would.
+
+mod releases;
+mod leaks;
+mod outliers;
+
+use std::collections::BTreeMap;
+
+use flamelake_model::Labels;
+use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::*;
+
+const CELLS_PER_HOUR: i64 = HOUR_MS / CELL_MS;
+
+/// A profile that stands for one cell of one process.
+struct Profile {
+    labels: Labels,
+    cell: i64,
+    stacks: Vec<(String, i64)>,
+}
+
+#[derive(Default)]
+struct Storage {
+    profiles: Vec<Profile>,
+}
+
+impl Storage {
+    fn push(&mut self, labels: &[(&str, &str)], cell: i64, stacks: Vec<(String, i64)>) {
+        self.profiles.push(Profile { labels: Labels::from_pairs(labels.iter().copied()), cell, stacks });
+    }
+
+    fn select<'a>(&'a self, part: &'a Part) -> impl Iterator<Item = &'a Profile> {
+        self.profiles.iter().filter(|it| part.span.contains(it.cell * CELL_MS) && part.selector.matches(&it.labels))
+    }
+
+    fn tree(&self, part: &Part) -> Tree {
+        let mut sums: BTreeMap<&str, i64> = BTreeMap::new();
+        self.select(part).flat_map(|it| &it.stacks).for_each(|(stack, value)| *sums.entry(stack).or_default() += value);
+        let mut tree = Tree::new();
+        sums.into_iter().filter(|(_, sum)| *sum > 0).for_each(|(stack, sum)| tree.add(stack.split(';'), sum));
+        tree
+    }
+
+    /// `seconds` is the duration of a profile, or 1 for snapshots.
+    fn fleet(&self, seconds: f64) -> Fleet {
+        let mut processes: BTreeMap<&Labels, Vec<Point>> = BTreeMap::new();
+        for Profile { labels, cell, stacks } in &self.profiles {
+            let value = stacks.iter().map(|(_, value)| *value as f64).sum::<f64>() / seconds;
+            let span = Span::new(cell * CELL_MS, (cell + 1) * CELL_MS);
+            processes.entry(labels).or_default().push(Point { span, pushes: 1, value });
+        }
+        let processes = processes.into_iter().map(|(labels, points)| Process { labels: labels.clone(), points });
+        Fleet::new(Selector::all(), processes.collect(), &["version".to_owned()])
+    }
+}
+
+struct Dice(StdRng);
+
+impl Dice {
+    fn new(seed: u64) -> Self {
+        Self(StdRng::seed_from_u64(seed))
+    }
+
+    fn between(&mut self, low: f64, high: f64) -> f64 {
+        self.0.random_range(low..high)
+    }
+
+    fn normal(&mut self) -> f64 {
+        (-2.0 * self.between(1e-12, 1.0).ln()).sqrt() * self.between(0.0, std::f64::consts::TAU).cos()
+    }
+
+    /// A factor around 1.
+    fn factor(&mut self, spread: f64) -> f64 {
+        (spread * self.normal()).exp()
+    }
+
+    /// About a Poisson count.
+    fn count(&mut self, mean: f64) -> i64 {
+        (mean + mean.sqrt() * self.normal()).round().max(0.0) as i64
+    }
+
+    /// A daily wave of its own, with a shorter one and some noise on top.
+    fn traffic(&mut self, cells: i64) -> Vec<f64> {
+        let [day, hours] = [(); 2].map(|()| self.between(0.0, std::f64::consts::TAU));
+        let period = self.between(3.0, 7.0);
+        let wave = |cell: i64, hours: f64, phase: f64| {
+            (cell as f64 / CELLS_PER_HOUR as f64 / hours * std::f64::consts::TAU + phase).sin()
+        };
+        (0..cells)
+            .map(|cell| (0.45 * wave(cell, 24.0, day) + 0.2 * wave(cell, period, hours)).exp() * self.factor(0.03))
+            .collect()
+    }
+}
+
+/// Returns the seeds for which `holds` is true.
+fn seeds_where(count: u64, holds: impl Fn(u64) -> bool) -> Vec<u64> {
+    (0..count).filter(|seed| holds(*seed)).collect()
+}

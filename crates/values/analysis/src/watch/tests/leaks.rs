@@ -1,0 +1,98 @@
+//! Three pods keep memory for 30 hours. Each has a cache that levels off beside the function under test.
+
+use super::*;
+
+const CELLS: i64 = 30 * CELLS_PER_HOUR;
+const SAMPLE: i64 = 1 << 19;
+const SITE: &str = "shop.(*Sessions).remember";
+
+/// What a pod has done so far.
+struct Age {
+    pod: i64,
+    cell: i64,
+    /// The cells since its last restart, and the traffic in them.
+    cells: f64,
+    served: f64,
+    load: f64,
+}
+
+/// The samples that the function holds.
+type Habit = fn(&Age) -> f64;
+
+fn find_leaks(seed: u64, life_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
+    let (mut dice, mut storage) = (Dice::new(seed), Storage::default());
+    let (traffic, filled) = (dice.traffic(CELLS), dice.between(6.0, 20.0));
+    for pod in 0..3 {
+        let (mut cells, mut served, born) = (0.0, 0.0, dice.between(0.0, 48.0) as i64);
+        for (cell, load) in (0..CELLS).zip(traffic.iter().copied()) {
+            (cells, served) = if (cell + born) % (life_hours * CELLS_PER_HOUR) == 0 {
+                (0.0, 0.0)
+            } else {
+                (cells + 1.0, served + load)
+            };
+            let held = habit(&Age { pod, cell, cells, served, load });
+            let stacks = [
+                ("main.main;shop.load".to_owned(), 300 + dice.count(60.0 * load)),
+                ("main.main;shop.(*Cache).put".to_owned(), (400.0 * (1.0 - (-cells / filled).exp())) as i64),
+                (format!("main.main;{SITE};strings.Clone"), held as i64 + dice.count(4.0)),
+            ];
+            storage.push(
+                &[("pod", &format!("p{pod}"))],
+                cell,
+                stacks.map(|(stack, count)| (stack, count * SAMPLE)).into(),
+            );
+        }
+    }
+    let Some(plan) = LeakPlan::new(&storage.fleet(1.0), Subject::Memory) else { return Vec::new() };
+    let sites = |(part, pushes): &(Part, u64)| find_sites(&storage.tree(part), *pushes);
+    let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();
+    let judge = |function: String| {
+        let sum =
+            |it: &Profile| it.stacks.iter().filter(|(stack, _)| stack.contains(&function)).map(|it| it.1 as f64).sum();
+        let sums: Vec<_> =
+            plan.processes.iter().map(|part| storage.select(part).map(|it| (it.cell, sum(it))).collect()).collect();
+        let LeakVerdict::Leaks(leak) = plan.judge(&sums) else { return None };
+        Some((function, *leak))
+    };
+    plan.choose_suspects(&probes).into_iter().filter_map(judge).collect()
+}
+
+#[test]
+fn leaks_are_found_and_the_cache_beside_them_is_not_named() {
+    let cases: [(&str, i64, Habit); 3] = [
+        ("steady", 1000, |age| 3.0 * age.served),
+        ("killed", 8, |age| 12.0 * age.served),
+        ("two of three pods", 1000, |age| if age.pod > 0 { 3.0 * age.served } else { 0.0 }),
+    ];
+    for (name, life_hours, habit) in cases {
+        let seeds = seeds_where(20, |seed| find_leaks(seed, life_hours, habit).iter().map(|it| &*it.0).eq([SITE]));
+        assert!(seeds.len() >= 18, "{name}: found only with the seeds {seeds:?}");
+    }
+}
+
+#[test]
+fn memory_that_only_looks_like_a_leak_raises_no_alarm() {
+    let cases: [(&str, i64, Habit); 8] = [
+        ("steady", 1000, |_| 50.0),
+        ("follows the load", 1000, |age| 400.0 * age.load),
+        ("one step", 1000, |age| if age.cell > 120 { 400.0 } else { 0.0 }),
+        ("a buffer that is emptied", 1000, |age| 50.0 * (age.cell % 12) as f64),
+        ("a cache that is full at last", 1000, |age| 4.0 * age.cells.min(110.0)),
+        ("a cache that fills after each restart", 8, |age| 600.0 * (1.0 - (-age.cells / 18.0).exp())),
+        ("one pod", 1000, |age| if age.pod == 0 { 3.0 * age.served } else { 0.0 }),
+        ("too slow to matter", 1000, |age| 0.1 * age.served),
+    ];
+    for (name, life_hours, habit) in cases {
+        let seeds = seeds_where(20, |seed| !find_leaks(seed, life_hours, habit).is_empty());
+        assert!(seeds.is_empty(), "{name}: false alarms with the seeds {seeds:?}");
+    }
+}
+
+#[test]
+fn a_leak_has_its_rate_and_its_restarts() {
+    let (function, leak) = find_leaks(1, 8, |age| 10.0 * age.cells).remove(0);
+    let per_hour = (10 * CELLS_PER_HOUR * SAMPLE) as f64;
+    assert!((leak.per_hour / per_hour - 1.0).abs() < 0.06, "{leak:?}");
+    assert!((8..=9).contains(&leak.restarts.len()), "{leak:?}");
+    assert!(leak.describe(Subject::Memory, &function).ends_with(&format!("more each hour in {SITE}, in 3 of 3 pods")));
+}

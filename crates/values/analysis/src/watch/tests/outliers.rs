@@ -1,0 +1,54 @@
+//! Five pods of different sizes share the traffic for six hours.
+
+use super::*;
+
+/// The factors of the first pod in a cell: for all its work, and for one function.
+type Oddity = fn(i64) -> [f64; 2];
+
+fn find_outliers(seed: u64, pods: usize, oddity: Oddity) -> Vec<(String, String)> {
+    let (mut dice, mut storage) = (Dice::new(seed), Storage::default());
+    let traffic = dice.traffic(6 * CELLS_PER_HOUR);
+    for pod in 0..pods {
+        let size = dice.factor(0.08);
+        for (cell, load) in (0..).zip(&traffic) {
+            let [all, one] = if pod == 0 { oddity(cell) } else { [1.0; 2] };
+            let stacks =
+                [("find;sort.Sort", 0.5), ("find;regexp.MustCompile;regexp.parse", 0.1 * one), ("render", 0.4)];
+            let count = |(stack, share)| {
+                (format!("main.main;search.{stack}"), dice.count(3e4 * share * load * size * all) * 10_000_000)
+            };
+            storage.push(
+                &[("pod", &format!("search-{pod}")), ("node", &format!("n{}", pod % 2))],
+                cell,
+                stacks.map(count).into(),
+            );
+        }
+    }
+    let explain = |episode: Episode| {
+        let trees = episode.sides.each_ref().map(|side| storage.tree(side));
+        Some((episode.process.clone(), episode.explain(trees.each_ref())?))
+    };
+    find_episodes(&storage.fleet(600.0)).into_iter().filter_map(explain).collect()
+}
+
+#[test]
+fn a_pod_that_differs_in_a_function_for_an_hour_is_named() {
+    let expected = [("search-0".to_owned(), "regexp.MustCompile".to_owned())];
+    let seeds =
+        seeds_where(20, |seed| find_outliers(seed, 5, |cell| [1.0, if cell > 24 { 11.0 } else { 1.0 }]) != expected);
+    assert!(seeds.is_empty(), "missed with the seeds {seeds:?}");
+}
+
+#[test]
+fn more_traffic_a_burst_or_too_few_peers_raise_no_alarm() {
+    let cases: [(&str, usize, Oddity); 4] = [
+        ("alike", 5, |_| [1.0; 2]),
+        ("more traffic", 5, |_| [2.5, 1.0]),
+        ("a burst", 5, |cell| [1.0, if (10..15).contains(&cell) { 20.0 } else { 1.0 }]),
+        ("one peer", 2, |_| [1.0, 11.0]),
+    ];
+    for (name, pods, oddity) in cases {
+        let seeds = seeds_where(20, |seed| !find_outliers(seed, pods, oddity).is_empty());
+        assert!(seeds.is_empty(), "{name}: false alarms with the seeds {seeds:?}");
+    }
+}

@@ -1,0 +1,164 @@
+//! A service with four kinds of request, each with its own traffic, gets a release after twelve hours.
+
+use super::*;
+
+const RELEASE_CELL: i64 = 12 * CELLS_PER_HOUR;
+const CELLS: i64 = RELEASE_CELL + 2 * CELLS_PER_HOUR;
+const STEPS: [(&str, f64); 6] = [
+    ("decode;encoding/json.Unmarshal", 3.0),
+    ("decode", 1.0),
+    ("price", 2.0),
+    ("load;syscall.Read", 4.0),
+    ("render", 2.0),
+    ("log", 1.0),
+];
+/// The stack of about 4 % of the cost.
+const TARGET: &str = "main.main;shop.handle1;shop.price1";
+
+/// Maps a stack of the old version to the stacks of the new one with their factors. It also gets the pod, and the cell since the release.
+type Edit = fn(&str, usize, i64) -> Vec<(String, f64)>;
+
+fn scale(stack: &str, is_hit: bool, factor: f64) -> Vec<(String, f64)> {
+    vec![(stack.to_owned(), if is_hit { factor } else { 1.0 })]
+}
+
+fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
+    let (mut dice, mut storage) = (Dice::new(seed), Storage::default());
+    let traffic: Vec<Vec<f64>> = (0..4).map(|_| dice.traffic(CELLS)).collect();
+    let stack = |kind: usize, step: &str| {
+        let (own, library) = step.split_at(step.find(';').unwrap_or(step.len()));
+        format!("main.main;shop.handle{kind};shop.{own}{kind}{library}")
+    };
+    let stacks: Vec<_> =
+        (0..4).flat_map(|kind| STEPS.map(|(step, cost)| (kind, stack(kind, step), cost / 52.0))).collect();
+    for (version, cells) in [("1", 0..RELEASE_CELL), ("2", RELEASE_CELL..CELLS)] {
+        for pod in 0..pods {
+            let machine: Vec<f64> = stacks.iter().map(|_| dice.factor(0.05)).collect();
+            for cell in cells.clone() {
+                let mut counts = Vec::new();
+                for ((kind, stack, share), machine) in stacks.iter().zip(&machine) {
+                    let noise = if cell == cells.start { dice.between(1.0, 3.0) } else { dice.factor(0.03) };
+                    let mean = samples * share * traffic[*kind][cell as usize] * machine * noise;
+                    let edited =
+                        if version == "1" { scale(stack, false, 1.0) } else { edit(stack, pod, cell - RELEASE_CELL) };
+                    counts.extend(
+                        edited.into_iter().map(|(stack, factor)| (stack, dice.count(mean * factor) * 10_000_000)),
+                    );
+                }
+                storage.push(&[("version", version), ("pod", &format!("{version}-{pod}"))], cell, counts);
+            }
+        }
+    }
+    storage
+}
+
+fn plan(storage: &Storage, now_cell: i64) -> Result<ReleasePlan, Obstacle> {
+    let fleet = storage.fleet(600.0);
+    ReleasePlan::new(&fleet, fleet.versions().last().unwrap(), now_cell * CELL_MS, true)
+}
+
+fn hold_trial(storage: &Storage) -> Result<Trial, Obstacle> {
+    let plan = plan(storage, CELLS)?;
+    let mut trial =
+        Trial::new(Subject::Cpu, plan.sides.each_ref().map(|side| storage.tree(side)).each_ref(), plan.usage)?;
+    for run in &plan.history {
+        run.iter().enumerate().for_each(|(at, slice)| trial.add_slice(&storage.tree(slice), at == 0));
+    }
+    plan.periods.iter().for_each(|part| trial.add_period(&storage.tree(part)));
+    plan.processes.iter().for_each(|part| trial.add_process(&storage.tree(part)));
+    Ok(trial)
+}
+
+fn lead(seed: u64, pods: usize, samples: f64, edit: Edit) -> Option<Growth> {
+    hold_trial(&simulate(seed, pods, samples, edit)).unwrap().judge().unwrap().lead
+}
+
+#[test]
+fn harmless_releases_raise_no_alarm() {
+    let edits: [(&str, Edit); 9] = [
+        ("same code", |stack, _, _| scale(stack, false, 1.0)),
+        ("one odd pod", |stack, pod, _| scale(stack, stack == TARGET && pod == 0, 4.0)),
+        ("a burst", |stack, _, cell| scale(stack, stack == TARGET && (2..4).contains(&cell), 4.0)),
+        ("a long warm-up", |stack, _, cell| scale(stack, stack == TARGET && cell < 4, 2.5)),
+        ("renamed", |stack, _, _| vec![(stack.replace("price1", "quote"), 1.0)]),
+        ("a renamed kind", |stack, _, _| vec![(stack.replace("handle1", "serve"), 1.0)]),
+        ("inlined", |stack, _, _| vec![(stack.replace(";shop.decode1", ""), 1.0)]),
+        ("extracted", |stack, _, _| match stack {
+            TARGET => vec![(stack.to_owned(), 0.5), (format!("{stack};shop.round"), 0.5)],
+            _ => scale(stack, false, 1.0),
+        }),
+        ("faster siblings", |stack, _, _| scale(stack, stack.contains("load1") || stack.contains("decode1"), 0.5)),
+    ];
+    for (name, edit) in edits {
+        let seeds = seeds_where(20, |seed| lead(seed, 3, 30_000.0, edit).is_some());
+        assert!(seeds.is_empty(), "{name}: false alarms with the seeds {seeds:?}");
+    }
+    for (pods, samples) in [(1, 30_000.0), (2, 600.0)] {
+        let seeds = seeds_where(40, |seed| lead(seed, pods, samples, edits[0].1).is_some());
+        assert!(seeds.is_empty(), "{pods} pods, {samples} samples: false alarms with the seeds {seeds:?}");
+    }
+}
+
+#[test]
+fn regressions_are_led_by_their_function() {
+    let cases: [(&str, usize, u64, Edit); 4] = [
+        ("shop.price1", 3, 16, |stack, _, _| scale(stack, stack == TARGET, 1.5)),
+        ("shop.price1", 1, 19, |stack, _, _| scale(stack, stack == TARGET, 2.0)),
+        // The caller in the service's own code leads, not the library.
+        ("shop.price1", 3, 19, |stack, _, _| {
+            let new = (stack == TARGET).then(|| (format!("{stack};regexp.MustCompile"), 1.0));
+            scale(stack, false, 1.0).into_iter().chain(new).collect()
+        }),
+        ("encoding/json.Unmarshal", 3, 19, |stack, _, _| scale(stack, stack.ends_with("Unmarshal"), 1.5)),
+    ];
+    for (function, pods, least, edit) in cases {
+        let seeds =
+            seeds_where(20, |seed| lead(seed, pods, 30_000.0, edit).is_some_and(|lead| lead.function == function));
+        assert!(seeds.len() as u64 >= least, "{function}, {pods} pods: found only with the seeds {seeds:?}");
+    }
+}
+
+#[test]
+fn the_size_is_measured_and_goes_away_with_the_cost() {
+    let storage = simulate(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0));
+    let (trial, fleet) = (hold_trial(&storage).unwrap(), storage.fleet(600.0));
+    let lead = trial.judge().unwrap().lead.unwrap();
+    assert!(lead.relative.is_some_and(|relative| (relative - 1.0).abs() < 0.15), "{lead:?}");
+    let share_in = |from: i64, until: i64| {
+        let span = Span::new((RELEASE_CELL + from) * CELL_MS, (RELEASE_CELL + until) * CELL_MS);
+        trial.measure(&lead.function, &storage.tree(&fleet.part(span))).unwrap().share
+    };
+    assert!(share_in(5, 8) > lead.share / 2.0 && share_in(8, 12) == 0.0);
+    let growth = Growth { function: String::new(), relative: Some(0.3), share: 0.1 };
+    assert_eq!(growth.describe(Subject::Cpu, 1.3e9), "costs 30 % more for the same work, +0.130 cores");
+}
+
+#[test]
+fn a_release_without_evidence_says_why() {
+    let same: Edit = |stack, _, _| scale(stack, false, 1.0);
+    let obstacle = |keep: &dyn Fn(i64) -> bool, now_cell: i64| {
+        let mut storage = simulate(1, 2, 30_000.0, same);
+        storage.profiles.retain(|profile| keep(profile.cell));
+        plan(&storage, now_cell).err()
+    };
+    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 6, RELEASE_CELL + 6), Some(Obstacle::TooYoung));
+    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 7, RELEASE_CELL + 7), None);
+    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 3, CELLS), Some(Obstacle::TooShort));
+    assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL, CELLS), Some(Obstacle::NoPredecessor));
+    assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL - 5, CELLS), Some(Obstacle::TooLittleHistory));
+    assert_eq!(hold_trial(&simulate(1, 1, 40.0, same)).err(), Some(Obstacle::TooFewSamples));
+    let stripped = simulate(1, 2, 30_000.0, |stack, _, _| vec![(stack.replace("shop.", "0x"), 1.0)]);
+    assert_eq!(hold_trial(&stripped).unwrap().judge().err(), Some(Obstacle::OtherNames));
+}
+
+#[test]
+fn a_canary_is_compared_with_its_own_environment_at_the_same_time() {
+    let mut storage = Storage::default();
+    for (env, version, cells) in [("prod", "1", 0..CELLS), ("test", "0", 0..CELLS), ("test", "2", RELEASE_CELL..CELLS)]
+    {
+        cells.for_each(|cell| storage.push(&[("env", env), ("version", version)], cell, vec![("main".to_owned(), 1)]));
+    }
+    let plan = plan(&storage, CELLS).unwrap();
+    assert_eq!(plan.sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
+    assert_eq!(plan.sides[0].span, plan.sides[1].span);
+}
