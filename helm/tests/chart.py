@@ -360,6 +360,7 @@ def roles_restart_for_their_own_keys():
     assert changed({"compactor": {"cleanup_interval": "1h"}}) == {"compactor"}
     assert changed({"store_gateway": {"cache-bytes-max": "1GiB"}}) == {"store-gateway"}
     assert changed({"recording-rules": {"remote-write-url": "http://prometheus:9090/api/v1/write"}}) == {"querier"}
+    assert changed({"findings": {"webhook-url": "http://alertmanager:9093/api/v2/alerts"}}) == {"querier"}
     assert changed({"querier": {"timeout": "3m"}}) == set(before), "it bounds the end of every process"
     assert changed({"memory": {"limit": "1GiB"}}) == set(before)
     assert changed(components={"querier": {"image": {"tag": "next"}}}) == {"querier"}

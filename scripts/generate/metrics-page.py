@@ -12,7 +12,8 @@ TARGET = exercised.ROOT / "docs/metrics.md"
 SECTIONS = {
     "flamelake_distributor": "Distributor", "flamelake_discarded": "Distributor", "flamelake_ingester": "Ingester",
     "flamelake_journal": "Log", "flamelake_catalog": "Catalog", "flamelake_object_storage": "Bucket", "flamelake_store_gateway": "Store-gateway",
-    "flamelake_querier": "Querier", "flamelake_compactor": "Compactor", "flamelake_ring": "Ring", "flamelake": "Ports and process",
+    "flamelake_querier": "Querier", "flamelake_findings": "Querier",
+    "flamelake_compactor": "Compactor", "flamelake_ring": "Ring", "flamelake": "Ports and process",
     "process": "Ports and process",
 }
 HEAD = """# Metrics
@@ -22,7 +23,7 @@ HEAD = """# Metrics
 Every process serves its metrics at `/metrics` for Prometheus, on the public port and on the admin port. A process has the metrics of its roles. Counters with labels appear when they first count.
 Names are stable: a metric that will be removed is announced in the release notes one minor version earlier.
 
-- `tenant` is only on metrics of distributors. `route` is the pattern of a route, not the requested path.
+- `tenant` is only on metrics of distributors, limits and findings. `route` is the pattern of a route, not the requested path.
 - `outcome` and `status_code` have a fixed set of values.
 - A histogram `x` has the series `x_bucket`, `x_sum` and `x_count`.
 

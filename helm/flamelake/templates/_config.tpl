@@ -96,7 +96,7 @@
 {{- define "flamelake.configOf" -}}
 {{- $config := fromYaml (include "flamelake.config" .root) -}}
 {{- $sections := dict "distributor" (list "distributor") "ingester" (list "ingester") "store-gateway" (list "store-gateway")
-  "querier" (list "querier" "recording-rules" "vcs") "compactor" (list "compactor") -}}
+  "querier" (list "querier" "recording-rules" "findings" "vcs") "compactor" (list "compactor") -}}
 {{- $groups := dict "write" (list "distributor" "ingester") "read" (list "querier") "backend" (list "store-gateway" "compactor") "all" (keys $sections) -}}
 {{- $roles := list -}}
 {{- range $part := splitList "," .target }}{{ $roles = concat $roles (default (list (trim $part)) (get $groups (trim $part))) }}{{ end -}}

@@ -21,7 +21,7 @@ keys of the sections that the chart writes or reads get dashes. Others stay as t
 {{- $name := $key | lower | replace "_" "-" -}}
 {{- if eq $name "multitenancy-enabled" -}}
 {{- $_ := set $into "auth" (merge (dict $name $value) (default dict $into.auth)) -}}
-{{- else if has $name (list "server" "auth" "log" "runtime-config" "storage" "ring" "rpc" "tracing" "recording-rules" "self-profiling" "symbolizer" "vcs") -}}
+{{- else if has $name (list "server" "auth" "log" "runtime-config" "storage" "ring" "rpc" "tracing" "recording-rules" "findings" "self-profiling" "symbolizer" "vcs") -}}
 {{- if not (hasKey $into $name) }}{{ $_ := set $into $name dict }}{{ end -}}
 {{- include "flamelake.dashed" (dict "from" (default dict $value) "into" (get $into $name) "path" $name) -}}
 {{- else -}}

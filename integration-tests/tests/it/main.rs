@@ -25,6 +25,7 @@ mod delete;
 mod disk_full;
 mod duckdb;
 mod files;
+mod findings;
 mod functions;
 mod golden;
 mod grafana;

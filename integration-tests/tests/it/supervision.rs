@@ -8,7 +8,7 @@ use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::free_port;
 
 /// Every task that runs for the lifetime of a single-process server, by the name that appears in the final log message.
-const TASKS: [&str; 20] = [
+const TASKS: [&str; 21] = [
     "public port",
     "admin port",
     "ring",
@@ -25,6 +25,7 @@ const TASKS: [&str; 20] = [
     "compactor",
     "local cache",
     "recording rules",
+    "findings",
     "asynchronous queries",
     "debuginfod",
     "reloader",

@@ -10,7 +10,7 @@
 mod side;
 mod steps;
 
-use flamelake_analysis::compare::{CompareOptions, Comparison, Observations, Subject, Sums, compare};
+use flamelake_analysis::compare::{CompareOptions, Comparison, Observations, ReleaseQuestion, Subject, Sums, compare};
 use flamelake_analysis::reading::{Measure, Note};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -32,12 +32,14 @@ const NAME_CHARS_MIN: usize = 3;
 
 impl Querier {
     /// Compares the sides before and after. The ranges of a side must not overlap, and its profile type can be a name for people.
+    ///
+    /// If the sides could be two versions of a service, it also returns what to ask about their history.
     pub(crate) async fn compare(
         &self,
         caller: &Caller,
         sides: [&[FunctionSeriesInput]; 2],
         options: CompareOptions,
-    ) -> Result<Answer<Comparison>, StatusError> {
+    ) -> Result<(Answer<Comparison>, Option<ReleaseQuestion>), StatusError> {
         in_budget(|| Box::pin(self.read_and_compare(caller, sides, options))).await
     }
 
@@ -47,7 +49,7 @@ impl Querier {
         caller: &Caller,
         inputs: [&[FunctionSeriesInput]; 2],
         options: CompareOptions,
-    ) -> Result<Answer<Comparison>, StatusError> {
+    ) -> Result<(Answer<Comparison>, Option<ReleaseQuestion>), StatusError> {
         let mut before = Box::pin(SideReader::survey(self, caller, inputs[0])).await?;
         let mut after = Box::pin(SideReader::survey(self, caller, inputs[1])).await?;
         let unit = common_unit(&before, &after)?;
@@ -73,7 +75,17 @@ impl Querier {
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
         hold_until_sent(Charge::of(rows * ROW_BYTES).await);
-        Ok(Answer { value: found, set_aside })
+        let question = match inputs {
+            [[one], [other]]
+                if has_two_selections && !options.same_load && before.profile_types == after.profile_types =>
+            {
+                let (selectors, ranges) =
+                    ([before.selector, after.selector], [one, other].map(|it| (it.start, it.end)));
+                Some(ReleaseQuestion { profile_types: after.profile_types, selectors, ranges, growths: Vec::new() })
+            }
+            _ => None,
+        };
+        Ok((Answer { value: found, set_aside }, question))
     }
 }
 

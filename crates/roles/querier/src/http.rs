@@ -31,6 +31,7 @@ use self::timeline::{Axis, BARS, step_seconds};
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
 use crate::merge::off_reactor;
+use crate::release_judge::ReleaseJudge;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::{Answer, Caller, merge_set_aside};
 use crate::{Querier, about};
@@ -43,12 +44,22 @@ const HOUR_MS: i64 = 3_600_000;
 struct Routes {
     querier: Querier,
     tenancy: Tenancy,
+    judge: Option<Arc<dyn ReleaseJudge>>,
 }
 
 impl Querier {
     /// Returns the plain HTTP routes of the public port.
     pub fn http(&self, tenancy: Tenancy) -> Router {
-        let routes = Arc::new(Routes { querier: self.clone(), tenancy });
+        self.routes(tenancy, None)
+    }
+
+    /// Like [`http`](Self::http), but comparisons of two versions also get the verdict of `judge`.
+    pub fn http_with_judge(&self, tenancy: Tenancy, judge: Arc<dyn ReleaseJudge>) -> Router {
+        self.routes(tenancy, Some(judge))
+    }
+
+    fn routes(&self, tenancy: Tenancy, judge: Option<Arc<dyn ReleaseJudge>>) -> Router {
+        let routes = Arc::new(Routes { querier: self.clone(), tenancy, judge });
         // This route compresses its response itself, so it bypasses the compression layer.
         let packed = Router::new().route("/api/v1/pgo/go", get(pgo::go)).with_state(Arc::clone(&routes));
         Router::new()

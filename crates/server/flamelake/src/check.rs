@@ -27,7 +27,7 @@ use crate::tls::Tls;
 use crate::{arbiter, membership};
 
 /// Keys that cannot be 0, because every request would fail or a loop would never pause.
-const ABOVE_ZERO: [&str; 34] = [
+const ABOVE_ZERO: [&str; 35] = [
     "server.request-bodies-bytes-max",
     "server.http-idle-timeout",
     "server.http-body-idle-timeout",
@@ -54,6 +54,7 @@ const ABOVE_ZERO: [&str; 34] = [
     "vcs.github.timeout",
     "recording-rules.remote-write-timeout",
     "recording-rules.interval",
+    "findings.interval",
     "compactor.cleanup-interval",
     "compactor.compaction-interval",
     "compactor.first-window",
@@ -115,6 +116,7 @@ fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     // The Helm chart gives all roles the same configuration file, but gives the secrets for these services only to queriers.
     if Roles::parse(&settings.target, settings.has_peers())?.has(Role::Querier) {
         Vcs::new(&settings.vcs, VcsDeps { clock, registry: Registry::new() })?;
+        flamelake_findings::Findings::check(&settings.findings)?;
         if settings.recording_rules.enabled {
             RecordingRules::check(&settings.recording_rules)?;
         }

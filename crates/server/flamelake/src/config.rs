@@ -101,6 +101,8 @@ flamelake_config::section! {
             pub vcs: flamelake_vcs::VcsConfig,
             /// Recording rules, which turn profiles into metrics.
             pub recording_rules: flamelake_recording_rules::RecordingRulesConfig,
+            /// Findings, which queriers look for by themselves.
+            pub findings: flamelake_findings::FindingsConfig,
             /// Compaction and retention.
             pub compactor: flamelake_compactor::CompactorConfig,
             /// Profiles of the server itself.

@@ -32,6 +32,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "ring" => &["config", "model", "runtime"],
         // services: they reach the roles only through the traits in `api::roles`.
         "debuginfo" => &["api", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
+        "findings" => &["analysis", "api", "config", "model", "object-storage", "rpc", "runtime"],
         "promql" => &["model", "runtime"],
         "recording-rules" => &["api", "config", "model", "object-storage", "rpc", "runtime"],
         "tenant-documents" => &["api", "config", "model", "object-storage", "pprof", "rpc", "runtime"],
@@ -53,9 +54,9 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "api", "auth", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo", "distributor", "formats",
-            "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc", "runtime",
-            "store-gateway", "telemetry", "tenant-documents", "vcs", "web",
+            "analysis", "api", "auth", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo", "distributor",
+            "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
+            "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web",
         ],
         // tools: the simulation builds the roles itself. The other tools reach a server only over the network.
         "sim" => &[

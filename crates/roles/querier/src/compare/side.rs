@@ -45,6 +45,8 @@ pub(super) struct SideReader<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
     pub(super) selector: Selector,
+    /// The IDs of the types that the last range has.
+    pub(super) profile_types: Vec<String>,
     /// The unit of the stored values.
     pub(super) unit: String,
     /// `None` if the side has no profiles.
@@ -77,6 +79,7 @@ impl<'a> SideReader<'a> {
                 .map(|range| Selector::parse(&range.label_selector))
                 .transpose()?
                 .unwrap_or_default(),
+            profile_types: Vec::new(),
             unit: String::new(),
             reading: None,
             notes: Vec::new(),
@@ -114,6 +117,8 @@ impl<'a> SideReader<'a> {
         let Some(profile_type) = resolved.selections.first().and_then(|first| first.profile_type.clone()) else {
             return Ok(None);
         };
+        self.profile_types =
+            resolved.selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
         let input = SurveyInput {
             selections: resolved.selections,
             profile_ids: Vec::new(),

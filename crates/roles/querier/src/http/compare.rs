@@ -15,6 +15,7 @@ use serde::Deserialize;
 use super::time;
 use super::{Params, Routes, answer, json};
 use crate::check::FunctionSeriesInput;
+use crate::release_judge::add_verdict;
 
 /// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
@@ -105,7 +106,10 @@ pub(super) async fn compare(
     let baseline = request.baseline.inputs(&request.profile_type, "baseline", now)?;
     let candidate = request.candidate.inputs(&request.profile_type, "candidate", now)?;
     let work = querier.compare(&caller, [&baseline, &candidate], options);
-    let found = Box::pin(querier.run(&caller, "compare", work)).await?;
+    let (mut found, question) = Box::pin(querier.run(&caller, "compare", work)).await?;
+    if let (Some(judge), Some(question), [tenant]) = (&routes.judge, question, &caller.tenants[..]) {
+        Box::pin(add_verdict(&**judge, tenant, question, &mut found.value)).await;
+    }
     let (kind, write): (&'static str, fn(&Comparison) -> String) = match form {
         OutputFormat::Json => return json(found.map(|found| move || Ok(found))).await,
         OutputFormat::Markdown => ("text/markdown; charset=utf-8", Comparison::markdown),

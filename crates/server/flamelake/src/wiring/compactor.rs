@@ -6,6 +6,7 @@ use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
     Compactor, CompactorDeps, Ownership, OwnsAll, Seat, compactor_service, delete_routes, status_routes,
 };
+use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::Role;
 use flamelake_rpc::App;
@@ -21,7 +22,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
     let store = store.open(deps).await?;
     let ownership: Arc<dyn Ownership> =
         if deps.cluster.is_alone() { Arc::new(OwnsAll) } else { Arc::new(OwnedByRing(deps.cluster.members())) };
-    let compactor = Arc::new(Compactor::new(
+    let compactor = Compactor::new(
         deps.settings.compactor.clone(),
         CompactorDeps {
             bucket: store.bucket.clone(),
@@ -32,7 +33,9 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
             clock: Arc::clone(deps.clock),
             registry: deps.registry.clone(),
         },
-    )?);
+    )?;
+    let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
+    let compactor = Arc::new(compactor.erasing(Arc::new(findings)));
     let contribution = Contribution {
         operators: App::new().plain(status_routes(Arc::clone(&compactor))),
         deletes: delete_routes(Arc::clone(&compactor), deps.settings.tenancy()),

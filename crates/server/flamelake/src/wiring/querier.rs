@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
+use flamelake_analysis::compare::{ReleaseJudgement, ReleaseQuestion};
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
-use flamelake_model::TenantId;
-use flamelake_querier::{Querier, QuerierDeps, ShardedGateways};
+use flamelake_findings::{Findings, FindingsDeps, Ownership};
+use flamelake_model::{StatusError, TenantId};
+use flamelake_querier::{Querier, QuerierDeps, ReleaseJudge, ShardedGateways};
 use flamelake_recording_rules::{OwnsAllRules, RecordingRules, RecordingRulesDeps, RuleOwnership};
 use flamelake_ring::Role;
 use flamelake_rpc::App;
@@ -24,9 +27,11 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
     let store = store.open(deps).await?;
     let querier = querier(deps, store, local);
     let adhoc = adhoc_profiles(deps, store);
+    let findings = findings(deps, store, &querier)?;
     Ok(Contribution::from_iter([
-        queries(deps, store, &querier),
-        mcp_queries(deps, &querier),
+        queries(deps, store, &querier, &findings),
+        mcp_queries(deps, &querier, &findings),
+        Contribution::default().task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
         public(App::new().plain(flamelake_web::routes())),
         public(App::new().rpc(Settings::new(store.bucket.clone(), Arc::clone(deps.clock)).rpc())),
@@ -59,7 +64,7 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
 }
 
 /// Returns the query API, with asynchronous queries if they are enabled.
-fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier) -> Contribution {
+fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Findings) -> Contribution {
     let async_queries = || AsyncQueriesDeps {
         querier: Arc::new(querier.clone()),
         bucket: store.bucket.clone(),
@@ -71,16 +76,50 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier) -> Contribution {
     let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
     let app =
-        App::new().rpc(querier.rpc(async_queries.clone(), has_rules)).plain(querier.http(deps.settings.tenancy()));
+        App::new().rpc(querier.rpc(async_queries.clone(), has_rules)).plain(plain_routes(deps, querier, findings));
     match async_queries {
         Some(async_queries) => public(app).task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
     }
 }
 
-fn mcp_queries(deps: &Deps<'_>, querier: &Querier) -> Contribution {
-    let queries = App::new().rpc(querier.rpc(None::<AsyncQueries>, false)).plain(querier.http(deps.settings.tenancy()));
+fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> Contribution {
+    let queries = App::new().rpc(querier.rpc(None::<AsyncQueries>, false)).plain(plain_routes(deps, querier, findings));
     Contribution { queries: Some(queries), ..Contribution::default() }
+}
+
+fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum::Router {
+    let (tenancy, judge) = (deps.settings.tenancy(), Arc::new(JudgedByFindings(findings.clone())));
+    querier.http_with_judge(tenancy, judge).merge(findings.http(tenancy))
+}
+
+fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {
+    // The querier that evaluates a tenant's recording rules also watches it.
+    let members = (!deps.cluster.is_alone()).then(|| deps.cluster.members());
+    let owns: Ownership = Arc::new(move |tenant| members.as_ref().is_none_or(|ring| ring.evaluates_rules_of(tenant)));
+    let findings_deps = FindingsDeps {
+        querier: Arc::new(querier.clone()),
+        bucket: store.bucket.clone(),
+        limits: Arc::clone(&deps.limits),
+        owns,
+        clock: Arc::clone(deps.clock),
+        registry: deps.registry.clone(),
+    };
+    Ok(Findings::new(&deps.settings.findings, findings_deps)?)
+}
+
+/// Comparisons get their verdict from the rules of the watch.
+struct JudgedByFindings(Findings);
+
+#[async_trait]
+impl ReleaseJudge for JudgedByFindings {
+    async fn judge(
+        &self,
+        tenant: &TenantId,
+        question: &ReleaseQuestion,
+    ) -> Result<Option<ReleaseJudgement>, StatusError> {
+        self.0.judge_versions(tenant, question).await
+    }
 }
 
 fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::Result<Contribution> {

@@ -1,0 +1,38 @@
+//! Lets a comparison of two versions get the verdict of the watch for findings, on which this crate does not depend.
+
+use async_trait::async_trait;
+use flamelake_analysis::compare::{Comparison, ReleaseJudgement, ReleaseQuestion};
+use flamelake_analysis::reading::Note;
+use flamelake_model::{StatusError, TenantId};
+
+/// Judges two versions of a service by its history.
+#[async_trait]
+pub trait ReleaseJudge: Send + Sync {
+    /// Returns `None` unless the sides are two versions of one service with enough history.
+    async fn judge(
+        &self,
+        tenant: &TenantId,
+        question: &ReleaseQuestion,
+    ) -> Result<Option<ReleaseJudgement>, StatusError>;
+}
+
+/// Adds the verdict to a comparison. The judge runs queries of its own, so the comparison must have given up its place in the queue.
+pub(crate) async fn add_verdict(
+    judge: &dyn ReleaseJudge,
+    tenant: &TenantId,
+    mut question: ReleaseQuestion,
+    found: &mut Comparison,
+) {
+    let grown = found.changed.iter().filter(|change| change.same_work.change > 0.0);
+    question.growths = grown.map(|change| (change.function.clone(), change.same_work.change)).collect();
+    match judge.judge(tenant, &question).await {
+        Ok(release) => {
+            found.release = release;
+            found.summary = found.summarise(str::to_owned);
+        }
+        Err(error) => {
+            let text = format!("The history of the service could not be read, so it is not used: {}.", error.message);
+            found.notes.push(Note::new("history_unread", text));
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Turns a tenant's document into the answers of the routes. Prices, switches and the retention apply as they are now.
+
+use std::cmp::Reverse;
+
+use flamelake_analysis::finding::{
+    Checked, Finding, FindingKind, FindingList, FindingState, Release, ReleaseList, Verdict,
+};
+use flamelake_analysis::watch::Span;
+use flamelake_api::roles::Urgency;
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+
+use crate::document::{DAY_MS, Document, finding_id};
+use crate::reader::{is_watched, oldest_ms, select_service};
+use crate::service::Findings;
+
+const WEEK_MS: i64 = 7 * DAY_MS;
+
+/// Which findings a client asks for. `None` matches everything.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FindingFilter<'a> {
+    pub(crate) state: Option<FindingState>,
+    pub(crate) kind: Option<FindingKind>,
+    pub(crate) service: Option<&'a str>,
+    pub(crate) limit: usize,
+}
+
+impl Findings {
+    /// Loads what may be shown.
+    async fn load_shown(&self, tenant: &TenantId) -> Result<Document, StatusError> {
+        let (limits, prices) = (self.deps.limits.for_tenant(tenant), self.prices(tenant));
+        let mut document = self.store.load(tenant).await?;
+        document.trim(oldest_ms(self.now_ms(), limits.retention_period));
+        document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
+        document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
+        document.findings.iter_mut().for_each(|stored| stored.finding.set_price(&prices));
+        Ok(document)
+    }
+
+    pub(crate) async fn list_findings(
+        &self,
+        tenant: &TenantId,
+        filter: FindingFilter<'_>,
+    ) -> Result<FindingList, StatusError> {
+        let (document, prices) = (self.load_shown(tenant).await?, self.prices(tenant));
+        let checked = self.describe_checks(tenant, &document);
+        let matches = |finding: &Finding| {
+            filter.state.is_none_or(|state| state == finding.state)
+                && filter.kind.is_none_or(|kind| kind == finding.kind)
+                && filter.service.is_none_or(|service| service == finding.service)
+        };
+        let mut findings: Vec<Finding> =
+            document.findings.into_iter().map(|stored| stored.finding).filter(matches).collect();
+        let rank = |it: &Finding| {
+            (it.state != FindingState::Open, Reverse((it.cost_per_year.unwrap_or_default() * 100.0) as i64))
+        };
+        let size =
+            |it: &Finding| (Reverse((it.cores * 1e6) as i64), Reverse(it.memory_bytes as i64), Reverse(it.since_ms));
+        findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));
+        let total = findings.len();
+        findings.truncate(filter.limit);
+        Ok(FindingList { findings, total, checked, price_note: prices.assumption(), prices })
+    }
+
+    fn describe_checks(&self, tenant: &TenantId, document: &Document) -> Checked {
+        let (census, since_ms) = (document.census.unwrap_or_default(), self.now_ms() - WEEK_MS);
+        // The first version that the watch sees of a service is not a release.
+        let is_first = |release: &Release| {
+            let mut others = document.releases.iter().map(|stored| &stored.release);
+            release.verdict == Verdict::NotJudged
+                && !others.any(|it| it.service == release.service && it.since_ms < release.since_ms)
+        };
+        let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
+        let mut checked = Checked {
+            enabled: self.deps.limits.for_tenant(tenant).findings_enabled,
+            until_ms: document.census.map(|census| census.until_ms),
+            services: census.services,
+            services_with_versions: census.with_versions,
+            services_with_memory: census.with_memory,
+            releases_judged: recent().filter(|it| matches!(it.verdict, Verdict::Pass | Verdict::Fail)).count(),
+            releases_not_judged: recent().filter(|it| it.verdict == Verdict::NotJudged && !is_first(it)).count(),
+            summary: String::new(),
+        };
+        checked.summary = checked.summarise();
+        checked
+    }
+
+    pub(crate) async fn list_releases(
+        &self,
+        tenant: &TenantId,
+        [service, version]: [Option<&str>; 2],
+        limit: usize,
+    ) -> Result<ReleaseList, StatusError> {
+        let document = self.load_shown(tenant).await?;
+        let matches = |it: &&Release| {
+            service.is_none_or(|name| name == it.service) && version.is_none_or(|name| name == it.version)
+        };
+        let matching = || document.releases.iter().map(|stored| &stored.release).filter(matches);
+        let with_finding = |release: &Release| {
+            let id = finding_id(FindingKind::Regression, &release.service, &release.version);
+            Release { finding: document.find(&id).map(|stored| stored.finding.clone()), ..release.clone() }
+        };
+        let mut releases: Vec<Release> = matching().take(limit).map(with_finding).collect();
+        if let Some(service) = service.filter(|_| releases.is_empty()) {
+            releases.extend(self.explain_absence(tenant, service, version).await?);
+        }
+        let note = self.prices(tenant).assumption();
+        releases
+            .iter_mut()
+            .filter(|_| version.is_some())
+            .for_each(|release| release.markdown = release.to_markdown(&note));
+        Ok(ReleaseList { total: matching().count().max(releases.len()), releases })
+    }
+
+    /// Says why a service has no such release, and whether waiting can help.
+    async fn explain_absence(
+        &self,
+        tenant: &TenantId,
+        service: &str,
+        version: Option<&str>,
+    ) -> Result<Option<Release>, StatusError> {
+        let reader = self.reader(tenant, Urgency::Interactive);
+        let release = |verdict, reason: &str| Release {
+            service: service.to_owned(),
+            version: version.unwrap_or_default().to_owned(),
+            verdict,
+            reason: reason.to_owned(),
+            ..Release::default()
+        };
+        if !is_watched(&reader.limits, service) {
+            let reason =
+                "The service is not watched, because of the limit findings.enabled or findings.ignored-services.";
+            return Ok(Some(release(Verdict::NotJudged, reason)));
+        }
+        let week = Span::new(reader.now_ms - WEEK_MS, reader.now_ms);
+        let labels = reader.limits.findings_version_labels.join(", ");
+        let found = match reader.list_services(&select_service(service), week).await?.remove(service) {
+            None => release(Verdict::Pending, "The service has no profiles in the last seven days."),
+            Some(inventory) if inventory.version_label.is_none() => release(
+                Verdict::NotJudged,
+                &format!("The service has no version label: add one of {labels} to its profiles."),
+            ),
+            Some(inventory) if inventory.versions.is_empty() => {
+                release(Verdict::NotJudged, "The service has no profiles of CPU time or allocations with a version.")
+            }
+            Some(inventory) if version.is_some_and(|version| inventory.versions.contains(version)) => release(
+                Verdict::Pending,
+                "The watch has not checked this version yet. If it no longer runs, request a refresh.",
+            ),
+            Some(_) => release(Verdict::Pending, "No profile has this version yet."),
+        };
+        Ok(Some(found).filter(|found| version.is_some() || found.verdict == Verdict::NotJudged))
+    }
+
+    /// Hides a finding, or shows it again.
+    pub(crate) async fn set_dismissed(
+        &self,
+        tenant: &TenantId,
+        id: &str,
+        is_dismissed: bool,
+    ) -> Result<Finding, StatusError> {
+        let change = |document: &mut Document| {
+            let missing = || format!("there is no finding {:?}", id.chars().take(100).collect::<String>());
+            let stored = document.find_mut(id).ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))?;
+            stored.finding.state = match (is_dismissed, stored.finding.resolved_ms) {
+                (true, _) => FindingState::Dismissed,
+                (false, None) => FindingState::Open,
+                (false, Some(_)) => FindingState::Resolved,
+            };
+            Ok(stored.finding.clone())
+        };
+        let (document, mut finding) = self.store.change(tenant, change).await?;
+        self.publish(tenant, &document);
+        finding.set_price(&self.prices(tenant));
+        Ok(finding)
+    }
+}

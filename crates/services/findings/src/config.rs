@@ -1,0 +1,20 @@
+//! The configuration keys of findings. Those that differ between tenants are limits.
+
+use std::time::Duration;
+
+use flamelake_config::Secret;
+
+flamelake_config::section! {
+    /// Findings: regressions, leaks and outliers that queriers find by themselves.
+    pub struct FindingsConfig {
+        /// How often the watch checks for new releases. A release is judged at most this long after it has run for 71 minutes.
+        "findings.interval" => pub interval: Duration = Duration::from_secs(300),
+        /// URL to which new findings of all tenants are posted once. Advice is never posted. Empty: no webhook.
+        "findings.webhook-url" => pub webhook_url: Secret = Secret::default(),
+        /// Body of the webhook: `slack` or `alertmanager`. Empty: `alertmanager` if the URL ends with `/api/v2/alerts`, and otherwise
+        /// `slack`.
+        "findings.webhook-format" => pub webhook_format: String = String::new(),
+        /// URL of the web UI, to which the webhook's messages link. Empty: no link.
+        "findings.link-url" => pub link_url: String = String::new(),
+    }
+}

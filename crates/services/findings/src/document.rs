@@ -1,0 +1,241 @@
+//! What is stored about a tenant, and how it changes (docs/formats/documents.md#findings).
+//!
+//! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and it is told once.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, Verdict};
+use flamelake_analysis::watch::{HISTORY_MS, HOUR_MS, JUDGED_AFTER_MS};
+use flamelake_model::selector::Selector;
+use flamelake_model::{TimeRange, label_name};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::metrics::OpenCounts;
+
+pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
+/// Beyond these numbers, the oldest entries are dropped. Findings that are not resolved go last.
+const FINDINGS_MAX: usize = 2000;
+const RELEASES_MAX: usize = 2000;
+const ERASED_MAX: usize = 256;
+/// An open finding that no check has confirmed for this long is resolved, because its service or process has gone.
+const UNSEEN_MS: i64 = 2 * DAY_MS;
+const OUTLIER_UNSEEN_MS: i64 = 3 * HOUR_MS;
+
+/// Everything that is stored about one tenant.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Document {
+    /// The end of the time that the watch has covered. A refresh does not move it.
+    pub(crate) watched_ms: Option<i64>,
+    pub(crate) census: Option<Census>,
+    pub(crate) findings: Vec<StoredFinding>,
+    pub(crate) releases: Vec<StoredRelease>,
+    /// The ids of the newest deletes that were applied.
+    pub(crate) erased: Vec<String>,
+}
+
+/// How many services the last check of all services saw.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Census {
+    pub(crate) until_ms: i64,
+    pub(crate) services: usize,
+    pub(crate) with_versions: usize,
+    pub(crate) with_memory: usize,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StoredFinding {
+    /// Without prices.
+    pub(crate) finding: Finding,
+    /// Set before the webhook is called.
+    pub(crate) is_told: bool,
+    /// For a regression: the versions in which it was last seen.
+    pub(crate) versions: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StoredRelease {
+    /// Without its finding.
+    pub(crate) release: Release,
+    /// When it is worth judging again, unless the verdict is final.
+    pub(crate) next_ms: Option<i64>,
+    /// Number of attempts whose queries failed.
+    pub(crate) failures: u32,
+}
+
+/// One result of a check.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    /// A finding is there, or was there if its state is resolved.
+    Found(Box<StoredFinding>),
+    /// The finding with this id has been gone since that time.
+    Gone(String, i64),
+    Judged(Box<StoredRelease>),
+}
+
+/// Returns the id of the finding of this kind about `subject`, such as a version or a function.
+pub(crate) fn finding_id(kind: FindingKind, service: &str, subject: &str) -> String {
+    let mut hash = Xxh3::new();
+    for part in [kind.name(), service, subject] {
+        hash.update(part.as_bytes());
+        // This byte does not occur in UTF-8.
+        hash.update(&[0xff]);
+    }
+    format!("{:016x}", hash.digest())
+}
+
+impl StoredFinding {
+    /// The time by which retention removes it. A regression names the version before it, so it lasts only as long as its release.
+    fn age_ms(&self) -> i64 {
+        if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
+    }
+
+    /// Whether the webhook should get it. Old history that was imported is not news.
+    pub(crate) fn is_news(&self, now_ms: i64) -> bool {
+        let Finding { kind, state, found_ms, seen_ms, .. } = self.finding;
+        !self.is_told
+            && kind != FindingKind::Advice
+            && state == FindingState::Open
+            && found_ms.min(seen_ms) + DAY_MS > now_ms
+    }
+
+    /// Takes over what a newer check has found, and keeps what people have done and been told.
+    fn renew(&mut self, mut new: Self) {
+        let old = &self.finding;
+        // Judging an earlier range again says nothing about the present.
+        if new.finding.seen_ms < old.seen_ms {
+            return;
+        }
+        // Something that comes and goes within a day is one piece of news.
+        let is_back = old.kind != FindingKind::Regression
+            && old.state == FindingState::Resolved
+            && old.resolved_ms.is_some_and(|at_ms| at_ms + DAY_MS < new.finding.seen_ms);
+        if !is_back {
+            (new.is_told, new.finding.found_ms) = (self.is_told, old.found_ms);
+            if old.state != FindingState::Resolved && old.since_ms < new.finding.since_ms {
+                (new.finding.since_ms, new.finding.version) = (old.since_ms, old.version.clone());
+            }
+        }
+        if old.state == FindingState::Dismissed {
+            new.finding.state = FindingState::Dismissed;
+        }
+        *self = new;
+    }
+
+    fn resolve(&mut self, at_ms: i64) {
+        self.finding.resolved_ms.get_or_insert(at_ms);
+        if self.finding.state == FindingState::Open {
+            self.finding.state = FindingState::Resolved;
+        }
+    }
+}
+
+impl Document {
+    pub(crate) fn find(&self, id: &str) -> Option<&StoredFinding> {
+        self.findings.iter().find(|stored| stored.finding.id == id)
+    }
+
+    pub(crate) fn find_mut(&mut self, id: &str) -> Option<&mut StoredFinding> {
+        self.findings.iter_mut().find(|stored| stored.finding.id == id)
+    }
+
+    pub(crate) fn find_release(&self, service: &str, version: &str) -> Option<&StoredRelease> {
+        self.releases.iter().find(|stored| stored.release.service == service && stored.release.version == version)
+    }
+
+    pub(crate) fn apply(&mut self, change: Change) {
+        match change {
+            Change::Found(new) => match self.find_mut(&new.finding.id) {
+                Some(old) => old.renew(*new),
+                None => self.findings.push(*new),
+            },
+            Change::Gone(id, at_ms) => self.find_mut(&id).into_iter().for_each(|stored| stored.resolve(at_ms)),
+            Change::Judged(new) => self.apply_release(*new),
+        }
+    }
+
+    fn apply_release(&mut self, new: StoredRelease) {
+        let Release { service, version, verdict, .. } = &new.release;
+        let is_verdict = |verdict: Verdict| matches!(verdict, Verdict::Pass | Verdict::Fail);
+        // A verdict outlives the profiles that it was based on.
+        if self
+            .find_release(service, version)
+            .is_some_and(|old| is_verdict(old.release.verdict) && !is_verdict(*verdict))
+        {
+            return;
+        }
+        if *verdict == Verdict::Pass {
+            let id = finding_id(FindingKind::Regression, service, version);
+            self.findings.retain(|stored| stored.finding.id != id);
+        }
+        self.releases.retain(|old| (&old.release.service, &old.release.version) != (service, version));
+        self.releases.push(new);
+    }
+
+    /// Resolves the findings that no check has confirmed for long.
+    pub(crate) fn resolve_unseen(&mut self, now_ms: i64) {
+        for stored in &mut self.findings {
+            let Finding { kind, seen_ms, found_ms, .. } = stored.finding;
+            if seen_ms.max(found_ms) + if kind == FindingKind::Outlier { OUTLIER_UNSEEN_MS } else { UNSEEN_MS } < now_ms
+            {
+                stored.resolve(seen_ms);
+            }
+        }
+    }
+
+    /// Drops what is older than `oldest_ms` or beyond the limits. Returns whether anything was too old.
+    pub(crate) fn trim(&mut self, oldest_ms: i64) -> bool {
+        let has_expired = self.oldest_ms().is_some_and(|own_ms| own_ms < oldest_ms);
+        self.findings.retain(|stored| stored.age_ms() >= oldest_ms);
+        self.releases.retain(|stored| stored.release.since_ms >= oldest_ms);
+        self.findings.sort_by_key(|it| (it.finding.state == FindingState::Resolved, Reverse(it.finding.seen_ms)));
+        self.releases.sort_by_key(|stored| Reverse(stored.release.since_ms));
+        self.findings.truncate(FINDINGS_MAX);
+        self.releases.truncate(RELEASES_MAX);
+        has_expired
+    }
+
+    /// The time of the entry that retention removes first.
+    pub(crate) fn oldest_ms(&self) -> Option<i64> {
+        let releases = self.releases.iter().map(|stored| stored.release.since_ms);
+        self.findings.iter().map(StoredFinding::age_ms).chain(releases).min()
+    }
+
+    /// Drops whatever may come from the profiles of a delete. Stored entries do not know all labels of their profiles, so every entry of a
+    /// service that the selector can match goes, unless it is about another time.
+    pub(crate) fn erase(&mut self, delete_id: &str, selector: &Selector, range: TimeRange) {
+        if self.erased.iter().any(|id| id == delete_id) {
+            return;
+        }
+        let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
+            selector.admits(label_name::SERVICE_NAME, service)
+                && range.start().0 <= until_ms
+                && from_ms - HISTORY_MS - JUDGED_AFTER_MS <= range.end().0
+        };
+        self.findings
+            .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
+        self.releases.retain(|StoredRelease { release, .. }| {
+            let judged_ms = release.evidence.as_ref().map_or(0, |evidence| evidence.candidate.until_ms);
+            let id = finding_id(FindingKind::Regression, &release.service, &release.version);
+            // The reason of a failed release names the function of its finding.
+            let has_lost_finding = release.verdict == Verdict::Fail
+                && selector.admits(label_name::SERVICE_NAME, &release.service)
+                && self.findings.iter().all(|stored| stored.finding.id != id);
+            !has_lost_finding
+                && !is_hit(&release.service, release.since_ms, judged_ms.max(release.since_ms + JUDGED_AFTER_MS))
+        });
+        self.erased.push(delete_id.to_owned());
+        self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));
+    }
+
+    pub(crate) fn count_open(&self, is_watched: impl Fn(&str) -> bool) -> OpenCounts {
+        let open = || self.findings.iter().map(|stored| &stored.finding).filter(|it| it.state == FindingState::Open);
+        FindingKind::ALL
+            .map(|kind| open().filter(|finding| finding.kind == kind && is_watched(&finding.service)).count())
+    }
+}

@@ -1,0 +1,24 @@
+//! Why the watch cannot start. Failures of requests are a `StatusError`.
+
+/// Why the configuration of findings is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum FindingsConfigError {
+    /// A URL is not an HTTP URL. The message does not repeat it, because the URL of a webhook is a secret.
+    #[error("{key} is not a URL: it must begin with http:// or https://")]
+    Url {
+        /// The configuration key.
+        key: &'static str,
+    },
+    /// The format of the webhook is unknown.
+    #[error("findings.webhook-format is {format:?}: set it to slack or alertmanager")]
+    Format {
+        /// The configured format.
+        format: String,
+    },
+    /// The HTTP client could not be created.
+    #[error("make a client for findings.webhook-url")]
+    Client(#[source] reqwest::Error),
+    /// The metrics could not be registered.
+    #[error("register the metrics of findings")]
+    Metrics(#[from] prometheus::Error),
+}

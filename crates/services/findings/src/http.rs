@@ -1,0 +1,147 @@
+//! The routes of findings and releases. This module only parses parameters.
+
+use axum::extract::{RawQuery, State};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleaseList};
+use flamelake_analysis::moment::{MOMENTS, moment_ms};
+use flamelake_analysis::watch::Span;
+use flamelake_model::{StatusError, TenantId};
+use flamelake_rpc::{HttpError, Tenancy};
+use http::HeaderMap;
+
+use crate::answers::FindingFilter;
+use crate::document::DAY_MS;
+use crate::service::Findings;
+
+const LIMIT_DEFAULT: usize = 100;
+
+type Routes = State<(Findings, Tenancy)>;
+
+impl Findings {
+    /// The routes on the public port.
+    pub fn http(&self, tenancy: Tenancy) -> Router {
+        Router::new()
+            .route("/api/v1/findings", get(findings))
+            .route("/api/v1/findings/refresh", post(refresh))
+            .route("/api/v1/findings/dismiss", post(dismiss))
+            .route("/api/v1/findings/restore", post(restore))
+            .route("/api/v1/releases", get(releases))
+            .with_state((self.clone(), tenancy))
+    }
+}
+
+/// The tenant of a request, and the parameters of its query string.
+struct Request {
+    tenant: TenantId,
+    params: Vec<(String, String)>,
+}
+
+impl Request {
+    fn new(tenancy: Tenancy, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
+        let tenant = tenancy.tenants(headers)?.exactly_one("findings")?.clone();
+        Ok(Self {
+            tenant,
+            params: url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned().collect(),
+        })
+    }
+
+    /// An empty parameter counts as missing.
+    fn get(&self, name: &str) -> Option<&str> {
+        self.params.iter().find(|(given, value)| given == name && !value.is_empty()).map(|(_, value)| value.as_str())
+    }
+
+    fn limit(&self) -> Result<usize, StatusError> {
+        let parse = |text: &str| text.trim().parse().ok().filter(|limit| *limit > 0);
+        self.get("limit")
+            .map_or(Some(LIMIT_DEFAULT), parse)
+            .ok_or_else(|| StatusError::invalid_argument("limit is a number from 1"))
+    }
+
+    fn time(&self, name: &str, default_ms: i64, now_ms: i64) -> Result<i64, StatusError> {
+        let Some(text) = self.get(name) else { return Ok(default_ms) };
+        let invalid = || StatusError::invalid_argument(format!("{name} {text:?} is not a time: write {MOMENTS}"));
+        moment_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
+    }
+
+    fn filter(&self) -> Result<FindingFilter<'_>, StatusError> {
+        let state = match &*self.get("state").unwrap_or("open").to_ascii_lowercase() {
+            "open" => Some(FindingState::Open),
+            "resolved" => Some(FindingState::Resolved),
+            "dismissed" => Some(FindingState::Dismissed),
+            "all" => None,
+            other => {
+                return Err(StatusError::invalid_argument(format!(
+                    "state is open, resolved, dismissed or all, not {other:?}"
+                )));
+            }
+        };
+        let kind = |text: &str| {
+            let invalid =
+                || StatusError::invalid_argument(format!("kind is regression, leak, outlier or advice, not {text:?}"));
+            FindingKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(text)).ok_or_else(invalid)
+        };
+        Ok(FindingFilter {
+            state,
+            kind: self.get("kind").map(kind).transpose()?,
+            service: self.get("service"),
+            limit: self.limit()?,
+        })
+    }
+
+    fn id(&self) -> Result<&str, StatusError> {
+        self.get("id").ok_or_else(|| StatusError::invalid_argument("id is missing: take it from GET /api/v1/findings"))
+    }
+}
+
+async fn findings(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<FindingList>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    Ok(Json(findings.list_findings(&request.tenant, request.filter()?).await?))
+}
+
+async fn refresh(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<FindingList>, HttpError> {
+    let (request, now_ms) = (Request::new(tenancy, &headers, query)?, findings.now_ms());
+    let (filter, until_ms) = (request.filter()?, request.time("until", now_ms, now_ms)?);
+    let span = Span::new(request.time("from", until_ms - DAY_MS, now_ms)?, until_ms);
+    if span.length_ms() == 0 {
+        return Err(StatusError::invalid_argument("from must be in the past, and before until").into());
+    }
+    Box::pin(findings.refresh(&request.tenant, filter.service, span)).await?;
+    Ok(Json(findings.list_findings(&request.tenant, filter).await?))
+}
+
+async fn dismiss(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<Finding>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    Ok(Json(findings.set_dismissed(&request.tenant, request.id()?, true).await?))
+}
+
+async fn restore(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<Finding>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    Ok(Json(findings.set_dismissed(&request.tenant, request.id()?, false).await?))
+}
+
+async fn releases(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<ReleaseList>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    let which = ["service", "version"].map(|name| request.get(name));
+    Ok(Json(findings.list_releases(&request.tenant, which, request.limit()?).await?))
+}

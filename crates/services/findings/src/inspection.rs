@@ -1,0 +1,111 @@
+//! Checks one service. Each submodule fetches what one rule needs, and turns the rule's result into changes of the document.
+
+mod trial;
+mod releases;
+mod leaks;
+mod outliers;
+mod advice;
+
+use flamelake_analysis::finding::{Finding, FindingKind, Scope};
+use flamelake_analysis::watch::{HOUR_MS, Part, Span, Subject};
+use flamelake_model::StatusError;
+use xxhash_rust::xxh3::xxh3_64;
+
+pub(crate) use self::trial::hold_trial;
+use crate::document::{Change, Document, StoredFinding, finding_id};
+use crate::reader::{Inventory, Reader, Survey, select_service};
+
+/// How often the watch runs each rule.
+const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
+const LEAKS_EVERY_MS: i64 = 3 * HOUR_MS;
+const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
+
+/// Why a service is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The watch has never checked the tenant.
+    FirstRound,
+    /// The span is the time since the watch's last round. Only the rules that are due run.
+    Round,
+    /// A client has asked to judge the span. Every rule runs, and nothing waits for further profiles.
+    Refresh,
+}
+
+/// The check of one service.
+pub(crate) struct Inspection<'a> {
+    pub(crate) reader: &'a Reader,
+    /// The document as it was before the check.
+    pub(crate) known: &'a Document,
+    pub(crate) service: &'a str,
+    pub(crate) inventory: &'a Inventory,
+    pub(crate) span: Span,
+    pub(crate) occasion: Occasion,
+}
+
+impl Inspection<'_> {
+    /// Runs the rules that are due. A failure of one does not keep the others from running, and the first failure is returned.
+    pub(crate) async fn run(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let mut results =
+            vec![Box::pin(self.judge_releases(changes)).await, Box::pin(self.follow_regressions(changes)).await];
+        if self.is_due(OUTLIERS_EVERY_MS) {
+            results.push(Box::pin(self.find_outliers(changes)).await);
+        }
+        if self.is_due(LEAKS_EVERY_MS) {
+            results.push(Box::pin(self.find_leaks(changes)).await);
+        }
+        if self.is_due(ADVICE_EVERY_MS) {
+            results.push(Box::pin(self.give_advice(changes)).await);
+        }
+        results.into_iter().collect()
+    }
+
+    /// Each service has its own moment within a period, so the work is spread evenly, and a new owner needs no schedule.
+    fn is_due(&self, every_ms: i64) -> bool {
+        let offset_ms = (xxh3_64(self.service.as_bytes()) % every_ms.unsigned_abs()) as i64;
+        let period = |at_ms: i64| (at_ms + offset_ms).div_euclid(every_ms);
+        self.occasion != Occasion::Round || period(self.span.from_ms) != period(self.span.until_ms)
+    }
+
+    /// Reads the service's processes within the span, and for at least `length_ms` before its end.
+    async fn survey(&self, subject: Subject, length_ms: i64) -> Result<Option<Survey>, StatusError> {
+        let span = Span::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
+        self.reader.survey(&select_service(self.service), self.inventory, subject, span).await
+    }
+
+    /// The service's findings of one kind whose cost has not gone away.
+    fn unresolved(&self, kind: FindingKind) -> impl Iterator<Item = &StoredFinding> {
+        let is_own = move |it: &Finding| it.kind == kind && it.service == self.service && it.resolved_ms.is_none();
+        self.known.findings.iter().filter(move |stored| is_own(&stored.finding))
+    }
+
+    /// Begins a finding about `subject`, which sets it apart from the service's other findings of its kind.
+    fn new_finding(&self, kind: FindingKind, subject: &str, survey: &Survey) -> Finding {
+        Finding {
+            id: finding_id(kind, self.service, subject),
+            kind,
+            service: self.service.to_owned(),
+            title: self.service.to_owned(),
+            profile_type: survey.profile_type.to_string(),
+            found_ms: self.reader.now_ms,
+            ..Finding::default()
+        }
+    }
+
+    /// Stores the findings of one kind, and resolves the service's others, unless they were seen after `until_ms`.
+    fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, changes: &mut Vec<Change>) {
+        let is_gone = |old: &&Finding| old.seen_ms <= until_ms && findings.iter().all(|new| new.id != old.id);
+        let gone = self.unresolved(kind).map(|stored| &stored.finding).filter(is_gone);
+        changes.extend(gone.map(|old| Change::Gone(old.id.clone(), until_ms)));
+        changes.extend(findings.into_iter().map(to_change));
+    }
+}
+
+fn to_change(finding: Finding) -> Change {
+    Change::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
+}
+
+/// Clients include both ends of a range.
+fn to_scope(name: &str, part: &Part) -> Scope {
+    let Part { selector, span } = part;
+    Scope { name: name.to_owned(), selector: selector.to_string(), from_ms: span.from_ms, until_ms: span.until_ms - 1 }
+}

@@ -1,0 +1,51 @@
+//! Applies the rules of known waste to the last hour of a service.
+
+use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
+use flamelake_analysis::waste::{CORES_MIN, Waste, find_waste};
+use flamelake_analysis::watch::{HOUR_MS, Part, Subject};
+use flamelake_model::StatusError;
+
+use super::{Inspection, to_scope};
+use crate::document::Change;
+use crate::reader::{Survey, compute};
+
+impl Inspection<'_> {
+    pub(super) async fn give_advice(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let Some(survey) = self.survey(Subject::Cpu, HOUR_MS).await? else { return Ok(()) };
+        let Some(span) = survey.fleet.span() else { return Ok(()) };
+        let hour = survey.fleet.part(span.last(HOUR_MS));
+        let (cores, _) = Subject::Cpu.to_rate(survey.fleet.usage(hour.span).together());
+        let mut wastes = Vec::new();
+        if cores >= CORES_MIN {
+            let cpu = self.reader.read_tree(&survey.profile_type, &hour).await?;
+            let allocations =
+                match self.reader.survey(&hour.selector, self.inventory, Subject::Allocations, hour.span).await? {
+                    Some(survey) => Some(self.reader.read_tree(&survey.profile_type, &hour).await?),
+                    None => None,
+                };
+            wastes = compute(move || find_waste(&cpu, cores, allocations.as_ref())).await?;
+        }
+        let findings = wastes.into_iter().map(|waste| self.describe_waste(&survey, &hour, waste)).collect();
+        self.replace(FindingKind::Advice, findings, span.until_ms, changes);
+        Ok(())
+    }
+
+    fn describe_waste(&self, survey: &Survey, hour: &Part, waste: Waste) -> Finding {
+        Finding {
+            version: survey.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
+            summary: waste.summary(),
+            function: waste.leading_function().to_owned(),
+            other_functions: waste.callers.iter().skip(1).map(|caller| caller.function.clone()).collect(),
+            rule: waste.rule.clone(),
+            remedy: waste.remedy.clone(),
+            amount: waste.cores,
+            unit: "cores".to_owned(),
+            cores: waste.cores,
+            since_ms: hour.span.from_ms,
+            seen_ms: hour.span.until_ms,
+            evidence: Evidence { candidate: to_scope(self.service, hour), ..Evidence::default() },
+            waste: Some(waste.clone()),
+            ..self.new_finding(FindingKind::Advice, &waste.rule, survey)
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Looks for leaks of memory and of goroutines in the last day of a service.
+
+use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
+use flamelake_analysis::watch::{
+    HOUR_MS, LEAK_WINDOW_MS, Leak, LeakPlan, LeakVerdict, Part, Site, Subject, find_sites,
+};
+use flamelake_model::StatusError;
+
+use super::{Inspection, to_change, to_scope};
+use crate::document::Change;
+use crate::reader::{Survey, compute};
+
+/// A service gets at most this many new findings per profile type and check.
+const LEAKS_MAX: usize = 3;
+
+impl Inspection<'_> {
+    pub(super) async fn find_leaks(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let has_memory = self.inventory.types.contains_key(&Subject::Memory);
+        for subject in [if has_memory { Subject::Memory } else { Subject::SampledMemory }, Subject::Goroutines] {
+            if let Some(survey) = self.survey(subject, LEAK_WINDOW_MS).await? {
+                Box::pin(self.find_rising(&survey, changes)).await?;
+            }
+        }
+        match self.survey(Subject::LeakedGoroutines, HOUR_MS).await? {
+            Some(survey) => self.find_blocked(&survey, changes).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn read_sites(&self, survey: &Survey, part: &Part, pushes: u64) -> Result<Vec<Site>, StatusError> {
+        let tree = self.reader.read_tree(&survey.profile_type, part).await?;
+        compute(move || find_sites(&tree, pushes)).await
+    }
+
+    /// The unresolved leaks that a survey can confirm or resolve.
+    fn known_leaks(&self, survey: &Survey, until_ms: i64) -> Vec<&Finding> {
+        let known = self.unresolved(FindingKind::Leak).map(|stored| &stored.finding);
+        known.filter(|it| Subject::of(&it.profile_type) == Some(survey.subject) && it.seen_ms <= until_ms).collect()
+    }
+
+    async fn find_rising(&self, survey: &Survey, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let (fleet, subject) = (survey.fleet.clone(), survey.subject);
+        let Some(plan) = compute(move || LeakPlan::new(&fleet, subject)).await? else { return Ok(()) };
+        let mut probes = Vec::new();
+        for snapshots in &plan.probes {
+            let mut sites: [Vec<Site>; 3] = Default::default();
+            for (own, (part, pushes)) in sites.iter_mut().zip(snapshots) {
+                *own = self.read_sites(survey, part, *pushes).await?;
+            }
+            probes.push(sites);
+        }
+        let (known, mut functions) = (self.known_leaks(survey, plan.window.until_ms), plan.choose_suspects(&probes));
+        functions.retain(|function| known.iter().all(|old| old.function != *function));
+        functions.splice(0..0, known.iter().map(|old| old.function.clone()));
+        let mut sums = Vec::new();
+        for part in plan.processes.iter().take(if functions.is_empty() { 0 } else { usize::MAX }) {
+            sums.push(self.reader.read_sums(&survey.profile_type, part, &functions).await?);
+        }
+        let mut new = 0;
+        for function in &functions {
+            let own: Vec<_> = sums.iter_mut().map(|sums| sums.remove(function).unwrap_or_default()).collect();
+            match (plan.judge(&own), known.iter().find(|old| old.function == *function)) {
+                (LeakVerdict::Leaks(leak), old) if old.is_some() || new < LEAKS_MAX => {
+                    new += usize::from(old.is_none());
+                    changes.push(to_change(self.describe_leak(survey, &plan, function, *leak)));
+                }
+                (LeakVerdict::Unclear, Some(old)) => {
+                    changes.push(to_change(Finding { seen_ms: plan.window.until_ms, ..(*old).clone() }))
+                }
+                (LeakVerdict::Steady, Some(old)) => changes.push(Change::Gone(old.id.clone(), plan.window.until_ms)),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn new_leak(&self, survey: &Survey, function: &str) -> Finding {
+        let subject = format!("{} {function}", survey.profile_type.sample_type);
+        Finding { function: function.to_owned(), ..self.new_finding(FindingKind::Leak, &subject, survey) }
+    }
+
+    fn describe_leak(&self, survey: &Survey, plan: &LeakPlan, function: &str, leak: Leak) -> Finding {
+        let is_memory = survey.subject != Subject::Goroutines;
+        Finding {
+            summary: leak.describe(survey.subject, function),
+            version: leak.version,
+            amount: leak.per_hour,
+            unit: if is_memory { "bytes/h" } else { "goroutines/h" }.to_owned(),
+            memory_bytes: if is_memory { leak.held } else { 0.0 },
+            since_ms: leak.since_ms,
+            seen_ms: plan.window.until_ms,
+            evidence: Evidence {
+                baseline: Some(to_scope("early", &leak.ends[0])),
+                candidate: to_scope("late", &leak.ends[1]),
+                timeline: Some(to_scope(self.service, &survey.fleet.part(plan.window))),
+                process_labels: plan.process_labels.clone(),
+                restarts: leak.restarts,
+            },
+            ..self.new_leak(survey, function)
+        }
+    }
+
+    /// Go's runtime has proved that the goroutines of this profile can never run again, so no trend is needed.
+    async fn find_blocked(&self, survey: &Survey, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let Some(window) = survey.fleet.span() else { return Ok(()) };
+        let hour = survey.fleet.part(window.last(HOUR_MS));
+        let mut sites = self.read_sites(survey, &hour, survey.fleet.count_pushes(hour.span)).await?;
+        sites.truncate(LEAKS_MAX);
+        let gone = self
+            .known_leaks(survey, window.until_ms)
+            .into_iter()
+            .filter(|old| sites.iter().all(|it| it.function != old.function));
+        changes.extend(gone.map(|old| Change::Gone(old.id.clone(), window.until_ms)));
+        let (processes, versions) = (survey.fleet.usage(hour.span).processes, survey.fleet.versions());
+        for site in sites {
+            let count = (site.own * processes).round().max(1.0);
+            let blocked =
+                if count == 1.0 { "1 goroutine that is".to_owned() } else { format!("{count} goroutines that are") };
+            changes.push(to_change(Finding {
+                summary: format!("has {blocked} blocked for ever in {}", site.function),
+                version: versions.last().map(|version| version.name.clone()).unwrap_or_default(),
+                amount: count,
+                unit: "goroutines".to_owned(),
+                since_ms: hour.span.from_ms,
+                seen_ms: window.until_ms,
+                evidence: Evidence {
+                    candidate: to_scope("late", &hour),
+                    timeline: Some(to_scope(self.service, &survey.fleet.part(window.last(LEAK_WINDOW_MS)))),
+                    process_labels: survey.fleet.process_labels(),
+                    ..Evidence::default()
+                },
+                ..self.new_leak(survey, &site.function)
+            }));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,30 @@
+//! The watch: it looks for regressions, leaks, outliers and known waste in each tenant's profiles, stores what it finds, and tells
+//! people once (docs/design/findings.md).
+//!
+//! The rules are pure functions in `flamelake_analysis`. This crate does not depend on the querier: it reads profiles through
+//! [`ProfileReads`].
+
+mod config;
+mod error;
+mod metrics;
+mod document;
+mod store;
+mod reader;
+mod inspection;
+mod webhook;
+mod service;
+mod round;
+mod watch;
+mod answers;
+mod versions;
+mod http;
+#[cfg(test)]
+mod tests;
+
+#[cfg(doc)]
+use flamelake_api::roles::ProfileReads;
+
+pub use self::config::FindingsConfig;
+pub use self::error::FindingsConfigError;
+pub use self::service::{Findings, FindingsDeps, Ownership};
+pub use self::store::FindingStore;

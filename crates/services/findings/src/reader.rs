@@ -1,0 +1,211 @@
+//! Turns what the rules need into queries of one tenant. Queries run one at a time, and stay within the retention.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_analysis::kind::supersedes;
+use flamelake_analysis::reading::{Readings, Scope, Steps};
+use flamelake_analysis::watch::{CELL_MS, Fleet, Part, Span, Subject};
+use flamelake_api::roles::{ProfileReads, Urgency};
+use flamelake_config::Limits;
+use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
+use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
+use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_state, label_name};
+
+/// What a service has pushed within a span.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Inventory {
+    /// The IDs of the watched types.
+    pub(crate) types: BTreeMap<Subject, BTreeSet<String>>,
+    /// The first of the tenant's version labels that the service has.
+    pub(crate) version_label: Option<String>,
+    /// Its values in profiles of CPU time or allocations.
+    pub(crate) versions: BTreeSet<String>,
+}
+
+/// The processes of a service with one profile type.
+#[derive(Clone, Debug)]
+pub(crate) struct Survey {
+    pub(crate) subject: Subject,
+    pub(crate) profile_type: ProfileType,
+    pub(crate) fleet: Fleet,
+}
+
+/// Reads the profiles of one tenant.
+#[derive(Clone)]
+pub(crate) struct Reader {
+    pub(crate) querier: Arc<dyn ProfileReads>,
+    pub(crate) tenant: TenantId,
+    pub(crate) limits: Arc<Limits>,
+    pub(crate) urgency: Urgency,
+    pub(crate) now_ms: i64,
+}
+
+/// Whether the limits let the watch look at a service.
+pub(crate) fn is_watched(limits: &Limits, service: &str) -> bool {
+    let ignores = |name: &String| name.strip_suffix('*').map_or(name == service, |start| service.starts_with(start));
+    limits.findings_enabled && !limits.findings_ignored_services.iter().any(ignores)
+}
+
+/// The time that is `age` before `now_ms`. An age of 0 means no limit.
+pub(crate) fn oldest_ms(now_ms: i64, age: Duration) -> i64 {
+    if age.is_zero() { i64::MIN } else { now_ms.saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX)) }
+}
+
+pub(crate) fn select_service(service: &str) -> Selector {
+    Selector::all().with_equal(label_name::SERVICE_NAME, service)
+}
+
+/// Runs work that may take longer than a millisecond on a blocking thread.
+pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
+    let done = flamelake_runtime::spawn_blocking(work).await;
+    done.map_err(|error| StatusError::internal(format!("a check for findings ended unexpectedly: {error}")))
+}
+
+impl Reader {
+    /// Returns `None` if nothing of the span may be read.
+    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: Span) -> Option<Selection> {
+        let ages = [self.limits.retention_period, self.limits.max_query_lookback];
+        let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
+        let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(span.until_ms - 1)).ok()?;
+        Some(Selection { profile_type: profile_type.cloned(), selector: selector.clone(), range })
+    }
+
+    async fn read(&self, query: PartialQuery) -> Result<PartialResult, StatusError> {
+        self.querier.read(&self.tenant, query, self.urgency).await
+    }
+
+    /// Lists the services that match a selector, with what they have pushed.
+    pub(crate) async fn list_services(
+        &self,
+        selector: &Selector,
+        span: Span,
+    ) -> Result<BTreeMap<String, Inventory>, StatusError> {
+        let Some(selection) = self.select(None, selector, span) else { return Ok(BTreeMap::new()) };
+        let version_labels = &self.limits.findings_version_labels;
+        let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE].map(str::to_owned);
+        let label_names = own.into_iter().chain(version_labels.iter().cloned()).collect();
+        let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
+            return Err(mismatch());
+        };
+        let mut by_service: BTreeMap<&str, Vec<&Labels>> = BTreeMap::new();
+        sets.iter()
+            .for_each(|set| by_service.entry(set.value_or_empty(label_name::SERVICE_NAME)).or_default().push(set));
+        Ok(by_service
+            .into_iter()
+            .map(|(service, sets)| (service.to_owned(), Inventory::new(&sets, version_labels)))
+            .collect())
+    }
+
+    /// Reads the processes that have a subject. Of several types, it takes the one with the newest profiles, because agents get replaced.
+    pub(crate) async fn survey(
+        &self,
+        selector: &Selector,
+        inventory: &Inventory,
+        subject: Subject,
+        span: Span,
+    ) -> Result<Option<Survey>, StatusError> {
+        let mut best: Option<(&String, i64, Survey)> = None;
+        for id in inventory.types.get(&subject).into_iter().flatten() {
+            let Ok(profile_type) = ProfileType::parse(id) else { continue };
+            let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
+            let Some(Span { until_ms, .. }) = fleet.span() else { continue };
+            let is_better = |(other, other_ms, _): &(&String, i64, Survey)| match (until_ms - other_ms).abs() {
+                ..=CELL_MS => supersedes(id, other),
+                _ => until_ms > *other_ms,
+            };
+            if best.as_ref().is_none_or(is_better) {
+                best = Some((id, until_ms, Survey { subject, profile_type, fleet }));
+            }
+        }
+        Ok(best.map(|(_, _, survey)| survey))
+    }
+
+    pub(crate) async fn read_fleet(
+        &self,
+        profile_type: &ProfileType,
+        selector: &Selector,
+        version_labels: &[String],
+        span: Span,
+    ) -> Result<Fleet, StatusError> {
+        let (selector, version_labels) = (selector.clone(), version_labels.to_vec());
+        let Some(selection) = self.select(Some(profile_type), &selector, span) else {
+            return Ok(Fleet::new(selector, Vec::new(), &[]));
+        };
+        let (steps, profile_type) = (Steps::new(selection.range, Some(CELL_MS)), profile_type.clone());
+        let (coverage, sample_labels) =
+            self.querier.read_pushes(&self.tenant, selection, CELL_MS, self.urgency).await?;
+        compute(move || {
+            let are_states = coverage.has_states || is_state(&profile_type.to_string());
+            let readings =
+                Readings::new(vec![coverage], Scope { profile_type, steps, group_by: Vec::new(), sample_labels });
+            Fleet::of_readings(selector, &readings, are_states, &version_labels)
+        })
+        .await
+    }
+
+    pub(crate) async fn read_tree(&self, profile_type: &ProfileType, part: &Part) -> Result<Tree, StatusError> {
+        let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else {
+            return Ok(Tree::new());
+        };
+        match self.read(PartialQuery::Tree { selection, filter: SampleFilter::default() }).await? {
+            PartialResult::Tree(tree) => Ok(tree),
+            _ => Err(mismatch()),
+        }
+    }
+
+    /// Reads the sum of each function with its callees, by the number of the cell.
+    pub(crate) async fn read_sums(
+        &self,
+        profile_type: &ProfileType,
+        part: &Part,
+        functions: &[String],
+    ) -> Result<BTreeMap<String, BTreeMap<i64, f64>>, StatusError> {
+        let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else {
+            return Ok(BTreeMap::new());
+        };
+        let functions = FunctionMatch::Names(functions.iter().cloned().collect());
+        let query = FunctionSeriesQuery {
+            selection,
+            filter: SampleFilter::default(),
+            functions,
+            group_by: Vec::new(),
+            step_ms: 1,
+        };
+        let PartialResult::FunctionSeries(series) =
+            self.read(PartialQuery::FunctionSeries(query.in_steps(CELL_MS))).await?
+        else {
+            return Err(mismatch());
+        };
+        let sums = series.functions.into_iter().map(|series| {
+            let points = series.points.iter().map(|point| (point.timestamp.0.div_euclid(CELL_MS), point.total as f64));
+            (series.function, points.collect())
+        });
+        Ok(sums.collect())
+    }
+}
+
+impl Inventory {
+    fn new(sets: &[&Labels], version_labels: &[String]) -> Self {
+        let mut inventory = Self::default();
+        let mut with_costs = Vec::new();
+        for set in sets {
+            let id = set.value_or_empty(label_name::PROFILE_TYPE);
+            let Some(subject) = Subject::of(id) else { continue };
+            inventory.types.entry(subject).or_default().insert(id.to_owned());
+            with_costs.extend(Subject::COSTS.contains(&subject).then_some(set));
+        }
+        if let Some(name) = version_labels.iter().find(|name| sets.iter().any(|set| set.get(name).is_some())) {
+            inventory.versions = with_costs.iter().filter_map(|set| set.get(name)).map(str::to_owned).collect();
+            inventory.version_label = Some(name.clone());
+        }
+        inventory
+    }
+}
+
+fn mismatch() -> StatusError {
+    StatusError::internal("internal error: a result does not match its query; please report this")
+}

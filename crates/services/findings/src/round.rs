@@ -1,0 +1,221 @@
+//! One pass over a tenant's services: check each, store the results, and tell what is new.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flamelake_analysis::finding::{Finding, Verdict};
+use flamelake_analysis::watch::{MINUTE_MS, Span, Subject};
+use flamelake_api::roles::Urgency;
+use flamelake_model::selector::Selector;
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use tracing::warn;
+
+use crate::document::{Census, Change, DAY_MS, Document};
+use crate::inspection::{Inspection, Occasion};
+use crate::reader::{Inventory, Reader, is_watched, oldest_ms, select_service};
+use crate::service::Findings;
+use crate::webhook::Undelivered;
+
+/// The watch stays this far behind the present, because the newest profiles are still on their way.
+pub(crate) const DELAY_MS: i64 = MINUTE_MS;
+/// A round looks at services that have pushed within at least this time, so that it also sees those that are seldom scraped.
+const RECENT_MS: i64 = 15 * MINUTE_MS;
+const REFRESH_DAYS_MAX: i64 = 31;
+/// Results are stored this often, so that a long pass loses little when its process is killed.
+const STORE_EVERY: Duration = Duration::from_secs(20);
+/// One request to the webhook has at most this many findings. The others follow in the next round.
+const TOLD_MAX: usize = 20;
+
+/// Marks a tenant as being refreshed until it is dropped.
+struct RefreshGuard<'a>(&'a Findings, &'a TenantId);
+
+impl Drop for RefreshGuard<'_> {
+    fn drop(&mut self) {
+        self.0.refreshing.lock().remove(self.1);
+    }
+}
+
+impl Findings {
+    /// Checks what has happened since the last round. Returns the new document.
+    pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<Document, StatusError> {
+        let (reader, known) = (self.reader(tenant, Urgency::Background), self.store.load(tenant).await?);
+        let until_ms = reader.now_ms - DELAY_MS;
+        let (from_ms, occasion) =
+            known.watched_ms.map_or((until_ms - RECENT_MS, Occasion::FirstRound), |it| (it, Occasion::Round));
+        let span = Span::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
+        let recent = Span::new(span.from_ms.min(until_ms - RECENT_MS), until_ms);
+        let mut services = reader.list_services(&Selector::all(), recent).await?;
+        let census = count_services(&reader, &services, until_ms);
+        for stored in known.releases.iter().filter(|stored| stored.release.verdict == Verdict::Pending) {
+            services.entry(stored.release.service.clone()).or_default();
+        }
+        let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
+        let finish = |document: &mut Document| {
+            document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
+            document.census = census.or(document.census);
+            document.resolve_unseen(until_ms);
+        };
+        let document = self.commit(tenant, &known, &changes, finish).await?;
+        self.tell(tenant, document).await
+    }
+
+    /// Judges a span now, for one service or for all. What could be judged is stored even if the result is an error.
+    pub(crate) async fn refresh(
+        &self,
+        tenant: &TenantId,
+        service: Option<&str>,
+        span: Span,
+    ) -> Result<(), StatusError> {
+        let reader = self.reader(tenant, Urgency::Interactive);
+        if !reader.limits.findings_enabled {
+            let why = "findings are switched off for this tenant: set the limit findings.enabled to true";
+            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+        }
+        let span = span.within(Span::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
+        if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
+            return Err(StatusError::invalid_argument(format!(
+                "a refresh covers at most {REFRESH_DAYS_MAX} days: shorten the range"
+            )));
+        }
+        if !self.refreshing.lock().insert(tenant.clone()) {
+            return Err(StatusError::resource_exhausted(
+                "a refresh of this tenant is already running: wait for it to end",
+            ));
+        }
+        let _guard = RefreshGuard(self, tenant);
+        let known = self.store.load(tenant).await?;
+        let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
+        let census = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
+        let (changes, failure) = self.inspect(&reader, &known, &services, span, Occasion::Refresh).await?;
+        let finish = |document: &mut Document| {
+            let is_newest = |new: &Census| document.census.is_none_or(|old| old.until_ms <= new.until_ms);
+            document.census = census.filter(is_newest).or(document.census);
+        };
+        let document = self.commit(tenant, &known, &changes, finish).await?;
+        self.tell(tenant, document).await?;
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Checks each watched service. Returns the changes that are not stored yet, and the first failure of a service.
+    async fn inspect(
+        &self,
+        reader: &Reader,
+        known: &Document,
+        services: &BTreeMap<String, Inventory>,
+        span: Span,
+        occasion: Occasion,
+    ) -> Result<(Vec<Change>, Option<StatusError>), StatusError> {
+        let (tenant, clock) = (&reader.tenant, &self.deps.clock);
+        let (mut changes, mut failure, mut stored_at) = (Vec::new(), None, clock.monotonic());
+        for (service, inventory) in services.iter().filter(|(service, _)| is_watched(&reader.limits, service)) {
+            if occasion != Occasion::Refresh && !(self.deps.owns)(tenant) {
+                return Err(StatusError::unavailable("another querier has taken over the tenant"));
+            }
+            let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut changes).await;
+            self.metrics.checks.with_label_values(&[if result.is_ok() { "ok" } else { "failed" }]).inc();
+            if let Err(error) = result {
+                warn!(%tenant, service, %error, "a service could not be checked for findings");
+                failure.get_or_insert_with(|| {
+                    StatusError::new(error.code, format!("service {service:?} could not be checked: {}", error.message))
+                });
+            }
+            if !changes.is_empty() && clock.monotonic().saturating_sub(stored_at) >= STORE_EVERY {
+                self.commit(tenant, known, &std::mem::take(&mut changes), |_| ()).await?;
+                stored_at = clock.monotonic();
+            }
+        }
+        Ok((changes, failure))
+    }
+
+    /// Stores changes that were found after `known` was read, and applies the retention.
+    pub(crate) async fn commit(
+        &self,
+        tenant: &TenantId,
+        known: &Document,
+        changes: &[Change],
+        finish: impl Fn(&mut Document),
+    ) -> Result<Document, StatusError> {
+        let oldest_ms = oldest_ms(self.now_ms(), self.deps.limits.for_tenant(tenant).retention_period);
+        let change = |document: &mut Document| {
+            if document.erased.last() != known.erased.last() {
+                return Err(StatusError::unavailable(
+                    "profiles were deleted while they were checked for findings: try again",
+                ));
+            }
+            changes.iter().for_each(|change| document.apply(change.clone()));
+            finish(document);
+            Ok(document.trim(oldest_ms))
+        };
+        let (document, has_expired) = self.store.change(tenant, change).await?;
+        if has_expired {
+            self.store.delete_states(tenant, 1).await?;
+        }
+        self.publish(tenant, &document);
+        Ok(document)
+    }
+
+    /// The findings that the webhook should get next.
+    pub(crate) fn list_news(&self, tenant: &TenantId, document: &Document) -> Vec<Finding> {
+        let (limits, now_ms) = (self.deps.limits.for_tenant(tenant), self.now_ms());
+        let news = document.findings.iter().filter(|stored| self.webhook.is_some() && stored.is_news(now_ms));
+        news.map(|stored| &stored.finding)
+            .filter(|finding| is_watched(&limits, &finding.service))
+            .take(TOLD_MAX)
+            .cloned()
+            .collect()
+    }
+
+    /// Posts new findings. They are marked first, so a kill can lose a message, but never repeat one.
+    async fn tell(&self, tenant: &TenantId, document: Document) -> Result<Document, StatusError> {
+        let Some(webhook) = self.webhook.as_ref().filter(|_| !self.list_news(tenant, &document).is_empty()) else {
+            return Ok(document);
+        };
+        let mark = |document: &mut Document, news: &[Finding], is_told: bool| {
+            let stored = document.findings.iter_mut().filter(|stored| news.iter().any(|it| it.id == stored.finding.id));
+            stored.for_each(|stored| stored.is_told = is_told);
+        };
+        let claim = |document: &mut Document| {
+            let news = self.list_news(tenant, document);
+            mark(document, &news, true);
+            Ok(news)
+        };
+        let (mut document, mut news) = self.store.change(tenant, claim).await?;
+        if news.is_empty() {
+            return Ok(document);
+        }
+        let prices = self.prices(tenant);
+        news.iter_mut().for_each(|finding| finding.set_price(&prices));
+        let outcome = match webhook.post(tenant, &news, self.now_ms()).await {
+            Ok(()) => "sent",
+            Err(Undelivered::Unknown(why)) => {
+                warn!(%tenant, why, "findings.webhook-url did not answer; the findings are not posted again");
+                "unknown"
+            }
+            Err(Undelivered::Failed(why)) => {
+                warn!(%tenant, why, "findings.webhook-url did not accept findings; they are posted again in the next round");
+                let release = |document: &mut Document| {
+                    mark(document, &news, false);
+                    Ok(())
+                };
+                document = self.store.change(tenant, release).await?.0;
+                "failed"
+            }
+        };
+        self.metrics.notifications.with_label_values(&[outcome]).inc_by(news.len() as u64);
+        Ok(document)
+    }
+}
+
+/// Returns `None` if no watched service has profiles.
+fn count_services(reader: &Reader, services: &BTreeMap<String, Inventory>, until_ms: i64) -> Option<Census> {
+    let watched = || {
+        services.iter().filter(|(name, it)| is_watched(&reader.limits, name) && !it.types.is_empty()).map(|(_, it)| it)
+    };
+    let census = Census {
+        until_ms,
+        services: watched().count(),
+        with_versions: watched().filter(|it| !it.versions.is_empty()).count(),
+        with_memory: watched().filter(|it| it.types.keys().any(|subject| !Subject::COSTS.contains(subject))).count(),
+    };
+    (census.services > 0).then_some(census)
+}

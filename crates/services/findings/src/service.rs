@@ -1,0 +1,100 @@
+//! The handle of the service, and what all its parts share.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_analysis::money::Prices;
+use flamelake_api::roles::{ProfileReads, Urgency};
+use flamelake_config::LimitsSource;
+use flamelake_model::TenantId;
+use flamelake_object_storage::Bucket;
+use flamelake_runtime::clock::SharedClock;
+use parking_lot::Mutex;
+use prometheus::Registry;
+
+use crate::config::FindingsConfig;
+use crate::document::Document;
+use crate::error::FindingsConfigError;
+use crate::metrics::Metrics;
+use crate::reader::{Reader, is_watched};
+use crate::store::FindingStore;
+use crate::webhook::Webhook;
+
+/// Says whether this process watches a tenant now. If two processes do, work is duplicated, but nothing is told twice.
+pub type Ownership = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
+
+/// The dependencies of [`Findings`].
+#[derive(Clone)]
+pub struct FindingsDeps {
+    /// Answers the queries of the watch.
+    pub querier: Arc<dyn ProfileReads>,
+    /// The bucket that stores findings and releases.
+    pub bucket: Bucket,
+    /// Provides each tenant's switches, version labels, prices and retention.
+    pub limits: Arc<dyn LimitsSource>,
+    /// Decides which tenants this process watches.
+    pub owns: Ownership,
+    /// The source of time.
+    pub clock: SharedClock,
+    /// Where metrics are registered.
+    pub registry: Registry,
+}
+
+impl fmt::Debug for FindingsDeps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FindingsDeps").finish_non_exhaustive()
+    }
+}
+
+/// The routes of findings and releases, and the watch behind them. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Findings {
+    pub(crate) deps: FindingsDeps,
+    pub(crate) interval: Duration,
+    pub(crate) store: FindingStore,
+    pub(crate) metrics: Metrics,
+    pub(crate) webhook: Option<Arc<Webhook>>,
+    /// The tenants for which this process runs a refresh.
+    pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
+}
+
+impl Findings {
+    /// Creates the service. Nothing is watched until you call [`run`](Self::run).
+    pub fn new(config: &FindingsConfig, deps: FindingsDeps) -> Result<Self, FindingsConfigError> {
+        Ok(Self {
+            interval: config.interval,
+            store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
+            metrics: Metrics::register(&deps.registry)?,
+            webhook: Webhook::new(config)?.map(Arc::new),
+            refreshing: Arc::default(),
+            deps,
+        })
+    }
+
+    /// Validates the configuration as [`new`](Self::new) would, without sending a request.
+    pub fn check(config: &FindingsConfig) -> Result<(), FindingsConfigError> {
+        Webhook::new(config).map(drop)
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.deps.clock.unix_nanos() / 1_000_000
+    }
+
+    pub(crate) fn reader(&self, tenant: &TenantId, urgency: Urgency) -> Reader {
+        let (querier, limits) = (Arc::clone(&self.deps.querier), self.deps.limits.for_tenant(tenant));
+        Reader { querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
+    }
+
+    pub(crate) fn prices(&self, tenant: &TenantId) -> Prices {
+        let limits = self.deps.limits.for_tenant(tenant);
+        Prices::new(limits.price_per_core_hour, limits.price_per_gib_hour, &limits.price_currency)
+    }
+
+    /// Sets the gauge of open findings. Only the owner has it, so that a sum over all queriers counts each finding once.
+    pub(crate) fn publish(&self, tenant: &TenantId, document: &Document) {
+        let (limits, is_owner) = (self.deps.limits.for_tenant(tenant), (self.deps.owns)(tenant));
+        self.metrics.set_open(tenant, document.count_open(|service| is_owner && is_watched(&limits, service)));
+    }
+}

@@ -1,0 +1,265 @@
+//! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/findings.rs` tests the watch with real profiles.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use axum::Json;
+use axum::http::StatusCode;
+use bytes::Bytes;
+use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
+use flamelake_analysis::watch::{HOUR_MS, Span};
+use flamelake_api::roles::{
+    DerivedData as _, GroupTotal, ProfileReads, SilenceQuery, Urgency, WindowQuery, WindowTotals,
+};
+use flamelake_config::{Limits, Secret};
+use flamelake_model::coverage::Coverage;
+use flamelake_model::process::SampleLabels;
+use flamelake_model::query::{PartialQuery, PartialResult, Selection};
+use flamelake_model::selector::Selector;
+use flamelake_model::{Answer, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_object_storage::Bucket;
+use flamelake_testkit::FakeClock;
+use parking_lot::Mutex;
+use prometheus::Registry;
+use serde_json::Value;
+
+use crate::document::{Change, DAY_MS, Document, StoredFinding, finding_id};
+use crate::watch::Agenda;
+use crate::{Findings, FindingsConfig, FindingsDeps};
+
+const NOW_MS: i64 = 1_800_000_000_000;
+
+/// A querier without profiles, which counts its queries.
+#[derive(Default)]
+struct EmptyQuerier {
+    claims_profiles: AtomicBool,
+    queries: AtomicUsize,
+}
+
+#[async_trait]
+impl WindowTotals for EmptyQuerier {
+    async fn window_totals(&self, _: WindowQuery) -> Result<Answer<Vec<GroupTotal>>, StatusError> {
+        Ok(Answer::default())
+    }
+
+    async fn is_silent(&self, _: SilenceQuery) -> bool {
+        !self.claims_profiles.load(Ordering::Relaxed)
+    }
+}
+
+#[async_trait]
+impl ProfileReads for EmptyQuerier {
+    async fn read(&self, _: &TenantId, query: PartialQuery, _: Urgency) -> Result<PartialResult, StatusError> {
+        self.queries.fetch_add(1, Ordering::Relaxed);
+        Ok(PartialResult::empty(&query))
+    }
+
+    async fn read_pushes(
+        &self,
+        _: &TenantId,
+        _: Selection,
+        cell_ms: i64,
+        _: Urgency,
+    ) -> Result<(Coverage, SampleLabels), StatusError> {
+        Ok((Coverage::new(cell_ms), SampleLabels::default()))
+    }
+}
+
+struct World {
+    bucket: Bucket,
+    clock: FakeClock,
+    querier: Arc<EmptyQuerier>,
+    tenant: TenantId,
+}
+
+impl World {
+    fn new() -> Self {
+        let (clock, tenant) = (FakeClock::at_unix_nanos(NOW_MS * 1_000_000), TenantId::parse("shop").unwrap());
+        Self { bucket: Bucket::in_memory(), clock, querier: Arc::default(), tenant }
+    }
+
+    fn start(&self, webhook_url: &str, is_owner: bool) -> Findings {
+        let deps = FindingsDeps {
+            querier: Arc::clone(&self.querier) as Arc<dyn ProfileReads>,
+            bucket: self.bucket.clone(),
+            limits: Arc::new(Arc::new(Limits::default())),
+            owns: Arc::new(move |_| is_owner),
+            clock: self.clock.shared(),
+            registry: Registry::new(),
+        };
+        Findings::new(&FindingsConfig { webhook_url: Secret::new(webhook_url), ..FindingsConfig::default() }, deps)
+            .unwrap()
+    }
+
+    async fn store(&self, findings: &Findings, changes: &[Change]) -> Document {
+        let known = findings.store.load(&self.tenant).await.unwrap();
+        findings.commit(&self.tenant, &known, changes, |_| ()).await.unwrap()
+    }
+
+    async fn has_stored(&self, text: &str) -> bool {
+        let mut all = Vec::new();
+        for entry in self.bucket.list("tenants/").await.unwrap() {
+            all.extend(self.bucket.get(&entry.key).await.unwrap());
+        }
+        String::from_utf8_lossy(&all).contains(text)
+    }
+}
+
+fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> Change {
+    let finding = Finding {
+        id: finding_id(kind, service, function),
+        kind,
+        service: service.to_owned(),
+        title: service.to_owned(),
+        function: function.to_owned(),
+        summary: format!("keeps more in {function}"),
+        since_ms: seen_ms - HOUR_MS,
+        seen_ms,
+        found_ms: seen_ms,
+        ..Finding::default()
+    };
+    Change::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
+}
+
+/// Starts a receiver that refuses its first request. Returns its URL and the bodies that it has accepted.
+async fn start_receiver() -> (String, Arc<Mutex<Vec<Value>>>) {
+    let (bodies, is_up) = (Arc::<Mutex<Vec<Value>>>::default(), Arc::new(AtomicBool::new(false)));
+    let own = Arc::clone(&bodies);
+    let receive = move |Json(body): Json<Value>| {
+        let is_accepted = is_up.swap(true, Ordering::Relaxed);
+        own.lock().extend(is_accepted.then_some(body));
+        std::future::ready(if is_accepted { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE })
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(receive)).await });
+    (url, bodies)
+}
+
+#[tokio::test]
+async fn two_owners_tell_a_finding_once_and_names_stay_text() {
+    let (world, (url, bodies)) = (World::new(), start_receiver().await);
+    let (one, other) = (world.start(&url, true), world.start(&url, true));
+    let changes = [
+        found(FindingKind::Leak, "cart", "<!channel>\n&", NOW_MS),
+        found(FindingKind::Advice, "cart", "advised", NOW_MS),
+        found(FindingKind::Leak, "cart", "imported", NOW_MS - 2 * DAY_MS),
+    ];
+    for _ in 0..3 {
+        tokio::join!(world.store(&one, &changes), world.store(&other, &changes));
+        let (first, second) = tokio::join!(one.watch_tenant(&world.tenant), other.watch_tenant(&world.tenant));
+        assert_eq!([first.unwrap().findings.len(), second.unwrap().findings.len()], [3, 3]);
+    }
+    let texts: Vec<Value> = bodies.lock().iter().map(|body| body["text"].clone()).collect();
+    assert_eq!(texts, ["Flamelake found something in tenant shop:\n• cart: keeps more in &lt;!channel&gt; &amp;"]);
+}
+
+#[tokio::test]
+async fn an_alertmanager_gets_a_list_of_alerts() {
+    let (world, (url, bodies)) = (World::new(), start_receiver().await);
+    let findings = world.start(&format!("{url}/api/v2/alerts"), true);
+    world.store(&findings, &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
+    // The tenant is silent, but the watch goes on until the receiver has the finding.
+    let mut agenda = Agenda::default();
+    for _ in 0..4 {
+        findings.visit_all(&mut agenda).await.unwrap();
+    }
+    let bodies = bodies.lock();
+    let alert = &bodies[0][0];
+    assert_eq!(
+        (bodies.len(), &alert["labels"]["kind"], &alert["labels"]["service"]),
+        (1, &"outlier".into(), &"cart".into())
+    );
+    assert_eq!([&alert["startsAt"], &alert["endsAt"]], ["2027-01-15T08:00:00Z", "2027-01-16T08:00:00Z"]);
+}
+
+#[tokio::test]
+async fn a_finding_keeps_what_people_did_and_is_news_again_only_after_a_day() {
+    let world = World::new();
+    let (findings, id) = (world.start("", true), finding_id(FindingKind::Leak, "cart", "f"));
+    let seen = |hours: i64| found(FindingKind::Leak, "cart", "f", NOW_MS + hours * HOUR_MS);
+    let state = |document: Document| {
+        (document.findings[0].finding.state, (document.findings[0].finding.found_ms - NOW_MS) / HOUR_MS)
+    };
+    world.store(&findings, &[seen(0), Change::Gone(id.clone(), NOW_MS)]).await;
+    assert_eq!(state(world.store(&findings, &[seen(-5)]).await), (FindingState::Resolved, 0));
+    assert_eq!(state(world.store(&findings, &[seen(5)]).await), (FindingState::Open, 0));
+    assert_eq!(
+        state(world.store(&findings, &[Change::Gone(id.clone(), NOW_MS), seen(30)]).await),
+        (FindingState::Open, 30)
+    );
+    findings.set_dismissed(&world.tenant, &id, true).await.unwrap();
+    assert_eq!(
+        state(world.store(&findings, &[seen(31), Change::Gone(id.clone(), NOW_MS)]).await),
+        (FindingState::Dismissed, 30)
+    );
+    assert_eq!(findings.set_dismissed(&world.tenant, &id, false).await.unwrap().state, FindingState::Resolved);
+}
+
+#[tokio::test]
+async fn a_delete_removes_names_and_voids_a_check_that_is_under_way() {
+    let world = World::new();
+    let findings = world.start("", true);
+    let changes =
+        [found(FindingKind::Leak, "cart", "secret", NOW_MS), found(FindingKind::Leak, "search", "other", NOW_MS)];
+    let before = world.store(&findings, &changes).await;
+    let (cart, always) =
+        (Selector::parse(r#"{service_name="cart",pod="a"}"#).unwrap(), TimeRange::since(TimestampMs(i64::MIN)));
+    findings.store.erase(&world.tenant, "later", &cart, TimeRange::since(TimestampMs(NOW_MS + 1))).await.unwrap();
+    assert!(world.has_stored("secret").await);
+    findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
+    assert!(findings.commit(&world.tenant, &before, &changes, |_| ()).await.is_err());
+    assert!(!world.has_stored("secret").await && world.has_stored("other").await);
+    // The same delete does not remove what later profiles show.
+    world.store(&findings, &changes).await;
+    findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
+    assert!(world.has_stored("secret").await);
+    // A damaged document does not hold up a delete.
+    world.bucket.put(&format!("tenants/shop/findings/{:020}.json", 99), Bytes::from("secret")).await.unwrap();
+    findings.store.erase(&world.tenant, "again", &cart, always).await.unwrap();
+    assert!(!world.has_stored("secret").await);
+}
+
+#[tokio::test]
+async fn an_idle_tenant_gets_no_queries_but_its_findings_expire() {
+    let world = World::new();
+    let (findings, stranger, mut agenda) = (world.start("", true), world.start("", false), Agenda::default());
+    world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", NOW_MS)]).await;
+    for _ in 0..31 {
+        assert!(world.has_stored("secret").await);
+        findings.visit_all(&mut agenda).await.unwrap();
+        world.clock.advance(Duration::from_secs(24 * 3600));
+    }
+    findings.visit_all(&mut agenda).await.unwrap();
+    assert!(!world.has_stored("secret").await);
+    world.querier.claims_profiles.store(true, Ordering::Relaxed);
+    stranger.visit_all(&mut Agenda::default()).await.unwrap();
+    assert_eq!(world.querier.queries.load(Ordering::Relaxed), 0);
+    world.clock.advance(Duration::from_secs(900));
+    findings.visit_all(&mut agenda).await.unwrap();
+    assert_eq!(world.querier.queries.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn mistakes_are_named() {
+    let config = |url: &str, format: &str| {
+        let config = FindingsConfig {
+            webhook_url: Secret::new(url),
+            webhook_format: format.to_owned(),
+            ..FindingsConfig::default()
+        };
+        Findings::check(&config).unwrap_err().to_string()
+    };
+    assert_eq!(
+        config("hooks.example/secret", ""),
+        "findings.webhook-url is not a URL: it must begin with http:// or https://"
+    );
+    assert!(config("", "teams").contains("slack or alertmanager"));
+    let world = World::new();
+    let findings = world.start("", true);
+    findings.refreshing.lock().insert(world.tenant.clone());
+    let error = findings.refresh(&world.tenant, None, Span::new(0, NOW_MS)).await.unwrap_err();
+    assert!(error.message.contains("already running"), "{error}");
+}

@@ -1,0 +1,135 @@
+//! Decides when each tenant gets a round. Tenants take turns, so a process runs one query of the watch at a time.
+//!
+//! A tenant without new profiles gets no round. Finding that out needs no request to the bucket.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_analysis::finding::Verdict;
+use flamelake_analysis::watch::{HOUR_MS, MINUTE_MS};
+use flamelake_api::roles::SilenceQuery;
+use flamelake_model::{StatusError, TenantId};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::document::Document;
+use crate::metrics::OpenCounts;
+use crate::reader::{is_watched, oldest_ms};
+use crate::round::DELAY_MS;
+use crate::service::Findings;
+
+/// A tenant that has been silent for an hour is asked about only this often.
+const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
+/// An idle tenant's document is read this often, because a request to another querier may have changed it.
+const RELOAD_EVERY_MS: i64 = 24 * HOUR_MS;
+const RELOAD_OPEN_EVERY_MS: i64 = HOUR_MS;
+
+/// What the watch remembers between rounds. All of it can be lost.
+#[derive(Debug, Default)]
+pub(crate) struct Agenda {
+    tenants: BTreeMap<TenantId, Notes>,
+    /// The tenants that may have stored names, and when they were listed.
+    marked: BTreeSet<TenantId>,
+    marked_ms: Option<i64>,
+}
+
+#[derive(Debug, Default)]
+struct Notes {
+    /// No round has covered the time after this.
+    unwatched_ms: i64,
+    /// When the tenant was last found silent.
+    silent_ms: i64,
+    /// When the document was last read. The remaining fields describe it.
+    loaded_ms: Option<i64>,
+    /// Whether a release waits for its verdict, or a finding for the webhook.
+    has_work: bool,
+    has_open: bool,
+    oldest_ms: Option<i64>,
+}
+
+impl Findings {
+    /// Watches the tenants that this process owns, until `stop` is cancelled.
+    pub async fn run(self, stop: CancellationToken) {
+        let rounds = async {
+            let (mut agenda, mut pause) = (Agenda::default(), self.interval);
+            loop {
+                self.deps.clock.sleep(pause).await;
+                let started = self.deps.clock.monotonic();
+                if let Err(error) = Box::pin(self.visit_all(&mut agenda)).await {
+                    info!(%error, "tenants cannot be listed for findings; it is tried again later");
+                }
+                // Even an overloaded watch rests between its rounds.
+                pause = self
+                    .interval
+                    .saturating_sub(self.deps.clock.monotonic().saturating_sub(started))
+                    .max(self.interval / 5);
+            }
+        };
+        stop.run_until_cancelled(rounds).await;
+    }
+
+    /// Visits each tenant that this process owns.
+    pub(crate) async fn visit_all(&self, agenda: &mut Agenda) -> Result<(), StatusError> {
+        let (limits, now_ms) = (&self.deps.limits, self.now_ms());
+        if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
+            (agenda.marked, agenda.marked_ms) = (self.store.list_marked().await?.into_iter().collect(), Some(now_ms));
+        }
+        let mut tenants =
+            if limits.default_limits().findings_enabled { self.store.list_tenants().await? } else { limits.named() };
+        tenants.extend(agenda.marked.iter().cloned());
+        let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
+        for (tenant, _) in agenda.tenants.extract_if(.., |tenant, _| !owned.contains(tenant)) {
+            self.metrics.set_open(&tenant, OpenCounts::default());
+        }
+        for tenant in owned {
+            let new = || Notes { unwatched_ms: now_ms - HOUR_MS / 2, ..Notes::default() };
+            let (is_marked, notes) =
+                (agenda.marked.contains(&tenant), agenda.tenants.entry(tenant.clone()).or_insert_with(new));
+            if let Err(error) = Box::pin(self.visit(&tenant, notes, is_marked)).await {
+                warn!(%tenant, %error, "a tenant could not be checked for findings; it is tried again in the next round");
+            }
+        }
+        Ok(())
+    }
+
+    async fn visit(&self, tenant: &TenantId, notes: &mut Notes, is_marked: bool) -> Result<(), StatusError> {
+        let (limits, now_ms) = (self.deps.limits.for_tenant(tenant), self.now_ms());
+        if limits.findings_enabled && (notes.has_work || self.has_news(tenant, notes).await) {
+            let document = self.watch_tenant(tenant).await?;
+            notes.unwatched_ms = now_ms - DELAY_MS;
+            self.note(tenant, notes, &document);
+            return Ok(());
+        }
+        let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
+        let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
+        if is_stale || notes.oldest_ms.is_some_and(|at_ms| at_ms < oldest_ms(now_ms, limits.retention_period)) {
+            // A commit without changes applies the retention, and writes nothing if all is in order.
+            let known = self.store.load(tenant).await?;
+            let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
+            self.note(tenant, notes, &document);
+        }
+        Ok(())
+    }
+
+    /// Whether the tenant may have profiles that no round has covered.
+    async fn has_news(&self, tenant: &TenantId, notes: &mut Notes) -> bool {
+        let now_ms = self.now_ms();
+        if notes.silent_ms - notes.unwatched_ms >= HOUR_MS && (now_ms - notes.silent_ms).abs() < SILENT_EVERY_MS {
+            return false;
+        }
+        let query =
+            SilenceQuery { tenant: tenant.clone(), start_ms: notes.unwatched_ms, end_ms: now_ms, is_confirmed: false };
+        let is_silent = self.deps.querier.is_silent(query).await;
+        notes.silent_ms = if is_silent { now_ms } else { 0 };
+        !is_silent
+    }
+
+    fn note(&self, tenant: &TenantId, notes: &mut Notes, document: &Document) {
+        let limits = self.deps.limits.for_tenant(tenant);
+        let mut releases = document.releases.iter().map(|stored| &stored.release);
+        let has_pending =
+            releases.any(|release| release.verdict == Verdict::Pending && is_watched(&limits, &release.service));
+        notes.has_work = has_pending || !self.list_news(tenant, document).is_empty();
+        notes.has_open = document.count_open(|_| true) != OpenCounts::default();
+        (notes.loaded_ms, notes.oldest_ms) = (Some(self.now_ms()), document.oldest_ms());
+    }
+}

@@ -1,0 +1,219 @@
+//! The watch finds what was planted in real pushes, keeps it through a kill and a change of owner, and forgets it after a delete.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use flamelake_integration_tests::cluster::Cluster;
+use flamelake_integration_tests::faults::{files, unless_deleted};
+use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request};
+use flamelake_testkit::ProfileBuilder;
+use serde_json::{Value, json};
+
+const CELL_NS: i64 = 600_000_000_000;
+const OLD_PROFILES: &str = "validation.reject-older-than=0";
+static NOW_NS: LazyLock<i64> = LazyLock::new(|| now_ns() / CELL_NS * CELL_NS);
+
+/// Pushes one profile for each of the cells, which count back from now.
+async fn push_cells(
+    client: &Client,
+    labels: &[(&str, &str)],
+    cells: std::ops::Range<i64>,
+    make: impl Fn(i64) -> ProfileBuilder,
+) -> anyhow::Result<()> {
+    let profiles = cells.map(|cell| (make(cell).time_ns(*NOW_NS + cell * CELL_NS).duration_ns(CELL_NS).gzip(), ""));
+    Ok(push(client, &push_request(labels, profiles.collect())).await??)
+}
+
+/// Pushes CPU profiles of three pods. `factors` multiply the cost of pricing in each, and the two kinds of request have their own traffic.
+async fn push_version(
+    client: &Client,
+    [service, version]: [&str; 2],
+    cells: std::ops::Range<i64>,
+    factors: [f64; 3],
+) -> anyhow::Result<()> {
+    for (pod, factor) in factors.into_iter().enumerate() {
+        let profile = |cell: i64| {
+            let (orders, pages) = (1.0 + 0.3 * (cell as f64 / 3.0).sin(), 1.0 + 0.5 * (cell as f64 / 2.0).cos());
+            let steps = [
+                ("order;shop.parse", 2.0 * orders),
+                ("order;shop.save", 3.0 * orders),
+                ("order;shop.price", factor * orders),
+            ];
+            let steps = steps.into_iter().chain([("page;shop.load", pages), ("page;shop.render", 2.0 * pages)]);
+            steps.fold(ProfileBuilder::cpu(), |all, (step, cost)| {
+                all.stack(&format!("main.main;shop.{step}"), &[(cost * 3e3) as i64 * 10_000_000])
+            })
+        };
+        let pod = format!("{service}-{pod}");
+        let labels = [("__name__", "process_cpu"), ("service_name", service), ("version", version), ("pod", &pod)];
+        push_cells(client, &labels, cells.clone(), profile).await?;
+    }
+    Ok(())
+}
+
+/// Version 2 of `shop` doubles the cost of pricing.
+async fn push_regression(client: &Client) -> anyhow::Result<()> {
+    push_version(client, ["shop", "1"], -40..-9, [1.0; 3]).await?;
+    push_version(client, ["shop", "2"], -9..0, [2.0; 3]).await
+}
+
+async fn get(client: &Client, path: &str) -> anyhow::Result<Value> {
+    let text = client.get_text(&format!("/api/v1/{path}")).await?;
+    serde_json::from_str(&text).context(text)
+}
+
+/// Returns kind, state, title and function of each finding.
+fn list(answer: &Value) -> Vec<String> {
+    let line = |finding: &Value| {
+        ["kind", "state", "title", "function"].map(|name| finding[name].as_str().unwrap_or_default()).join(" ")
+    };
+    let mut lines: Vec<String> = answer["findings"].as_array().into_iter().flatten().map(line).collect();
+    lines.sort();
+    lines
+}
+
+async fn refresh(client: &Client) -> anyhow::Result<Value> {
+    let (status, answer) = client.json("api/v1/findings/refresh?from=now-2d&state=all", &json!({})).await?;
+    ensure!(status == 200, "{status} {answer}");
+    Ok(answer)
+}
+
+async fn until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+    for _ in 0..1200 {
+        if holds().await? {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    anyhow::bail!("never happened: {what}")
+}
+
+#[tokio::test]
+async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> anyhow::Result<()> {
+    let options = ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.ignored-services=ign*"]);
+    let mut server = Server::start(options.flags(crate::delete::FLAGS)).await?;
+    let client = server.client();
+    push_regression(&client).await?;
+    for (version, cells, factor) in [("1", -60..-30, 1.0), ("2", -30..-20, 2.0), ("3", -20..-3, 1.0), ("4", -3..0, 1.0)]
+    {
+        push_version(&client, ["mended", version], cells.clone(), [factor; 3]).await?;
+        push_version(&client, ["ignored", version], cells, [factor; 3]).await?;
+    }
+    push_version(&client, ["search", "1"], -12..0, [1.0, 1.0, 9.0]).await?;
+    for pod in ["a", "b"] {
+        let heap = |cell: i64| {
+            let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 1 << 19);
+            heap.stack("main.main;store.cache", &[(cell + 151).min(40) << 22])
+                .stack("main.main;store.remember", &[(cell + 151) << 20])
+        };
+        push_cells(&client, &[("__name__", "memory"), ("service_name", "sessions"), ("pod", pod)], -150..0, heap)
+            .await?;
+    }
+    let blocked = |_| {
+        ProfileBuilder::new(&[("goroutineleak", "count")])
+            .period("goroutineleak", "count", 1)
+            .stack("mail.send;runtime.gopark", &[2])
+    };
+    push_cells(&client, &[("__name__", "goroutine_leak"), ("service_name", "mail")], -2..0, blocked).await?;
+
+    let answer = refresh(&client).await?;
+    let mut expected = vec![
+        "leak open mail mail.send",
+        "leak open sessions store.remember",
+        "outlier open search-2 shop.price",
+        "regression open shop 2 shop.price",
+        "regression resolved mended 2 shop.price",
+    ];
+    ensure!(list(&answer) == expected && answer["checked"]["services"] == 5, "{answer}");
+    let find = |service: &str| {
+        answer["findings"].as_array().into_iter().flatten().find(|it| it["service"] == service).context("finding")
+    };
+    ensure!(
+        find("sessions")?["summary"] == "keeps 6.00MiB more each hour in store.remember, in 2 of 2 pods",
+        "{answer}"
+    );
+    let regression = find("shop")?;
+    let (cores, cost) =
+        (regression["cores"].as_f64().context("cores")?, regression["cost_per_year"].as_f64().context("cost")?);
+    ensure!((0.1..0.2).contains(&cores) && (cost / cores - 372.3).abs() < 0.01, "{regression}");
+
+    for (query, verdict) in [
+        ("shop&version=2", "fail"),
+        ("shop&version=1", "not_judged"),
+        ("shop&version=9", "pending"),
+        ("mended&version=3", "pass"),
+        ("mended&version=4", "pending"),
+        ("sessions&version=1", "not_judged"),
+        ("ignored&version=2", "not_judged"),
+    ] {
+        let release = &get(&client, &format!("releases?service={query}")).await?["releases"][0];
+        ensure!(
+            release["verdict"] == verdict && release["reason"] != "" && release["markdown"] != "",
+            "{query}: {release}"
+        );
+    }
+
+    // The comparison behind the finding has the same verdict.
+    let side = |name: &str| {
+        let scope = &regression["evidence"][name];
+        json!({"query": scope["selector"], "from": scope["from_ms"], "until": scope["until_ms"]})
+    };
+    let request = json!({"profile_type": "cpu", "baseline": side("baseline"), "candidate": side("candidate")});
+    let (_, compared) = client.json("api/v1/compare", &request).await?;
+    let summary = regression["summary"].as_str().context("summary")?;
+    ensure!(compared["summary"].as_str().is_some_and(|text| text.contains(summary)), "{summary}: {compared}");
+
+    let id = find("search")?["id"].as_str().context("id")?;
+    ensure!(client.post_status(&format!("/api/v1/findings/dismiss?id={id}")).await? == 200);
+    ensure!(client.post_status("/api/v1/findings/dismiss?id=0").await? == 404);
+    ensure!(client.get_status("/api/v1/findings?state=new").await? == 400);
+    ensure!(server.metric("flamelake_findings_open").await? == 3.0);
+    server.crash().await?;
+    let client = server.client();
+    expected[2] = "outlier dismissed search-2 shop.price";
+    ensure!(list(&refresh(&client).await?) == expected);
+    ensure!(list(&get(&client, "findings?service=shop").await?) == expected[3..4]);
+
+    let delete = crate::delete::delete(&client, r#"{service_name="sessions"}"#).await?;
+    crate::delete::receipt(&client, &delete).await?;
+    for file in files(&server.data())? {
+        let bytes = unless_deleted(std::fs::read(&file))?.unwrap_or_default();
+        ensure!(!String::from_utf8_lossy(&bytes).contains("store.remember"), "{}", file.display());
+    }
+    expected.remove(1);
+    ensure!(list(&get(&client, "findings?state=all").await?) == expected);
+    ensure!(server.logged_errors().is_empty(), "{:?}", server.logged_errors());
+    Ok(())
+}
+
+#[tokio::test]
+async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result<()> {
+    let options = ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.interval=200ms"]);
+    let processes = [("write", "distributor,ingester,store-gateway"), ("one", "querier"), ("two", "querier")];
+    let Some(mut cluster) = Cluster::start("findings", options, &processes).await? else { return Ok(()) };
+    push_regression(&cluster.client("write")).await?;
+    push_version(&cluster.client("write"), ["shop", "2"], 0..1, [2.0; 3]).await?;
+    cluster.flush(&["write"]).await?;
+    let reader = cluster.client("one");
+    until("a finding", async || Ok(!list(&get(&reader, "findings").await?).is_empty())).await?;
+    let found = get(&reader, "findings").await?;
+    ensure!(list(&found) == ["regression open shop 2 shop.price"], "{found}");
+
+    let mut gauges = [0.0; 2];
+    until("one gauge", async || {
+        gauges = [
+            cluster.server("one").metric("flamelake_findings_open").await?,
+            cluster.server("two").metric("flamelake_findings_open").await?,
+        ];
+        Ok(gauges[0] + gauges[1] == 1.0)
+    })
+    .await?;
+    let (owner, heir) = if gauges[0] == 1.0 { ("one", "two") } else { ("two", "one") };
+    cluster.server(owner).kill()?;
+    until("the heir's gauge", async || Ok(cluster.server(heir).metric("flamelake_findings_open").await? == 1.0))
+        .await?;
+    ensure!(get(&cluster.client(heir), "findings").await?["findings"] == found["findings"]);
+    Ok(())
+}
