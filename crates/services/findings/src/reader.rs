@@ -191,12 +191,12 @@ impl Reader {
 impl Inventory {
     fn new(sets: &[&Labels], version_labels: &[String]) -> Self {
         let mut inventory = Self::default();
-        let mut with_costs = Vec::new();
+        let mut with_costs: Vec<&Labels> = Vec::new();
         for set in sets {
             let id = set.value_or_empty(label_name::PROFILE_TYPE);
             let Some(subject) = Subject::of(id) else { continue };
             inventory.types.entry(subject).or_default().insert(id.to_owned());
-            with_costs.extend(Subject::COSTS.contains(&subject).then_some(set));
+            with_costs.extend(Subject::COSTS.contains(&subject).then_some(*set));
         }
         if let Some(name) = version_labels.iter().find(|name| sets.iter().any(|set| set.get(name).is_some())) {
             inventory.versions = with_costs.iter().filter_map(|set| set.get(name)).map(str::to_owned).collect();
