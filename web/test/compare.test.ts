@@ -96,3 +96,11 @@ describe('late minus early', () => {
     expect(growth.sides).toBeNull();
   });
 });
+
+describe('the verdict of a release', () => {
+  it('colours its function and its callees, even if the test of the two ranges did not confirm them', () => {
+    const diff = diffOf({ 'main;slow;parse': 10, 'main;rest;parse': 30 }, { 'main;slow;parse': 20, 'main;rest;parse': 33 });
+    const result = resultOf([40, 53], { workChange: 0, tested: 3, changed: [], release: { verdict: 'fail', function: 'slow' } });
+    expect(coloursOf(scaleDiff(diff, result, 'work').tree)).toMatchObject({ 'main;slow': 1, 'main;slow;parse': 1, 'main;rest': 0, 'main;rest;parse': 0 });
+  });
+});

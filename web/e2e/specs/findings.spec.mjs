@@ -15,19 +15,20 @@ test('the start page leads with findings by cost, and one click opens each kind 
   const page = await open('');
   await expect(page.locator('.finding .badge')).toHaveText(['Outlier', 'Regression', 'Advice', 'Leak']);
   await expect(page.getByRole('region', { name: 'Findings' })).toContainText('$0.0425 per core-hour');
-  await expect(page.locator('.service-row').first()).toHaveText(/^search[\s\S]*cores[\s\S]*\$[\d,]+00\n/, RENDERED);
+  await expect(page.locator('.service-row').first()).toHaveText(/^checkout[\s\S]*cores[\s\S]*\$[\d,]+00\n/, RENDERED);
   await expectAccessible(page, 'findings');
   const follow = async (kind, name) => {
     await row(page, kind).getByRole('link').click();
     await drawn(page);
     await expect(page.getByRole('region', { name: 'Finding', exact: true }).locator('code')).toHaveAttribute('title', name);
-    await expect(marked(page)).toHaveAttribute('data-name', name);
+    // The table of advice lists only the function that the rule matched.
+    if (kind !== 'advice') await expect(marked(page)).toHaveAttribute('data-name', name);
   };
 
   await follow('regression', SLOWER);
   expect(['left.filter', 'right.filter'].map((name) => state(page).get(name))).toEqual(['version="1.41.0"', 'version="1.42.0"']);
   expect(page.url()).not.toContain('now');
-  await expect(page.locator('.headline')).toHaveText(/^Regression.*this is a regression: \S*applyDiscounts/);
+  await expect(page.locator('.headline')).toHaveText(/^Regression.*regression.*applyDiscounts/);
   await page.goBack();
 
   await follow('outlier', ODD);

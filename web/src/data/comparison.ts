@@ -37,8 +37,8 @@ export interface Comparison {
   asked: CompareOptions;
   /** The result in a few sentences. */
   summary: string;
-  /** If the sides are two versions with enough history, the verdict that a release would get. The summary ends with it. */
-  verdict?: 'pass' | 'fail';
+  /** If the sides are two versions with enough history, the verdict that a release would get. The summary states it. */
+  release?: { verdict: 'pass' | 'fail'; function: string };
   sides: [ComparedSide, ComparedSide];
   /** The unit of the sides' values. */
   unit: string;
@@ -82,7 +82,7 @@ interface WireChange {
 
 interface WireComparison {
   summary: string;
-  release?: { verdict: 'pass' | 'fail' };
+  release?: Comparison['release'];
   baseline: ComparedSide;
   candidate: ComparedSide;
   value_unit: string;
@@ -120,7 +120,7 @@ export async function compareFunctions(left: Query, right: Query, asked: Compare
   return {
     asked,
     summary: answer.summary,
-    verdict: answer.release?.verdict,
+    release: answer.release,
     sides: [answer.baseline, answer.candidate],
     unit: answer.value_unit,
     perProcess: answer.per_process,
@@ -176,11 +176,11 @@ export function scaleDiff({ tree, totals }: Omit<Diff, 'queries' | 'notes'>, res
     // Colours that came before the result could contradict it.
     return { tree: result === 'pending' && wanted !== 'share' ? confirmChanges(scaled, new Map()) : scaled, unit: isAlike ? totals[0].value_unit : '%', scale };
   }
-  const { sides, unit, workChange, tested, changed, totalChanged } = result;
+  const { sides, unit, workChange, tested, changed, totalChanged, release } = result;
   if (wanted !== 'work') return { tree: scaleTo(sides[0].value, sides[1].value, wanted), unit, scale: wanted };
   if (workChange === null || workChange <= -1) return { tree: scaleTo(sides[0].value, sides[1].value, 'value'), unit, scale: 'value' };
   const scaled = scaleTo(sides[0].value, sides[1].value / (1 + workChange), 'work');
   // Without a test, the summary names the differences as they are. And a total can change although no single function does so clearly.
   const isUnconfirmed = tested === 0 || (totalChanged && !changed.length);
-  return { tree: isUnconfirmed ? scaled : confirmChanges(scaled, new Map(changed.map(({ name, relative }) => [name, relative]))), unit, scale: 'work' };
+  return { tree: isUnconfirmed ? scaled : confirmChanges(scaled, new Map(changed.map(({ name, relative }) => [name, relative])), release?.function), unit, scale: 'work' };
 }

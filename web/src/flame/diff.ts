@@ -71,9 +71,9 @@ export function growthOf(diff: FlameTree): FlameTree {
  * The same diff, in which only these functions and their callers have a colour.
  *
  * `changes` maps a function to the relative change of its own cost, or to null if it is new. The nodes of a function together change by exactly that
- * much, and the graph only says at which call sites.
+ * much, and the graph only says at which call sites. `regression` is a function that the service's history has found to cost more, with its callees.
  */
-export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, number | null>): FlameTree {
+export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, number | null>, regression = ''): FlameTree {
   const sides = tree.sides;
   if (!sides) return tree;
   const [before, after] = [new Float64Array(tree.names.length), new Float64Array(tree.names.length)];
@@ -81,10 +81,12 @@ export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, num
     before[name] += sides.leftSelf[node];
     after[name] += sides.rightSelf[node];
   });
+  const isRegressed = new Uint8Array(tree.name.length);
+  for (let node = 1; regression && node < isRegressed.length; node++) isRegressed[node] = isRegressed[tree.parent[node]] || Number(tree.names[tree.name[node]] === regression);
   const self = Float64Array.from(tree.name, (name, node) => {
     const relative = changes.get(tree.names[name]);
-    if (relative === undefined) return 0;
     const [left, right] = [sides.leftSelf[node], sides.rightSelf[node]];
+    if (relative === undefined) return isRegressed[node] ? Math.max(0, right - left) : 0;
     if (relative === null) return right - left;
     // All nodes of one side can have been cut.
     if (after[name] === 0) return left * relative;

@@ -169,7 +169,7 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
   return (
     <p className={stale ? 'headline stale' : 'headline'} role="status">
       <b>
-        {data.verdict && <span className={`badge ${data.verdict}`}>{VERDICTS[data.verdict]}</span>}
+        {data.release && <span className={`badge ${data.release.verdict}`}>{VERDICTS[data.release.verdict]}</span>}
         {data.summary}
       </b>
       <span>
