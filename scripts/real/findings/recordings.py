@@ -25,8 +25,8 @@ AGENT = "io.pyroscope:agent:2.9.2"
 # The versions of the shop, and for how many seconds each is recorded. Only the second one changes the code.
 VERSIONS = {"1.0.0": 180, "1.1.0": 65, "1.2.0": 65}
 PODS = 2
-# The time from one upload to the next in the replay. The shop then looks like a program that is profiled for a second every two minutes.
-SHOP_STEP, MEMORY_STEP = 120, 600
+# The time from one upload to the next in the replay. The shop's later versions then last just long enough for a verdict.
+SHOP_STEP, MEMORY_STEP = 75, 600
 
 
 @dataclass
