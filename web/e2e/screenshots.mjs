@@ -18,8 +18,8 @@ const base = 'service=shop%2Fcheckout&type=process_cpu%3Acpu%3Ananoseconds%3Acpu
 const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.4.0%22';
 
 export const SHOTS = [
-  { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 600, hasFindings: true },
-  { name: 'leak-dark', scheme: 'dark', query: '', height: 720, hasFindings: true, before: async (page) => { await page.getByRole('link', { name: /^sessions/ }).click(); await page.locator('.flame-scroll canvas').waitFor(); } },
+  { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 564, hasFindings: true },
+  { name: 'leak-dark', scheme: 'dark', query: '', height: 720, hasFindings: true, before: async (page) => { await page.getByRole('link', { name: /^sessions/ }).click(); await page.locator('.flame-scroll canvas').first().waitFor(); } },
   { name: 'labels-dark', scheme: 'dark', query: base, before: async (page) => { await page.keyboard.press('v'); await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor(); } },
   { name: 'explore-light', scheme: 'light', query: base },
   { name: 'explore-dark', scheme: 'dark', query: `${base}&group=version` },
