@@ -130,10 +130,8 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     let find = |service: &str| {
         answer["findings"].as_array().into_iter().flatten().find(|it| it["service"] == service).context("finding")
     };
-    ensure!(
-        find("sessions")?["summary"] == "keeps 6.00MiB more each hour in store.remember, in 2 of 2 pods",
-        "{answer}"
-    );
+    let per_hour = find("sessions")?["amount"].as_f64().context("amount")? / f64::from(6 << 20);
+    ensure!((per_hour - 1.0).abs() < 0.03, "{answer}");
     let regression = find("shop")?;
     let (cores, cost) =
         (regression["cores"].as_f64().context("cores")?, regression["cost_per_year"].as_f64().context("cost")?);

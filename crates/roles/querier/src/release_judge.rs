@@ -26,10 +26,7 @@ pub(crate) async fn add_verdict(
     let grown = found.changed.iter().filter(|change| change.same_work.change > 0.0);
     question.growths = grown.map(|change| (change.function.clone(), change.same_work.change)).collect();
     match judge.judge(tenant, &question).await {
-        Ok(release) => {
-            found.release = release;
-            found.summary = found.summarise(str::to_owned);
-        }
+        Ok(release) => found.set_release(release),
         Err(error) => {
             let text = format!("The history of the service could not be read, so it is not used: {}.", error.message);
             found.notes.push(Note::new("history_unread", text));

@@ -213,7 +213,7 @@ pub struct Release {
     pub version: String,
     /// The name of the version label.
     pub version_label: String,
-    /// The version that it was compared with. Empty if there is none.
+    /// The version that it was compared with. Empty if it was not compared.
     pub previous_version: String,
     /// When its first profile was taken.
     pub since_ms: i64,

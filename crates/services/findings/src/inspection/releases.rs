@@ -149,7 +149,7 @@ impl Inspection<'_> {
             runs.iter().filter_map(|(version, _)| version.runs.last()).map(|run| run.from_ms).min().unwrap_or(now_ms);
         for (version, survey) in runs {
             let own = Arc::clone(&survey);
-            let plan = compute(move || ReleasePlan::new(&own.fleet, &version, now_ms, may_wait)).await?;
+            let plan = compute(move || ReleasePlan::new(own.subject, &own.fleet, &version, now_ms, may_wait)).await?;
             let (plan, trial, judgement) = match Box::pin(self.try_plan(&survey, plan)).await? {
                 Ok(judged) => judged,
                 // CPU time comes first, and a verdict without it would be premature.
@@ -189,7 +189,12 @@ impl Inspection<'_> {
             Some(Obstacle::TooShort) => (Verdict::NotJudged, Some(now_ms + RETRY_MS)),
             Some(_) => (Verdict::NotJudged, None),
         };
-        let pass = || format!("No function costs clearly more {} for the same work.", passed.join(" or "));
+        let pass = || {
+            let other = if passed == ["allocations"] { "CPU time was" } else { "Allocations were" };
+            let caveat =
+                obstacles.first().map(|obstacle| format!(" {other} not judged. {obstacle}")).unwrap_or_default();
+            format!("No function costs clearly more {} for the same work.{caveat}", passed.join(" or "))
+        };
         stored.release.reason = obstacle.map_or_else(pass, ToString::to_string);
         Ok(())
     }
@@ -267,7 +272,8 @@ impl Inspection<'_> {
             return Ok(false);
         };
         let own = survey.fleet.versions().into_iter().find(|own| own.name == version);
-        let Some(plan) = own.and_then(|own| ReleasePlan::new(&survey.fleet, &own, judged_ms, false).ok()) else {
+        let Some(plan) = own.and_then(|own| ReleasePlan::new(subject, &survey.fleet, &own, judged_ms, false).ok())
+        else {
             return Ok(false);
         };
         let checks = self.plan_checks(stored, &later.fleet.matching(&plan.environment));

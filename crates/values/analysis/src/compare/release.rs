@@ -28,7 +28,7 @@ pub struct ReleaseQuestion {
 pub struct ReleaseJudgement {
     /// `pass` or `fail`.
     pub verdict: Verdict,
-    /// The function that best explains the regression. Empty if there is none.
+    /// The function that best explains the regression. Empty after a pass.
     pub function: String,
     /// What it costs, as the rest of a sentence that begins with the function.
     pub detail: String,

@@ -2,7 +2,9 @@
 
 use flamelake_model::function_series::FunctionValue;
 
+use super::release::ReleaseJudgement;
 use super::result::{Comparison, SameWork, Side};
+use crate::finding::Verdict;
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
@@ -64,6 +66,21 @@ impl Comparison {
         let verdict =
             self.release.as_ref().map(|release| format!(" {}", release.summarise(&quote))).unwrap_or_default();
         format!("{total}{work} For the same {same}, {}.{caveat}{verdict}", self.describe_cost(&quote))
+    }
+
+    /// A regression that the sides alone do not show. Their estimate of the work has then taken it for another mix.
+    pub(super) fn find_overruling_release(&self) -> Option<&ReleaseJudgement> {
+        let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
+        self.release.as_ref().filter(|release| release.verdict == Verdict::Fail && !has_growth)
+    }
+
+    /// Adds the verdict of the service's history, and renews the summary.
+    pub fn set_release(&mut self, release: Option<ReleaseJudgement>) {
+        self.release = release;
+        if self.find_overruling_release().is_some() {
+            self.notes.retain(|note| note.kind != "mix_changed");
+        }
+        self.summary = self.summarise(str::to_owned);
     }
 
     fn describe_denominator(&self) -> String {

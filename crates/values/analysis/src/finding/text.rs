@@ -41,7 +41,7 @@ impl Checked {
 }
 
 impl Release {
-    /// Returns the verdict in GitHub's Markdown. `price_note` is the assumption behind its cost.
+    /// Returns the verdict in GitHub's Markdown. `price_note` is the assumption behind its cost. Prices come from the operator, so they are not quoted.
     pub fn to_markdown(&self, price_note: &str) -> String {
         let verdict = match self.verdict {
             Verdict::Pending => "waiting for profiles",
@@ -57,7 +57,7 @@ impl Release {
         let is_priced = self.finding.as_ref().is_some_and(|finding| finding.cost_per_year.is_some());
         let compared = (!self.previous_version.is_empty())
             .then(|| format!("Compared with {}.", format_code(&self.previous_version)));
-        let footer: Vec<String> = compared.into_iter().chain(is_priced.then(|| format_words(price_note))).collect();
+        let footer: Vec<String> = compared.into_iter().chain(is_priced.then(|| price_note.to_owned())).collect();
         blocks.extend((!footer.is_empty()).then(|| footer.join(" ")));
         blocks.join("\n\n") + "\n"
     }
@@ -71,7 +71,7 @@ fn describe(finding: &Finding) -> String {
         FindingState::Resolved => " This cost has since gone away.",
         FindingState::Dismissed => " The finding was dismissed.",
     };
-    format!("{} {}.{state}", format_code(&finding.function), format_words(&format!("{rest}{cost}")))
+    format!("{} {}.{state}", format_code(&finding.function), format_words(rest) + &cost)
 }
 
 #[cfg(test)]

@@ -100,6 +100,8 @@ pub struct Point {
     pub span: Span,
     /// Number of pushes.
     pub pushes: u64,
+    /// The sum of their stored values.
+    pub sum: f64,
     /// For amounts, the stored unit per second. For states, the average snapshot.
     pub value: f64,
 }
@@ -267,6 +269,12 @@ impl Fleet {
         points.filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
+    /// The sum of the stored values in the cells that begin within a span.
+    pub(super) fn sum_in(&self, span: Span) -> f64 {
+        let points = self.processes.iter().flat_map(|process| &process.points);
+        points.filter(|point| span.contains(point.span.from_ms)).map(|point| point.sum).sum()
+    }
+
     /// The time within a span for which processes have profiles, added up over all of them.
     pub(super) fn time_in(&self, span: Span) -> i64 {
         self.processes.iter().map(|process| process.time_in(span)).sum()
@@ -334,17 +342,18 @@ fn to_points(stints: &[Stint], are_states: bool) -> Vec<Point> {
         let until_ms = stints.iter().map(|stint| stint.until_ms).max().unwrap_or(from_ms);
         // Amounts without a duration are spread over their cell.
         let (held_ms, until_ms) = if held_ms > 0 { (held_ms, until_ms) } else { (CELL_MS, from_ms + CELL_MS) };
+        let sum: f64 = stints.iter().map(|stint| stint.sum as f64).sum();
         let value = match are_states {
-            true => stints.iter().map(|stint| stint.sum as f64).sum::<f64>() / pushes.max(1) as f64,
+            true => sum / pushes.max(1) as f64,
             false => stints.iter().map(|stint| stint.sum as f64 * stint.weight).sum::<f64>() * 1000.0 / held_ms as f64,
         };
-        Point { span: Span::new(from_ms, until_ms), pushes, value }
+        Point { span: Span::new(from_ms, until_ms), pushes, sum, value }
     };
     let cell = |stint: &Stint| stint.first_ms.div_euclid(CELL_MS);
     stints.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }
 
-/// Returns the value that `part` of the values do not exceed, or 0 if there are none.
+/// Returns the value that `part` of the values do not exceed, or 0 without values.
 pub(super) fn quantile(values: impl IntoIterator<Item = f64>, part: f64) -> f64 {
     let mut values: Vec<f64> = values.into_iter().collect();
     let Some(last) = values.len().checked_sub(1) else { return 0.0 };

@@ -9,7 +9,7 @@ use super::skeleton::{Column, Skeleton};
 
 /// Two costs move together if their ratio varies by less than this, beyond the noise of sampling.
 const TOGETHER: f64 = 0.06;
-/// A kind can stand in for another if their ratio varies by less than this.
+/// A kind can testify for another if their ratio varies by less than this.
 const SIMILAR: f64 = 0.15;
 /// A path with a smaller part of the history's cost does not split its callers, and does not found a kind.
 const SHARE_MIN: f64 = 0.002;
@@ -40,7 +40,9 @@ impl Scatter {
 
     /// The variance to reckon with. A short history may have been calm by chance.
     pub(super) fn cautious_variance(self) -> f64 {
-        if self.freedom > 0.0 { self.variance().max(0.0) * (1.0 + 6.0 / self.freedom) } else { 0.0 }
+        // With few samples, a part of the excess is chance, and the noise of sampling is counted separately.
+        let excess = self.chi_square - self.freedom - (2.0 * self.freedom).sqrt();
+        if self.freedom > 0.0 && excess > 0.0 { excess / self.leverage * (1.0 + 6.0 / self.freedom) } else { 0.0 }
     }
 
     /// Whether the ratio varies by more than `bound`, and not by chance.
@@ -86,7 +88,7 @@ impl History {
 pub(super) struct Kind {
     /// Ascending and disjoint.
     pub(super) paths: Vec<Range<usize>>,
-    /// The kinds that can stand in for this one, the most similar first.
+    /// The kinds that can testify for this one, the most similar first.
     pub(super) similar: Vec<usize>,
     series: Vec<f64>,
 }

@@ -18,7 +18,7 @@ use crate::compare::format_change;
 use crate::package::is_own_code;
 
 /// Each side needs this many samples, and the history this many slices that can be compared with another.
-const SAMPLES_MIN: f64 = 1000.0;
+const SAMPLES_MIN: f64 = 500.0;
 const FREEDOM_MIN: usize = 4;
 /// A function must cost this much more than expected, and this many standard errors.
 const RELATIVE_MIN: f64 = 0.15;
@@ -203,8 +203,10 @@ impl Trial {
         let (excess, size) = (actual - expected, f64::midpoint(actual, expected));
         let is_beyond_noise = || {
             let of_processes: f64 = self.usage.iter().map(|side| PROCESS_NOISE.powi(2) / side.processes.max(1.0)).sum();
+            // The function and its witnesses are each counted on both sides, whose lengths can differ.
             let witnesses = expectation.main_testimony().map_or(f64::INFINITY, |(_, witnesses)| witnesses.cost());
-            let of_samples = 2.0 / size + 2.0 / witnesses;
+            let growth = after.total() / self.sides[0].total();
+            let of_samples = (1.0 + growth) / size + (1.0 + 1.0 / growth) / witnesses;
             excess >= ERRORS * size * (expectation.variance_in(&self.history) + of_processes + of_samples).sqrt()
         };
         let shows = |column: &&Column| {

@@ -6,6 +6,7 @@ use std::fmt;
 use flamelake_model::selector::Selector;
 
 use super::fleet::{CELL_MS, Fleet, HOUR_MS, MINUTE_MS, Part, Span, Usage, Version, WARM_UP_MS};
+use super::subject::Subject;
 
 /// How far the history of a release reaches back.
 pub const HISTORY_MS: i64 = 24 * HOUR_MS;
@@ -13,6 +14,9 @@ pub const HISTORY_MS: i64 = 24 * HOUR_MS;
 pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
 const SIDE_MS: i64 = HOUR_MS;
 const SIDE_MIN_MS: i64 = 30 * MINUTE_MS;
+/// A baseline with fewer samples than this reaches further back, by up to that many hours.
+const BASELINE_SAMPLES: f64 = 20_000.0;
+const BASELINE_HOURS_MAX: i64 = 8;
 const HISTORY_MIN_MS: i64 = HOUR_MS;
 const SLICES_MAX: i64 = 40;
 const SLICE_MIN_MS: i64 = 5 * MINUTE_MS;
@@ -75,7 +79,13 @@ pub struct ReleasePlan {
 
 impl ReleasePlan {
     /// Plans the trial of a version, with the profiles up to `now_ms`. If `may_wait` is false, half an hour of them is enough.
-    pub fn new(fleet: &Fleet, version: &Version, now_ms: i64, may_wait: bool) -> Result<Self, Obstacle> {
+    pub fn new(
+        subject: Subject,
+        fleet: &Fleet,
+        version: &Version,
+        now_ms: i64,
+        may_wait: bool,
+    ) -> Result<Self, Obstacle> {
         let is_running = |run: &Span| run.until_ms + STOPPED_MS > now_ms;
         let side_of = |run: &Span| {
             Span::new(run.from_ms + WARM_UP_MS, (run.from_ms + JUDGED_AFTER_MS).min(run.until_ms).min(now_ms))
@@ -85,7 +95,7 @@ impl ReleasePlan {
         let span = side_of(run);
         let fleet = narrow_to_environment(fleet, &version.name, span);
         let (previous, baseline) =
-            choose_baseline(&fleet, &version.name, run.from_ms, span).ok_or(Obstacle::NoPredecessor)?;
+            choose_baseline(subject, &fleet, &version.name, run.from_ms, span).ok_or(Obstacle::NoPredecessor)?;
         match span.length_ms() {
             ..SIDE_MS if may_wait && is_running(run) => Err(Obstacle::TooYoung),
             ..SIDE_MIN_MS => Err(if is_running(run) { Obstacle::TooYoung } else { Obstacle::TooShort }),
@@ -123,7 +133,7 @@ impl ReleasePlan {
 pub struct LaterCheck {
     /// Their version.
     pub version: String,
-    /// Since when they stand in place of the release.
+    /// When they replaced the release.
     pub since_ms: i64,
     /// The profiles.
     pub part: Part,
@@ -169,13 +179,22 @@ fn narrow_to_environment(fleet: &Fleet, version: &str, span: Span) -> Fleet {
     narrow
 }
 
-/// Returns the version that did most of the work before `since_ms`, and its hour that is nearest to the candidate's.
-fn choose_baseline(fleet: &Fleet, version: &str, since_ms: i64, candidate: Span) -> Option<(String, Span)> {
+/// Returns the version that did most of the work before `since_ms`, and its time that is nearest to the candidate's.
+fn choose_baseline(
+    subject: Subject,
+    fleet: &Fleet,
+    version: &str,
+    since_ms: i64,
+    candidate: Span,
+) -> Option<(String, Span)> {
     let (day, hour) = (Span::new(since_ms - HISTORY_MS, since_ms), Span::new(since_ms - HOUR_MS, since_ms));
     let rank = |other: Version| {
-        let mut spans = other.runs.iter().rev().map(|run| warm(*run).within(day).last(SIDE_MS));
-        let span = spans.find(|span| span.length_ms() >= SIDE_MIN_MS)?;
+        let mut runs = other.runs.iter().rev().map(|run| warm(*run).within(day));
+        let run = runs.find(|run| run.length_ms() >= SIDE_MIN_MS)?;
         let own = fleet.of_version(&other.name);
+        let is_enough =
+            |hours: &i64| own.sum_in(run.last(hours * SIDE_MS)) >= BASELINE_SAMPLES * subject.usual_sample();
+        let span = run.last((1..BASELINE_HOURS_MAX).find(is_enough).unwrap_or(BASELINE_HOURS_MAX) * SIDE_MS);
         let (before_ms, beside_ms) = (own.time_in(hour), own.time_in(candidate));
         // Beside a canary, the old version serves the same mix of requests. A few stragglers do not.
         let runs_beside = other.runs.iter().any(|run| run.within(candidate) == candidate) && beside_ms * 4 >= before_ms;

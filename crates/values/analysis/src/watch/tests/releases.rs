@@ -54,7 +54,7 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
 
 fn plan(storage: &Storage, now_cell: i64) -> Result<ReleasePlan, Obstacle> {
     let fleet = storage.fleet(600.0);
-    ReleasePlan::new(&fleet, fleet.versions().last().unwrap(), now_cell * CELL_MS, true)
+    ReleasePlan::new(Subject::Cpu, &fleet, fleet.versions().last().unwrap(), now_cell * CELL_MS, true)
 }
 
 fn hold_trial(storage: &Storage) -> Result<Trial, Obstacle> {
@@ -146,7 +146,7 @@ fn a_release_without_evidence_says_why() {
     assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 3, CELLS), Some(Obstacle::TooShort));
     assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL, CELLS), Some(Obstacle::NoPredecessor));
     assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL - 5, CELLS), Some(Obstacle::TooLittleHistory));
-    assert_eq!(hold_trial(&simulate(1, 1, 40.0, same)).err(), Some(Obstacle::TooFewSamples));
+    assert_eq!(hold_trial(&simulate(1, 1, 20.0, same)).err(), Some(Obstacle::TooFewSamples));
     let stripped = simulate(1, 2, 30_000.0, |stack, _, _| vec![(stack.replace("shop.", "0x"), 1.0)]);
     assert_eq!(hold_trial(&stripped).unwrap().judge().err(), Some(Obstacle::OtherNames));
 }
