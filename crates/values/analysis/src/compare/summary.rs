@@ -63,6 +63,9 @@ impl Comparison {
             false => (format!(" Work {}.", format_change(self.work_change.unwrap_or_default())), "work"),
         };
         let caveat = if self.tested == 0 { " There are too few profiles to rule out chance." } else { "" };
+        if let Some(release) = self.find_overruling_release() {
+            return format!("{total} {}", release.summarise(&quote));
+        }
         let verdict =
             self.release.as_ref().map(|release| format!(" {}", release.summarise(&quote))).unwrap_or_default();
         format!("{total}{work} For the same {same}, {}.{caveat}{verdict}", self.describe_cost(&quote))
