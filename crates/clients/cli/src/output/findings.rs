@@ -66,8 +66,10 @@ pub(crate) fn release(release: &Release, zone: Zone, screen: &Screen) -> String 
     facts.extend((!previous_version.is_empty()).then(|| format!("after {previous_version}")));
     facts.extend((*since_ms > 0).then(|| format!("since {}", zone.show_minute(*since_ms))));
     facts.extend(release.finding.iter().map(|finding| finding.cost_text.clone()).filter(|text| !text.is_empty()));
+    // The server measures a regression again later. Its cost belongs to that measurement, not to the one in the reason.
+    let reason = release.finding.as_ref().map_or(&release.reason, |finding| &finding.summary);
     let title = screen.paint(BOLD, &screen.escape_name(&format!("{service} {version}")));
-    format!("{title}: {}\n{}", screen.escape_sentence(&facts.join(", ")), screen.paragraph(&release.reason, INDENT))
+    format!("{title}: {}\n{}", screen.escape_sentence(&facts.join(", ")), screen.paragraph(reason, INDENT))
 }
 
 #[cfg(test)]
