@@ -21,7 +21,7 @@ pub(super) struct Rule {
     pub(super) name: &'static str,
     pub(super) title: &'static str,
     pub(super) remedy: &'static str,
-    /// The functions whose cost, with all that they call, is the waste. See [`matches`].
+    /// The functions whose cost, with all that they call, is the waste. See [`matches()`].
     pub(super) functions: &'static [&'static str],
     /// Healthy programs spend up to this part of their CPU time in these functions.
     pub(super) share_min: f64,
