@@ -22,8 +22,10 @@ impl Metrics {
         fn add<C: Collector + Clone + 'static>(registry: &Registry, metric: C) -> Result<C, prometheus::Error> {
             registry.register(Box::new(metric.clone())).map(|()| metric)
         }
-        let open =
-            Opts::new("flamelake_findings_open", "Open findings of the tenants that this querier watches, by kind.");
+        let open = IntGaugeVec::new(
+            Opts::new("flamelake_findings_open", "Open findings of the tenants that this querier watches, by kind."),
+            &["tenant", "kind"],
+        )?;
         let checks =
             Opts::new("flamelake_findings_checks_total", "Checks of one service for findings, by outcome: ok, failed.");
         let notifications = Opts::new(
@@ -31,7 +33,7 @@ impl Metrics {
             "Findings posted to the webhook, by outcome: sent, failed, unknown.",
         );
         let metrics = Self {
-            open: add(registry, IntGaugeVec::new(open, &["tenant", "kind"])?)?,
+            open: add(registry, open)?,
             checks: add(registry, IntCounterVec::new(checks, &["outcome"])?)?,
             notifications: add(registry, IntCounterVec::new(notifications, &["outcome"])?)?,
         };

@@ -30,15 +30,14 @@ use flamelake_model::function_series::FunctionValue;
 
 pub use self::judge::PROFILES_MIN;
 use self::judge::{Estimate, Judge, Verdict, Verdicts};
-pub(crate) use self::markdown::{format_code, format_words};
 pub use self::observations::{Observations, ProcessCost, Sums, Table};
 pub use self::release::{ReleaseJudgement, ReleaseQuestion};
 pub use self::result::{Change, Comparison, FunctionShares, Regression, SameWork, Side, UntestedFunction};
-pub use self::summary::format_change;
-use self::summary::{format_percent, sign};
 pub use self::totals::Subject;
 use self::totals::compare_totals;
 use crate::amount::format_reading;
+pub use crate::percent::format_change;
+use crate::percent::{format_percent, sign};
 use crate::reading::{Measure, Note};
 
 /// A difference within the noise is listed if it is this fraction of the total, and this fraction of the function's own cost.

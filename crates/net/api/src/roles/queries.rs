@@ -77,7 +77,7 @@ pub trait WindowTotals: Send + Sync {
     }
 }
 
-/// Whether somebody waits for the answer of a query.
+/// Whether a client waits for the answer of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     /// A client waits.

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use flamelake_model::function_series::FunctionValue;
 
 use super::result::{Change, Comparison, SameWork, UntestedFunction};
+use crate::markup::{format_code, format_text, format_words};
 
 impl Comparison {
     /// Returns the summary, the changed functions and the confidence of the result in GitHub's Markdown.
@@ -98,21 +99,6 @@ fn row(change: &Change) -> String {
     )
 }
 
-/// Keeps each word of a sentence from becoming markup.
-pub(crate) fn format_words(text: &str) -> String {
-    text.split(' ').map(format_text).collect::<Vec<_>>().join(" ")
-}
-
-/// Keeps an amount or a word of a note from becoming markup, because it can hold a unit or a name from a profile.
-fn format_text(text: &str) -> String {
-    let is_plain = |char: char| char.is_alphanumeric() || " ./,:%()+−".contains(char);
-    if text.chars().all(is_plain) && !text.contains("://") && !text.contains("www.") {
-        text.to_owned()
-    } else {
-        format_code(text)
-    }
-}
-
 /// Formats a p-value: `0.0310` or `< 0.0001`.
 pub(super) fn format_p_value(p: f64) -> String {
     if p < 0.0001 { "< 0.0001".to_owned() } else { format!("{p:.4}") }
@@ -122,24 +108,6 @@ pub(super) fn format_p_value(p: f64) -> String {
 fn format_number(value: f64) -> String {
     let text = format!("{value:.3}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
-}
-
-/// Formats a function name as code that cannot break out of its table cell.
-pub(crate) fn format_code(name: &str) -> String {
-    let plain: String = name
-        .chars()
-        .map(|char| match char {
-            '`' => '\'',
-            char if char.is_control() => ' ',
-            char => char,
-        })
-        .collect();
-    // A backslash before `|` would cancel the backslash that escapes the `|`. Only HTML entities can express both characters.
-    if plain.contains("\\|") {
-        let html = |char: char| if char.is_ascii_punctuation() { format!("&#{};", char as u32) } else { char.into() };
-        return format!("<code>{}</code>", plain.chars().map(html).collect::<String>());
-    }
-    format!("`{}`", plain.replace('|', "\\|"))
 }
 
 #[cfg(test)]

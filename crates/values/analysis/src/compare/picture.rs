@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::result::{Change, Comparison};
-use super::summary::format_change;
+use crate::percent::format_change;
 
 /// Maximum number of bars.
 const BARS_MAX: usize = 40;

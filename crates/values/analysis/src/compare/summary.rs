@@ -5,35 +5,14 @@ use flamelake_model::function_series::FunctionValue;
 use super::release::ReleaseJudgement;
 use super::result::{Comparison, SameWork, Side};
 use crate::finding::Verdict;
+use crate::percent::{NEGLIGIBLE, format_change, format_percent};
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
 /// A function explains the change of a caller if it has this fraction of it.
 const EXPLAINS: f64 = 0.6;
-/// A smaller fraction is written as 0.
-const NEGLIGIBLE: f64 = 0.0005;
 /// Without a test, only a change of this fraction of the total is worth naming.
 const UNTESTED_MIN: f64 = 0.005;
-
-/// Formats a fraction with its sign: `+30 %`, `−3.6 %`, `0 %`.
-pub fn format_change(fraction: f64) -> String {
-    format!("{}{}", sign(if fraction.abs() < NEGLIGIBLE { 0.0 } else { fraction }), format_percent(fraction))
-}
-
-pub(super) fn sign(value: f64) -> &'static str {
-    match value {
-        0.0 => "",
-        ..0.0 => "−",
-        _ => "+",
-    }
-}
-
-/// Formats the size of a fraction, with one decimal below 10 %.
-pub(super) fn format_percent(fraction: f64) -> String {
-    let percent = fraction.abs() * 100.0;
-    let text = if percent < 10.0 { format!("{percent:.1}") } else { format!("{percent:.0}") };
-    format!("{} %", text.strip_suffix(".0").unwrap_or(&text))
-}
 
 impl SameWork {
     /// The change relative to the function's own cost: `+30 %`, `new` or `gone`.

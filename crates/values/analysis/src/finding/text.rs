@@ -1,7 +1,7 @@
 //! The texts of findings and releases that depend on the request: prices, what was checked, and Markdown.
 
 use super::{Checked, Finding, FindingState, Release, Verdict};
-use crate::compare::{format_code, format_words};
+use crate::markup::{format_code, format_words};
 use crate::money::Prices;
 
 impl Finding {

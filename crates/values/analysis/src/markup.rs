@@ -1,0 +1,34 @@
+//! Keeps names from profiles from becoming markup in Markdown.
+
+/// Keeps each word of a sentence from becoming markup.
+pub(crate) fn format_words(text: &str) -> String {
+    text.split(' ').map(format_text).collect::<Vec<_>>().join(" ")
+}
+
+/// Keeps an amount or a word of a note from becoming markup, because it can hold a unit or a name from a profile.
+pub(crate) fn format_text(text: &str) -> String {
+    let is_plain = |char: char| char.is_alphanumeric() || " ./,:%()+−".contains(char);
+    if text.chars().all(is_plain) && !text.contains("://") && !text.contains("www.") {
+        text.to_owned()
+    } else {
+        format_code(text)
+    }
+}
+
+/// Formats a function name as code that cannot break out of its table cell.
+pub(crate) fn format_code(name: &str) -> String {
+    let plain: String = name
+        .chars()
+        .map(|char| match char {
+            '`' => '\'',
+            char if char.is_control() => ' ',
+            char => char,
+        })
+        .collect();
+    // A backslash before `|` would cancel the backslash that escapes the `|`. Only HTML entities can express both characters.
+    if plain.contains("\\|") {
+        let html = |char: char| if char.is_ascii_punctuation() { format!("&#{};", char as u32) } else { char.into() };
+        return format!("<code>{}</code>", plain.chars().map(html).collect::<String>());
+    }
+    format!("`{}`", plain.replace('|', "\\|"))
+}
