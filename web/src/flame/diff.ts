@@ -52,13 +52,28 @@ export function joinTrees(left: FlameTree, right: FlameTree): FlameTree {
   return builder.finish();
 }
 
+/** The right side minus the left one, as a plain graph of the stacks that grew. */
+export function growthOf(diff: FlameTree): FlameTree {
+  const { leftSelf, rightSelf } = diff.sides!;
+  const own = rightSelf.map((value, node) => Math.max(0, value - leftSelf[node]));
+  const total = sumUp(diff, own);
+  const builder = new Builder(diff.names, allocate(diff.names, [1], false), diff.name[0]);
+  const placed = new Int32Array(own.length);
+  for (let node = 1; node < own.length; node++) {
+    if (!(total[node] > 0)) continue;
+    placed[node] = builder.child(placed[diff.parent[node]], diff.name[node]);
+    builder.addValue(placed[node], own[node], 0);
+  }
+  return builder.finish();
+}
+
 /**
  * The same diff, in which only these functions and their callers have a colour.
  *
  * `changes` maps a function to the relative change of its own cost, or to null if it is new. The nodes of a function together change by exactly that
- * much, and the graph only says at which call sites.
+ * much, and the graph only says at which call sites. `regression` is a function that the service's history has found to cost more, with its callees.
  */
-export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, number | null>): FlameTree {
+export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, number | null>, regression = ''): FlameTree {
   const sides = tree.sides;
   if (!sides) return tree;
   const [before, after] = [new Float64Array(tree.names.length), new Float64Array(tree.names.length)];
@@ -66,10 +81,12 @@ export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, num
     before[name] += sides.leftSelf[node];
     after[name] += sides.rightSelf[node];
   });
+  const isRegressed = new Uint8Array(tree.name.length);
+  for (let node = 1; regression && node < isRegressed.length; node++) isRegressed[node] = isRegressed[tree.parent[node]] || Number(tree.names[tree.name[node]] === regression);
   const self = Float64Array.from(tree.name, (name, node) => {
     const relative = changes.get(tree.names[name]);
-    if (relative === undefined) return 0;
     const [left, right] = [sides.leftSelf[node], sides.rightSelf[node]];
+    if (relative === undefined) return isRegressed[node] ? Math.max(0, right - left) : 0;
     if (relative === null) return right - left;
     // All nodes of one side can have been cut.
     if (after[name] === 0) return left * relative;

@@ -103,11 +103,25 @@ crate::section! {
         /// If true, the two limits on nodes also apply to merged pprof profiles.
         "querier.max-flamegraph-nodes-on-select-merge-profile"
             => pub max_flamegraph_nodes_on_select_merge_profile: bool = false,
+        /// Assumed price of one core for one hour, from which costs per year are calculated. 0 = CPU time has no price.
+        "pricing.core-hour" => pub price_per_core_hour: f64 = 0.0425,
+        /// Assumed price of one GiB of memory in use for one hour. 0 = memory has no price, which fits if `pricing.core-hour` is the price
+        /// of a whole machine divided by its cores.
+        "pricing.gib-hour" => pub price_per_gib_hour: f64 = 0.0,
+        /// Currency of the prices, as a code such as `EUR`. It only labels the amounts, which are never converted.
+        "pricing.currency" => pub price_currency: String = "USD".to_owned(),
         /// Recording rules that always exist, in addition to those that requests create. Each has `metric_name`, `matchers`, and optionally
         /// `group_by`, `external_labels` and `function`.
         "recording-rules.static" => pub recording_rules: StaticRules = StaticRules::default(),
         /// Maximum number of recording rules per tenant that requests may create. 0 = no limit.
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
+        /// If true, queriers watch the tenant's profiles for regressions, leaks, outliers and known waste.
+        "findings.enabled" => pub findings_enabled: bool = true,
+        /// Names of the services that are not watched. A name that ends with `*` stands for all names that begin with the rest.
+        "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
+        /// Labels whose new value is a release. For each service, the first label that its profiles have is used.
+        "findings.version-labels" => pub findings_version_labels: Vec<String>
+            = ["service.version", "service_version", "version", "service_git_ref"].map(str::to_owned).into(),
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
