@@ -6,6 +6,7 @@ use rand::rngs::StdRng;
 use super::OPTIONS;
 use super::fleet::{Fleet, compare_fleets, normal};
 use crate::compare::*;
+use crate::finding::Verdict;
 use crate::reading::Measure;
 
 const NAMES: [&str; 3] = ["parse", "encode", "log"];
@@ -75,6 +76,33 @@ fn the_gate_fails_for_regressions_only() {
                 found.summary
             );
         }
+    }
+}
+
+#[test]
+fn the_gate_follows_the_history_of_a_service() {
+    let usual = [0.5, 0.3, 0.2];
+    let passes = |explained: &str| ReleaseJudgement {
+        verdict: Verdict::Pass,
+        explained: vec![explained.to_owned()],
+        ..ReleaseJudgement::default()
+    };
+    let fails = |growth: f64| ReleaseJudgement {
+        verdict: Verdict::Fail,
+        function: "encode".to_owned(),
+        growth,
+        ..ReleaseJudgement::default()
+    };
+    for (after, release, expected) in [
+        ([0.5, 0.3, 0.4], passes("log"), ""),
+        ([0.5, 0.3, 0.4], passes("parse"), "log"),
+        (usual, fails(2.0 * BOUND), "encode"),
+        (usual, fails(BOUND / 2.0), ""),
+    ] {
+        let fleets = [noisy(1, 0, |_, function| usual[function]), noisy(2, 0, |_, function| after[function])];
+        let mut found = compare_fleets(fleets.each_ref(), &OPTIONS);
+        found.set_release(Some(release));
+        assert_eq!(blame(found.find_regression(BOUND)), expected, "{}", found.summary);
     }
 }
 
