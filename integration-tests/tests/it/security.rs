@@ -49,13 +49,15 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let mut yaml = String::new();
     for (n, key) in secret_keys()?.iter().enumerate() {
+        // The secret of a webhook is its path.
+        let start = if key.ends_with("webhook-url") { "http://127.0.0.1:9/" } else { "" };
         // Alternate between the three sources of a secret: a literal, an environment variable and a file.
         match n % 3 {
-            0 => yaml += &format!("{key}: {}\n", canary("literal")),
-            1 => yaml += &format!("{key}: ${{CANARY_VARIABLE}}\n"),
+            0 => yaml += &format!("{key}: {start}{}\n", canary("literal")),
+            1 => yaml += &format!("{key}: {start}${{CANARY_VARIABLE}}\n"),
             _ => {
                 let file = folder.path().join(format!("secret-{n}"));
-                std::fs::write(&file, canary("file"))?;
+                std::fs::write(&file, format!("{start}{}", canary("file")))?;
                 yaml += &format!("{key}-file: {}\n", file.display());
             }
         }

@@ -467,12 +467,12 @@ async fn a_merge_is_undone_for_a_block_that_fits_only_beside_its_sources() {
             installation.lose(&file(sources[0].ulid, ""), |_| true).await;
         }
         let report = installation.sweep_for_days().await;
-        let live: Vec<Ulid> = installation.state().await.blocks.keys().copied().collect();
+        let live: BTreeSet<Ulid> = installation.state().await.blocks.keys().copied().collect();
         if has_sources {
             assert_eq!((installation.rows().await, report.kept), (up_to(3), 0));
-            assert_eq!(live, [sources[0].ulid, unlisted.ulid]);
+            assert_eq!(live, BTreeSet::from([sources[0].ulid, unlisted.ulid]));
         } else {
-            assert_eq!((live, report.kept), (vec![merged.ulid], 1));
+            assert_eq!((live, report.kept), (BTreeSet::from([merged.ulid]), 1));
         }
     }
 }
