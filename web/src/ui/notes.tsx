@@ -7,13 +7,16 @@ const OF_LISTS = 'rows_left_out';
 /** These notes explain a complete result. All others mean that data is missing. */
 const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration', 'sampled'];
 
+/** Requests that are a second apart name different times for the same cut. */
+const identify = ({ kind, text }: Note): string => (kind === 'range_cut' ? text.replace(/\d{4}-\S+Z/, '') : text);
+
 export function Notes({ notes }: { notes: readonly Note[] | undefined }) {
-  const shown = new Map((notes ?? []).filter(({ kind }) => kind !== OF_LISTS).map(({ kind, text }) => [text, kind]));
+  const shown = new Map((notes ?? []).filter(({ kind }) => kind !== OF_LISTS).map((note) => [identify(note), note]));
   if (!shown.size) return null;
   return (
     <ul className="notes" aria-label="Notes on these numbers">
-      {[...shown].map(([text, kind]) => (
-        <li key={text} className={HARMLESS.includes(kind) ? undefined : 'warning'}>
+      {[...shown].map(([key, { kind, text }]) => (
+        <li key={key} className={HARMLESS.includes(kind) ? undefined : 'warning'}>
           {text}
         </li>
       ))}
