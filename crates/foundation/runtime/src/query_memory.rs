@@ -186,10 +186,12 @@ impl QueryBudget {
 
     /// Grants the bytes if they fit. Otherwise it may cancel the largest query, so that a later call succeeds.
     fn try_take(&self, attempt: &Arc<Attempt>, bytes: u64, can_wait: bool) -> bool {
-        let room = self.pressure.room_bytes().unwrap_or(u64::MAX);
+        let held = |accounts: &Accounts| accounts.by_id.get(&attempt.id).map_or(0, |(held, _)| *held);
+        let is_small = held(&self.accounts.lock()).saturating_add(bytes) <= self.bytes_max / SMALL_SHARE;
+        // Measuring the process is slow, so it happens only if needed, and without the lock.
+        let room = if is_small { u64::MAX } else { self.pressure.room_bytes().unwrap_or(u64::MAX) };
         let mut accounts = self.accounts.lock();
-        let wanted = accounts.by_id.get(&attempt.id).map_or(0, |(held, _)| *held).saturating_add(bytes);
-        let is_small = wanted <= self.bytes_max / SMALL_SHARE;
+        let wanted = held(&accounts).saturating_add(bytes);
         if is_small || (accounts.bytes.saturating_add(bytes) <= self.bytes_max && bytes <= room) {
             accounts.bytes += bytes;
             accounts.by_id.insert(attempt.id, (wanted, Arc::clone(attempt)));
@@ -266,6 +268,15 @@ impl Charge {
             budget.release(attempt, self.bytes - bytes);
         }
         self.bytes = bytes;
+    }
+
+    /// Adds `bytes` if they fit now, for a thread that cannot wait. After a refusal, the query should wait for them with [`set`](Self::set).
+    pub fn try_add(&mut self, bytes: usize) -> bool {
+        let Some((budget, attempt)) = &self.memory.0 else { return true };
+        let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;
+        let fits = bytes == 0 || budget.try_take(attempt, bytes, true);
+        self.bytes += if fits { bytes } else { 0 };
+        fits
     }
 }
 

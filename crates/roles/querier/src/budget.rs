@@ -50,6 +50,11 @@ pub(crate) async fn charge_drawing(nodes: usize) {
     hold_until_sent(Charge::of(nodes * DRAWN_NODE_BYTES).await);
 }
 
+/// Like [`charge_drawing`], on a thread that cannot wait. If the memory is granted, the caller must [`hold_until_sent`] the charge.
+pub(crate) fn try_charge_drawing(charge: &mut Charge, nodes: usize) -> bool {
+    charge.try_add(nodes * DRAWN_NODE_BYTES)
+}
+
 /// Charges the memory needed to decode a profile, truncate it and encode it again.
 pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> Charge {
     Charge::of(encoded.len() * (1 + PROFILE_READ_FACTOR)).await

@@ -14,6 +14,9 @@ use crate::{PartitionInfo, ProfileSource, SourceError};
 
 /// Number of series that are passed to a source in one call. Between calls, the query yields to other tasks.
 pub(crate) const SERIES_PER_CALL: usize = 256;
+/// Number of series that are matched between two pauses. Opening a partition counts as [`PARTITION_SERIES`] more.
+const SERIES_BETWEEN_PAUSES: usize = 2048;
+const PARTITION_SERIES: usize = 64;
 
 /// A query's selection, with precomputed values for matching series.
 pub(crate) struct SeriesFilter<'a> {
@@ -122,15 +125,19 @@ pub(crate) async fn select(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
 ) -> Result<Vec<SelectedPartition>, SourceError> {
-    let mut selected = Vec::new();
+    let (mut selected, mut matched) = (Vec::new(), 0);
     for partition in source.partitions().iter().filter(|partition| filter.admits(partition)) {
         let entries = source.series(partition.part).await?;
         let series: Vec<u32> =
             (0_u32..).zip(entries.iter()).filter(|(_, e)| filter.matches(e)).map(|(i, _)| i).collect();
+        matched += PARTITION_SERIES + entries.len();
         if !series.is_empty() {
             selected.push(SelectedPartition { part: partition.part, entries, series });
         }
-        pause().await;
+        if matched >= SERIES_BETWEEN_PAUSES {
+            matched = 0;
+            pause().await;
+        }
     }
     Ok(selected)
 }

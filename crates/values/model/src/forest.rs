@@ -3,12 +3,15 @@
 //! Merging whole trees by name costs a lookup for every node, and a flame graph then drops nearly all of them. A forest is merged from the
 //! root down instead, the heaviest nodes first, and only as far as the cut. The result is the same as that of [`Tree::view`].
 
+mod name_list;
 mod outline;
-mod node_sums;
+mod node_set;
 mod source_tree;
 mod queue;
 mod descent;
 mod treetop;
+mod shown;
+mod solo;
 mod crown;
 
 use crate::memory_limit::memory_limit;
@@ -52,7 +55,7 @@ impl Forest {
             self.bytes += tree.memory_bytes();
             self.trees.push(tree);
         }
-        self.fit((memory_limit() / MEMORY_SHARE).min(BYTES_MAX) as usize);
+        self.fit(bytes_max());
     }
 
     fn fit(&mut self, bytes_max: usize) {
@@ -84,6 +87,12 @@ impl Forest {
         other.trees.into_iter().for_each(|tree| self.add(tree));
     }
 
+    /// Whether appending these forests to each other only moves their trees, so that nothing is merged by name or copied.
+    pub(crate) fn append_quickly(forests: &[&Self]) -> bool {
+        forests.iter().all(|forest| forest.merged.is_empty())
+            && forests.iter().map(|forest| forest.bytes).sum::<usize>() <= bytes_max()
+    }
+
     /// Merges the whole trees by name, which is slow but needs the least memory. Treetops stay apart, because each has its own bound.
     pub fn shrink(&mut self) {
         for tree in self.trees.extract_if(.., |tree| tree.bound() == 0) {
@@ -105,6 +114,10 @@ impl Forest {
         }
         self.trees
     }
+}
+
+fn bytes_max() -> usize {
+    (memory_limit() / MEMORY_SHARE).min(BYTES_MAX) as usize
 }
 
 #[cfg(test)]

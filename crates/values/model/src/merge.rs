@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 
 pub use self::bounds::Bounds;
 use crate::StatusError;
+use crate::forest::Forest;
 use crate::function_index::FunctionIndex;
 use crate::heatmap::merge_heatmaps;
 pub use crate::memory_limit::set_memory_limit;
@@ -106,10 +107,15 @@ impl<P: ProfileSum> Merger<P> {
         }
     }
 
-    /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too.
+    /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too. Forests
+    /// may be large, as long as their trees stay apart.
     pub fn is_quick(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
-        parts.len() <= PARTS_MAX && self.result.is_small() && parts.iter().all(|part| part.result.is_small())
+        let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
+        if let Some(forests) = results().map(PartialResult::as_forest).collect::<Option<Vec<_>>>() {
+            return Forest::append_quickly(&forests);
+        }
+        parts.len() <= PARTS_MAX && results().all(PartialResult::is_small)
     }
 
     /// Records data that could not be read and is missing from the result.

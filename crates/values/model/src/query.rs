@@ -205,6 +205,10 @@ impl PartialResult {
         Some(forest)
     }
 
+    pub(crate) fn as_forest(&self) -> Option<&Forest> {
+        if let Self::Forest(forest) = self { Some(forest) } else { None }
+    }
+
     /// Whether merging this result is faster than handing it to another thread.
     pub fn is_small(&self) -> bool {
         const ITEMS_MAX: usize = 256;

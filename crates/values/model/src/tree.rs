@@ -22,7 +22,7 @@ use self::numbering::IdMap;
 use crate::{Coded, ErrorCode};
 
 pub(crate) use self::drawn::DrawnNodes;
-pub(crate) use self::view::Label;
+pub(crate) use self::view::{Drawable, Label};
 pub use self::view::{OTHER, TreeView, ViewNode};
 
 /// Index of the virtual root.
@@ -87,12 +87,13 @@ impl Tree {
         Self::default()
     }
 
-    /// Builds a tree from distinct nodes `(parent, name, value)` and distinct names, without the indexes that adding to it would need.
-    pub(crate) fn for_drawing(nodes: &[(u32, u32, i64)], texts: &[&str]) -> Self {
-        let (mut tree, mut names) = (Self::default(), vec![None; texts.len()]);
-        tree.nodes.extend(nodes.iter().map(|&(parent, name, value)| {
-            let name = *names[name as usize].get_or_insert_with(|| tree.names.push_unindexed(texts[name as usize]));
-            Node { parent, name, value }
+    /// Builds a tree without values from distinct nodes `(parent, name)`, and without the indexes that adding to it would need. Names are
+    /// ids below `name_count`.
+    pub(crate) fn of_paths<'a>(nodes: &[(u32, u32)], name_count: usize, text: impl Fn(u32) -> &'a str) -> Self {
+        let (mut tree, mut names) = (Self::default(), vec![None; name_count]);
+        tree.nodes.extend(nodes.iter().map(|&(parent, name)| {
+            let name = *names[name as usize].get_or_insert_with(|| tree.names.push_unindexed(text(name)));
+            Node { parent, name, value: 0 }
         }));
         tree
     }
@@ -276,10 +277,7 @@ impl Tree {
 
     /// The name of a node with its id. The root has the empty name, and an id of its own.
     pub(crate) fn label(&self, node: u32) -> Label<'_> {
-        Label {
-            id: if node == ROOT { 0 } else { self.nodes[node as usize].name + Label::FIRST_NAME },
-            text: self.name_of(node),
-        }
+        if node == ROOT { Label::ROOT } else { Label::of(self.nodes[node as usize].name, self.name_of(node)) }
     }
 
     pub(crate) fn name_of(&self, node: u32) -> &str {

@@ -128,7 +128,9 @@ impl<'a> SampleReader<'a> {
         let Ok([(selection, filter, factor)]) = <[_; 1]>::try_from(self.each_class(&self.filter)) else {
             return Ok(None);
         };
-        let Some(answer) = self.querier.crown(self.caller, [Some((selection, filter))], max_nodes).await? else {
+        let Some(answer) =
+            self.querier.crown(self.caller, [Some((selection, filter))], max_nodes, std::convert::identity).await?
+        else {
             return Ok(None);
         };
         self.set_aside = merge_set_aside(std::mem::take(&mut self.set_aside), answer.set_aside);

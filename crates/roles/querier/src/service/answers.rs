@@ -159,8 +159,10 @@ impl Querier {
         let checked = self.check(caller, |checker| checker.tree(input))?;
         let max_nodes = max_nodes(checked.as_ref());
         in_budget(|| async {
-            if let Some(crown) = self.crown(caller, [side(&checked)], max_nodes).await? {
-                return truncate_and_render(crown, move |crown| Ok(render(&crown.view()))).await;
+            if let Some(drawn) =
+                self.crown(caller, [side(&checked)], max_nodes, move |crown| render(&crown.view())).await?
+            {
+                return Ok(drawn);
             }
             let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
             truncate_and_render(tree, move |merged| Ok(render(&merged.tree.view(max_nodes)))).await
@@ -180,8 +182,10 @@ impl Querier {
             Ok((checker.diff_nodes(left, right)?.0, checker.tree(left)?, checker.tree(right)?))
         })?;
         in_budget(|| async {
-            if let Some(crown) = self.crown(caller, [side(&left), side(&right)], max_nodes).await? {
-                return truncate_and_render(crown, |crown| Ok(crown.diff()?.into())).await;
+            if let Some(drawn) =
+                self.crown(caller, [side(&left), side(&right)], max_nodes, |crown| crown.diff()).await?
+            {
+                return Ok(Answer { value: drawn.value?.into(), set_aside: drawn.set_aside });
             }
             let whole = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
             let (left, right) = futures::try_join!(whole(&left), whole(&right))?;

@@ -11,7 +11,7 @@ use flamelake_runtime::query_memory::{Charge, QueryMemory};
 use futures::future::try_join_all;
 
 use super::{Answer, Caller, Querier, merge_set_aside};
-use crate::budget::charge_drawing;
+use crate::budget::{charge_drawing, hold_until_sent, try_charge_drawing};
 use crate::error::QuerierError;
 use crate::merge::off_reactor;
 
@@ -21,14 +21,22 @@ const ROUNDS_MAX: usize = 4;
 /// The samples of one side, or `None` if it is empty.
 pub(crate) type Side = Option<(Selection, SampleFilter)>;
 
+/// How far a round has come on its blocking thread.
+enum Round<const SIDES: usize, T> {
+    Drawn(T, Charge),
+    Judged(Verdict<SIDES>),
+}
+
 impl Querier {
-    /// Returns `None` if the caller must ask for whole trees, which it always must without a limit on nodes.
-    pub(crate) async fn crown<const SIDES: usize>(
+    /// Finds the crown, and returns what `draw` makes of it on a blocking thread. Returns `None` if the caller must ask for whole trees,
+    /// which it always must without a limit on nodes.
+    pub(crate) async fn crown<const SIDES: usize, T: Send + 'static>(
         &self,
         caller: &Caller,
         sides: [Side; SIDES],
         max_nodes: Option<usize>,
-    ) -> Result<Option<Answer<Crown<SIDES>>>, StatusError> {
+        draw: impl Fn(Crown<SIDES>) -> T + Copy + Send + 'static,
+    ) -> Result<Option<Answer<T>>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // A forest that was merged to save memory would be copied once more for the descent.
         if QueryMemory::current().is_frugal() {
@@ -45,17 +53,29 @@ impl Querier {
                 set_aside = merge_set_aside(set_aside, answer.set_aside);
             }
             let forests = forests.try_into().map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
+            let mut drawing = Charge::empty();
             let find = move || {
-                let _charges = charges;
-                Crown::<SIDES>::find(forests, max_nodes, &demand)
+                let verdict = Crown::<SIDES>::find(forests, max_nodes, &demand);
+                drop(charges);
+                match verdict {
+                    // Drawing at once saves a change of thread, and the crown is still in the CPU's cache.
+                    Verdict::Exact(crown) if try_charge_drawing(&mut drawing, crown.node_count() * SIDES) => {
+                        Round::Drawn(draw(crown), drawing)
+                    }
+                    verdict => Round::Judged(verdict),
+                }
             };
             match off_reactor(find).await? {
-                Verdict::Exact(crown) => {
-                    charge_drawing(crown.node_count() * SIDES).await;
-                    return Ok(Some(Answer { value: crown, set_aside }));
+                Round::Drawn(value, drawing) => {
+                    hold_until_sent(drawing);
+                    return Ok(Some(Answer { value, set_aside }));
                 }
-                Verdict::Open(next) => demand = next,
-                Verdict::NeedsWholeTrees => break,
+                Round::Judged(Verdict::Exact(crown)) => {
+                    charge_drawing(crown.node_count() * SIDES).await;
+                    return Ok(Some(Answer { value: off_reactor(move || draw(crown)).await?, set_aside }));
+                }
+                Round::Judged(Verdict::Open(next)) => demand = next,
+                Round::Judged(Verdict::NeedsWholeTrees) => break,
             }
             self.shared.metrics.later_rounds.inc();
         }

@@ -1,5 +1,6 @@
 //! Answers with merged profiles: as pprof and as Graphviz text (docs/design/queries.md#exports-with-a-limit-on-nodes).
 
+use std::convert::identity;
 use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
@@ -68,7 +69,7 @@ impl Querier {
         reader: ProfileConsumer,
     ) -> Result<Answer<(PprofBuilder, Charge)>, StatusError> {
         let side = Some((checked.selection.clone(), checked.filter.clone()));
-        let crown = self.crown(caller, [side], checked.go_pgo.is_none().then_some(max_nodes)).await?;
+        let crown = self.crown(caller, [side], checked.go_pgo.is_none().then_some(max_nodes), identity).await?;
         let crown = crown.map(|crown| crown.value).filter(|crown| crown.node_count() >= max_nodes);
         if let Some((list, crown)) = crown.and_then(|crown| Some((crown.to_list()?, crown))) {
             let expected = ExpectedCut { total: crown.total(), least: crown.cut(), nodes: crown.node_count() };

@@ -140,7 +140,7 @@ impl Trees {
             return Err(stacks.damaged(format!("stack {bad} has an unknown function node")));
         }
         let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
-        let outline = Outline::in_preorder(&node_parents, &node_names, names.text, name_ends);
+        let outline = Outline::in_preorder(&node_parents, node_names, names.text, name_ends);
         let outline = Arc::new(outline.ok_or_else(|| nodes.damaged("nodes are not in preorder"))?);
         Ok(Self { stack_nodes, node_parents, outline, function_names })
     }

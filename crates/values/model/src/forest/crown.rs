@@ -3,14 +3,15 @@
 //! The totals in treetops add up to a lower bound for each node, so the *n*-th largest of them is at most the true cut. The answer is exact
 //! if every node that could reach this cut is known in all treetops.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use super::descent::{Descent, nodes_max};
-use super::{Demand, Forest, SourceTree, Treetop};
+use super::descent::{Descent, Node, nodes_max};
+use super::name_list::NameList;
+use super::shown::{Shown, ShownNode};
+use super::{Demand, Forest, SourceTree, Treetop, solo};
 use crate::StatusError;
 use crate::flamegraph_diff::FlameGraphDiff;
-use crate::tree::{Tree, TreeView};
+use crate::tree::TreeView;
 
 /// A demand also lists the nodes within this fraction below the cut, because profiles arrive between two rounds.
 const MARGIN_SHARE: i64 = 8;
@@ -19,14 +20,7 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 
 /// The nodes that survive the cut, with their exact values on each side of a comparison.
 #[derive(Clone, Debug)]
-pub struct Crown<const SIDES: usize> {
-    /// The paths. Its own values are those of the first side.
-    tree: Tree,
-    /// The children of each node. They are stored together, in the order of their names.
-    children: Vec<Range<u32>>,
-    values: [Vec<i64>; SIDES],
-    totals: [Vec<i64>; SIDES],
-}
+pub struct Crown<const SIDES: usize>(Shown<SIDES>);
 
 /// What the forests of a query allow to conclude.
 #[derive(Clone, Debug)]
@@ -40,77 +34,64 @@ pub enum Verdict<const SIDES: usize> {
 }
 
 impl Crown<1> {
-    /// The same as [`Tree::view`] of the merged forest.
+    /// The same as [`Tree::view`](crate::tree::Tree::view) of the merged forest.
     pub fn view(&self) -> TreeView<'_> {
-        TreeView::of_sorted(&self.tree, &self.totals[0], &self.children)
+        TreeView::of(&self.0)
     }
 
     /// The sum of all values, shown or not.
     pub fn total(&self) -> i64 {
-        self.totals[0][0]
+        self.0.nodes()[0].totals[0]
     }
 
     /// The smallest total that is shown.
     pub fn cut(&self) -> i64 {
-        self.totals[0].iter().copied().min().unwrap_or(0)
+        self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
 
     /// Lists the paths for other processes. Returns `None` if they are too many to send.
     pub fn to_list(&self) -> Option<Treetop> {
-        Some(Treetop::list(&self.tree)).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+        Some(Treetop::list(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
 impl Crown<2> {
     /// The same as [`FlameGraphDiff::new`] of both merged forests.
     pub fn diff(&self) -> Result<FlameGraphDiff, StatusError> {
-        FlameGraphDiff::of_totals(&self.tree, &self.values, &self.totals, None)
+        let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
+        let totals = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.totals[side]).collect());
+        FlameGraphDiff::of_totals(&self.0.paths(), &values, &totals, None)
     }
 }
 
 impl<const SIDES: usize> Crown<SIDES> {
     /// Number of nodes without the root.
     pub fn node_count(&self) -> usize {
-        self.tree.len()
+        self.0.nodes().len() - 1
     }
 
     /// Cuts the answers to `demand` to `max_nodes` nodes, which must not be 0. There is one side for a flame graph, and two for a diff.
     pub fn find(sides: [Forest; SIDES], max_nodes: usize, demand: &Demand) -> Verdict<SIDES> {
-        let (trees, listed) = (sides.map(Forest::into_trees), demand.listed_tree());
+        let trees = sides.map(Forest::into_trees);
+        if let [side] = &trees[..]
+            && let [tree] = &side[..]
+            && tree.bound() == 0
+        {
+            return Self::verdict(solo::find(tree, max_nodes));
+        }
+        let listed = demand.listed_tree();
         let search =
             Descent::new(&trees, listed.as_ref(), max_nodes).and_then(|descent| Search::run(descent, max_nodes));
         let Some(search) = search else { return Verdict::NeedsWholeTrees };
         if search.is_exact {
-            return Self::of(&search).map_or(Verdict::NeedsWholeTrees, Verdict::Exact);
+            return Self::verdict(search.copy_shown());
         }
         let treetops = |side: &Vec<SourceTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
         search.next_demand(demand, trees.iter().map(treetops).max().unwrap_or(1))
     }
 
-    /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory from start to end.
-    /// Returns `None` for siblings of one name, which only a malformed source has.
-    fn of(Search { descent, shown, cut, .. }: &Search<'_, SIDES>) -> Option<Self> {
-        let node = |at: u32| &descent.nodes[at as usize];
-        let text = |at: &u32| descent.names[node(*at).name as usize];
-        // For each node of the crown, its place in the descent, and its link in the tree.
-        let (mut places, mut links) = (Vec::with_capacity(shown + 1), Vec::with_capacity(*shown));
-        let (mut children, mut open) = (vec![0..0; shown + 1], vec![0]);
-        places.push(0);
-        while let Some(parent) = open.pop() {
-            let start = places.len();
-            places.extend(node(places[parent as usize]).children().filter(|child| node(*child).weight() >= *cut));
-            let siblings = &mut places[start..];
-            siblings.sort_unstable_by_key(text);
-            if siblings.windows(2).any(|pair| text(&pair[0]) == text(&pair[1])) {
-                return None;
-            }
-            links.extend(siblings.iter().map(|at| (parent, node(*at).name, node(*at).values[0])));
-            children[parent as usize] = start as u32..places.len() as u32;
-            open.extend(start as u32..places.len() as u32);
-        }
-        let values = std::array::from_fn(|side| places.iter().map(|at| node(*at).values[side]).collect());
-        let totals = std::array::from_fn(|side| places.iter().map(|at| node(*at).totals[side]).collect());
-        Some(Self { tree: Tree::for_drawing(&links, &descent.names), children, values, totals })
+    fn verdict(shown: Option<Shown<SIDES>>) -> Verdict<SIDES> {
+        shown.map(Self).map_or(Verdict::NeedsWholeTrees, Verdict::Exact)
     }
 }
 
@@ -159,6 +140,31 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         let mut nodes = taken.iter().map(|at| &descent.nodes[*at as usize]);
         let is_exact = bound < cut && nodes.all(|node| node.is_exact() || node.weight_max() < cut);
         Some(Self { descent, taken, shown, cut, is_exact })
+    }
+
+    /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory from start to end.
+    /// Returns `None` for siblings of one name, which only a malformed source has.
+    fn copy_shown(&self) -> Option<Shown<SIDES>> {
+        let Self { descent, shown, cut, .. } = self;
+        let copy = |node: &Node<SIDES>| ShownNode::new(node.name, node.values, node.totals);
+        let text = |node: &&Node<SIDES>| descent.names[node.name as usize];
+        let root = &descent.nodes[0];
+        let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(shown + 1), vec![(0, root)], Vec::new());
+        nodes.push(copy(root));
+        while let Some((at, parent)) = open.pop() {
+            let children = parent.children().map(|child| &descent.nodes[child as usize]);
+            siblings.extend(children.filter(|child| child.weight() >= *cut));
+            siblings.sort_unstable_by_key(text);
+            if siblings.windows(2).any(|pair| text(&pair[0]) == text(&pair[1])) {
+                return None;
+            }
+            nodes[at].children = nodes.len() as u32..(nodes.len() + siblings.len()) as u32;
+            for child in siblings.drain(..) {
+                open.push((nodes.len(), child));
+                nodes.push(copy(child));
+            }
+        }
+        Some(Shown::new(nodes, Arc::new(NameList::of(&descent.names))))
     }
 
     /// Lists the nodes that matter. If the bounds are near the cut, it also lowers the floor until they add up to half of it.

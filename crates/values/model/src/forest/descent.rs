@@ -141,8 +141,11 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
         // Nodes of one weight lie far apart in an outline. If they are loaded together, the CPU waits for many at once.
         self.queue.pop(weight_min, |at| {
-            let origin = self.origins[self.nodes[at as usize].first_origin as usize];
-            self.sources[origin.source as usize].tree.touch(origin.branch);
+            let mut next = self.nodes[at as usize].first_origin;
+            while let Some(origin) = self.origins.get(next as usize) {
+                self.sources[origin.source as usize].tree.touch(origin.branch);
+                next = origin.next;
+            }
         })
     }
 
@@ -219,7 +222,7 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
         if names.is_empty() {
             names.resize(tree.outline().name_count(), NONE);
         }
-        let name = tree.name_of(branch);
+        let name = branch.name();
         let id = &mut names[name as usize];
         if *id == NONE {
             let (text, new) = (tree.outline().text(name), self.names.len() as u32);

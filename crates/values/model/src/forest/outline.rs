@@ -1,30 +1,35 @@
 //! The shape of a tree of function names, without values. It is numbered in preorder, so every subtree is a range of ids.
 
+use std::sync::Arc;
+
+use super::name_list::NameList;
+
 const NONE: u32 = u32::MAX;
 
 /// Paths of function names. Node 0 is the root, and siblings have different names. All queries of a block's partition share one outline.
 #[derive(Clone, Debug)]
 pub struct Outline {
-    nodes: Vec<Node>,
-    /// For each node with several children: the number of those after the first, and their ids. They are stored together, because a walk
-    /// from sibling to sibling would miss the CPU's cache at each step. The list at 0 is empty.
-    forks: Vec<u32>,
-    names: String,
-    /// Where each name ends in `names`.
-    name_ends: Vec<usize>,
+    node_names: Vec<u32>,
+    /// The *forks*, which are the nodes with several children. Each has a heading, followed by its children. The heading has the fork's id as
+    /// its `node`, and the number of children as its `fork`. The last heading has no node. Everything about the children is stored here,
+    /// because a walk from sibling to sibling would miss the CPU's cache at each step.
+    forks: Vec<Place>,
+    names: Arc<NameList>,
 }
 
+/// A node, with what is needed to walk on from it.
 #[derive(Clone, Copy, Debug)]
-struct Node {
-    /// The start of its list in `forks`.
+pub(super) struct Place {
+    pub(super) node: u32,
+    pub(super) name: u32,
+    /// The heading of the first fork from this node on. Until then, the only child of a node is the next one.
     fork: u32,
-    name: u32,
 }
 
 impl Outline {
     /// Takes the parent and the name id of each node, and all names in one string. Parents must have smaller ids than their children.
     /// Returns `None` if the nodes are not in preorder.
-    pub fn in_preorder(parents: &[u32], node_names: &[u32], names: String, name_ends: Vec<usize>) -> Option<Self> {
+    pub fn in_preorder(parents: &[u32], node_names: Vec<u32>, names: String, name_ends: Vec<usize>) -> Option<Self> {
         let mut ends = vec![u32::try_from(parents.len()).ok()?; parents.len()];
         for (node, parent) in (0..).zip(parents).skip(1) {
             // The node ends every subtree on the way from the node before it up to its parent.
@@ -37,28 +42,35 @@ impl Outline {
                 return None;
             }
         }
-        Some(Self::new(&ends, node_names, names, name_ends))
+        Some(Self::new(ends, node_names, NameList::new(names, name_ends)))
     }
 
     /// `ends` has the first id after each node's subtree, which is that of its next sibling if it has one.
-    fn new(ends: &[u32], node_names: &[u32], names: String, name_ends: Vec<usize>) -> Self {
-        let mut forks = vec![0];
-        let node = |(at, (end, name)): (usize, (&u32, &u32))| {
-            let mut sibling = ends.get(at + 1).copied().unwrap_or(*end);
-            if sibling >= *end {
-                return Node { fork: 0, name: *name };
+    fn new(mut ends: Vec<u32>, node_names: Vec<u32>, names: NameList) -> Self {
+        let mut forks = Vec::new();
+        for at in 0..ends.len() {
+            // Only earlier nodes needed this end, so the node's next fork can take its place.
+            let end = std::mem::replace(&mut ends[at], forks.len() as u32);
+            if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
+                continue;
             }
-            let fork = forks.len();
-            forks.push(0);
-            while sibling < *end {
-                forks.push(sibling);
-                sibling = ends[sibling as usize];
+            let (heading, mut node) = (forks.len(), at as u32 + 1);
+            forks.push(Place { node: at as u32, name: NONE, fork: 0 });
+            while node < end {
+                forks.push(Place { node, name: node_names[node as usize], fork: 0 });
+                node = ends[node as usize];
             }
-            forks[fork] = (forks.len() - fork - 1) as u32;
-            Node { fork: fork as u32, name: *name }
-        };
-        let nodes = ends.iter().zip(node_names).enumerate().map(node).collect();
-        Self { nodes, forks, names, name_ends }
+            forks[heading].fork = (forks.len() - heading - 1) as u32;
+        }
+        let mut rest = &mut forks[..];
+        while let Some((heading, later)) = rest.split_first_mut() {
+            let (children, later) = later.split_at_mut(heading.fork as usize);
+            children.iter_mut().for_each(|child| child.fork = ends[child.node as usize]);
+            rest = later;
+        }
+        forks.push(Place { node: NONE, name: NONE, fork: 0 });
+        forks.shrink_to_fit();
+        Self { node_names, forks, names: Arc::new(names) }
     }
 
     /// Builds the outline of the paths to `leaves`, and replaces their ids by the new ones. The old ids are below `count`, with the root as
@@ -104,43 +116,62 @@ impl Outline {
         }
         leaves.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
         drop(ids);
-        Self::new(&ends, &node_names, names, name_ends)
+        Self::new(ends, node_names, NameList::new(names, name_ends))
     }
 
     /// Number of nodes with the root.
     pub fn node_count(&self) -> usize {
-        self.nodes.len()
+        self.node_names.len()
     }
 
     /// Number of name ids.
     pub fn name_count(&self) -> usize {
-        self.name_ends.len()
+        self.names.len()
     }
 
     /// The name id of a node other than the root.
     #[inline]
     pub fn name_of(&self, node: u32) -> u32 {
-        self.nodes[node as usize].name
+        self.node_names[node as usize]
     }
 
     /// The text of a name id.
     #[inline]
     pub fn text(&self, name: u32) -> &str {
-        let start = (name as usize).checked_sub(1).map_or(0, |before| self.name_ends[before]);
-        &self.names[start..self.name_ends[name as usize]]
+        self.names.text(name)
     }
 
     /// Memory in use.
     pub fn memory_bytes(&self) -> usize {
-        size_of_val(&self.nodes[..])
-            + size_of_val(&self.forks[..])
-            + self.names.len()
-            + size_of_val(&self.name_ends[..])
+        size_of_val(&self.node_names[..]) + size_of_val(&self.forks[..]) + self.names.memory_bytes()
     }
 
-    /// The children of a node after the first one, whose id follows the node's own.
-    pub(super) fn later_children(&self, node: u32) -> &[u32] {
-        let fork = self.nodes[node as usize].fork as usize;
-        &self.forks[fork + 1..][..self.forks[fork] as usize]
+    pub(super) fn names(&self) -> &Arc<NameList> {
+        &self.names
+    }
+
+    pub(super) fn root(&self) -> Place {
+        Place { node: 0, name: NONE, fork: 0 }
+    }
+
+    /// The id of the first fork from this node on. It need not be below the node, and is larger than any id if there is none.
+    #[inline]
+    pub(super) fn next_fork(&self, place: Place) -> u32 {
+        self.forks[place.fork as usize].node
+    }
+
+    /// The node that is `steps` single children below this one.
+    #[inline]
+    pub(super) fn skip(&self, place: Place, steps: u32) -> Place {
+        let node = place.node + steps;
+        Place { node, name: self.name_of(node), fork: place.fork }
+    }
+
+    /// The children of a fork, in the order of their ids. It is empty for other nodes.
+    #[inline]
+    pub(super) fn fork_children(&self, place: Place) -> &[Place] {
+        let heading = self.forks[place.fork as usize];
+        let count = if heading.node == place.node { heading.fork } else { 0 };
+        &self.forks[place.fork as usize + 1..][..count as usize]
     }
 }

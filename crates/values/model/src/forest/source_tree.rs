@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use super::Outline;
-use super::node_sums::sum_by_node;
+use super::node_set::NodeSet;
+use super::outline::Place;
 use crate::tree::Tree;
 
 /// What a node can need beyond its outline: its origin in a descent, or its place in a tree that is merged by name.
@@ -18,8 +19,8 @@ pub struct SourceTree {
     outline: Arc<Outline>,
     /// Whether the outline also has paths without a value.
     is_shared: bool,
-    /// The nodes that have a self value, in ascending order. They can have children.
-    leaves: Vec<u32>,
+    /// The nodes that have a self value. They can have children.
+    leaves: NodeSet,
     /// The sum of the values before each leaf, followed by the sum of all.
     sums: Vec<i64>,
     /// For each leaf of a treetop, the part of its value that belongs to children that were left out. Empty for a whole tree.
@@ -33,21 +34,32 @@ pub struct SourceTree {
 /// A node with the range of the leaves at or below it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Branch {
-    node: u32,
+    place: Place,
     first: u32,
     end: u32,
+}
+
+impl Branch {
+    /// The id of its name in the outline.
+    pub(super) fn name(self) -> u32 {
+        self.place.name
+    }
 }
 
 impl SourceTree {
     /// Puts self values on the nodes of an outline. They can come in any order, and several for one node.
     pub fn on(outline: Arc<Outline>, values: Vec<(u32, i64)>) -> Self {
-        let (leaves, values) = sum_by_node(values, outline.node_count());
-        let (mut sums, mut sum, mut is_ordered) = (Vec::with_capacity(values.len() + 1), 0_i64, true);
-        sums.push(0);
-        for value in &values {
-            sum = sum.wrapping_add(*value);
-            is_ordered &= (sum | value) >= 0;
-            sums.push(sum);
+        let leaves = NodeSet::of(values.iter().map(|(node, _)| *node), outline.node_count());
+        let mut sums = vec![0_i64; leaves.len() + 1];
+        for (node, value) in values {
+            let sum = &mut sums[leaves.count_before(node) as usize + 1];
+            *sum = sum.wrapping_add(value);
+        }
+        let (mut before, mut is_ordered) = (0_i64, true);
+        for sum in &mut sums {
+            before = before.wrapping_add(*sum);
+            is_ordered &= (before | *sum) >= 0;
+            *sum = before;
         }
         Self { outline, is_shared: true, leaves, sums, rests: Vec::new(), bound: 0, is_ordered }
     }
@@ -86,12 +98,12 @@ impl SourceTree {
 
     /// Whether it has no value, not even in nodes that were left out.
     pub(super) fn is_empty(&self) -> bool {
-        self.leaves.is_empty() && self.bound == 0
+        self.leaves.len() == 0 && self.bound == 0
     }
 
     /// The memory that it uses or can need. A shared outline counts too, because its cache can drop it at any time.
     pub(super) fn memory_bytes(&self) -> usize {
-        let values = size_of_val(&self.leaves[..]) + size_of_val(&self.sums[..]) + size_of_val(&self.rests[..]);
+        let values = self.leaves.memory_bytes() + size_of_val(&self.sums[..]) + size_of_val(&self.rests[..]);
         self.outline.memory_bytes() + self.len() * NODE_RESERVE_BYTES + values
     }
 
@@ -108,23 +120,22 @@ impl SourceTree {
     }
 
     pub(super) fn root(&self) -> Branch {
-        Branch { node: 0, first: 0, end: self.leaves.len() as u32 }
-    }
-
-    pub(super) fn name_of(&self, branch: Branch) -> u32 {
-        self.outline.name_of(branch.node)
+        Branch { place: self.outline.root(), first: 0, end: self.leaves.len() as u32 }
     }
 
     /// Loads what the outline says about a node into the CPU's cache.
+    #[inline]
     pub(super) fn touch(&self, branch: Branch) {
-        std::hint::black_box(self.outline.later_children(branch.node).len());
+        std::hint::black_box(self.outline.next_fork(branch.place) ^ self.outline.name_of(branch.place.node));
     }
 
+    #[inline]
     pub(super) fn total(&self, branch: Branch) -> i64 {
         self.sums[branch.end as usize].wrapping_sub(self.sums[branch.first as usize])
     }
 
     /// The self value.
+    #[inline]
     pub(super) fn value(&self, branch: Branch) -> i64 {
         if !self.is_leaf(branch) {
             return 0;
@@ -133,24 +144,42 @@ impl SourceTree {
         self.total(Branch { end: branch.first + 1, ..branch }).wrapping_sub(rest)
     }
 
+    #[inline]
     fn is_leaf(&self, branch: Branch) -> bool {
-        branch.first < branch.end && self.leaves[branch.first as usize] == branch.node
+        self.leaves.contains(branch.place.node)
+    }
+
+    /// Counts the nodes from this one down to the first that is a fork or has a self value. They all have the same total.
+    #[inline]
+    pub(super) fn run_len(&self, branch: Branch) -> u32 {
+        let last = if branch.first < branch.end { self.outline.next_fork(branch.place) } else { branch.place.node };
+        self.leaves.next_or(branch.place.node, last) - branch.place.node + 1
+    }
+
+    /// The node that is `steps` below this one in its run.
+    #[inline]
+    pub(super) fn skip(&self, branch: Branch, steps: u32) -> Branch {
+        Branch { place: self.outline.skip(branch.place, steps), ..branch }
     }
 
     /// The children that have a value at or below them.
+    #[inline]
     pub(super) fn children(&self, parent: Branch) -> impl Iterator<Item = Branch> + '_ {
-        let (mut node, mut first) = (parent.node + 1, parent.first + u32::from(self.is_leaf(parent)));
-        let mut later = self.outline.later_children(parent.node);
+        let mut first = parent.first + u32::from(self.is_leaf(parent));
+        let mut places = self.outline.fork_children(parent.place);
         std::iter::from_fn(move || {
-            let leaves = &self.leaves[first as usize..parent.end as usize];
-            let next = *leaves.first()?;
-            while let Some((sibling, rest)) = later.split_first().filter(|(sibling, _)| **sibling <= next) {
-                (node, later) = (*sibling, rest);
+            while first < parent.end {
+                let (place, end) = match places {
+                    [] => (self.outline.skip(parent.place, 1), parent.end),
+                    [last] => (*last, parent.end),
+                    [place, sibling, ..] => (*place, self.leaves.count_before(sibling.node)),
+                };
+                places = places.get(1..).unwrap_or_default();
+                if first < end {
+                    return Some(Branch { place, first: std::mem::replace(&mut first, end), end });
+                }
             }
-            let count = later.first().map_or(leaves.len(), |after| count_below(leaves, *after));
-            let child = Branch { node, first, end: first + count as u32 };
-            first = child.end;
-            Some(child)
+            None
         })
     }
 
@@ -160,7 +189,7 @@ impl SourceTree {
         (1..).map_while(move |id| {
             let (parent, branch) = open.pop()?;
             open.extend(self.children(branch).map(|child| (id, child)));
-            Some((id, parent, self.name_of(branch), self.value(branch)))
+            Some((id, parent, branch.name(), self.value(branch)))
         })
     }
 
@@ -189,13 +218,4 @@ impl From<&Tree> for SourceTree {
         let values = values.filter(|(_, value)| *value != 0).collect();
         Self::new(values, tree.len() + 1, |node| tree.parent_and_name(node), |name| tree.name(name))
     }
-}
-
-/// Counts the ascending numbers that are below `limit`. Most subtrees are small, so it searches near the start first.
-fn count_below(numbers: &[u32], limit: u32) -> usize {
-    let mut end = 8;
-    while end < numbers.len() && numbers[end] < limit {
-        end *= 8;
-    }
-    numbers[..end.min(numbers.len())].partition_point(|number| *number < limit)
 }

@@ -164,11 +164,21 @@ fn a_malformed_treetop_is_refused() {
 #[test]
 fn an_outline_must_be_in_preorder() {
     let forks = |parents: &[u32]| {
-        let outline = Outline::in_preorder(parents, &vec![0; parents.len()], "a".to_owned(), vec![1])?;
-        Some((0..parents.len() as u32).map(|node| outline.later_children(node).to_vec()).collect::<Vec<_>>())
+        let outline = Outline::in_preorder(parents, vec![0; parents.len()], "a".to_owned(), vec![1])?;
+        let (mut forks, mut open) = (vec![Vec::new(); parents.len()], vec![outline.root()]);
+        while let Some(place) = open.pop() {
+            let children = outline.fork_children(place);
+            forks[place.node as usize] = children.iter().skip(1).map(|child| child.node).collect();
+            open.extend(children);
+            if children.is_empty() && parents.get(place.node as usize + 1) == Some(&place.node) {
+                open.push(outline.skip(place, 1));
+            }
+        }
+        Some(forks)
     };
     assert_eq!(forks(&[0]), Some(vec![vec![]]));
     assert_eq!(forks(&[0, 0, 1, 2, 1, 0, 0]), Some(vec![vec![5, 6], vec![4], vec![], vec![], vec![], vec![], vec![]]));
+    assert_eq!(forks(&[0, 0, 1, 2, 2]), Some(vec![vec![], vec![], vec![4], vec![], vec![]]));
     assert_eq!(forks(&[0, 0, 0, 1]), None);
 }
 

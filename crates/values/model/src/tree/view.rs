@@ -15,11 +15,57 @@ pub(crate) struct Label<'a> {
     pub(crate) text: &'a str,
 }
 
-impl Label<'_> {
+impl<'a> Label<'a> {
+    /// The label of the virtual root.
+    pub(crate) const ROOT: Self = Self { id: 0, text: "" };
     /// The label of the node that sums up truncated siblings.
     pub(crate) const OTHER: Self = Self { id: 1, text: OTHER };
-    /// The id of a tree's first name.
-    pub(super) const FIRST_NAME: u32 = 2;
+
+    /// The label of a tree's name.
+    pub(crate) fn of(name: u32, text: &'a str) -> Self {
+        Self { id: name + 2, text }
+    }
+}
+
+/// The nodes of a tree that survive truncation. If a total exceeds the self value and the totals of the children, the rest was truncated.
+pub(crate) trait Drawable<'a> {
+    /// The number of nodes with the root.
+    fn count(&self) -> usize;
+    /// The label of a node other than the root.
+    fn label(&self, node: u32) -> Label<'a>;
+    fn value(&self, node: u32) -> i64;
+    fn total(&self, node: u32) -> i64;
+    /// Lists the children in the order of their names.
+    fn children(&self, node: u32) -> impl Iterator<Item = u32>;
+}
+
+/// A whole tree, and what its truncation leaves.
+struct Truncated<'a> {
+    tree: &'a Tree,
+    totals: Vec<i64>,
+    drawn: DrawnNodes,
+}
+
+impl<'a> Drawable<'a> for Truncated<'a> {
+    fn count(&self) -> usize {
+        self.drawn.len()
+    }
+
+    fn label(&self, node: u32) -> Label<'a> {
+        self.tree.label(node)
+    }
+
+    fn value(&self, node: u32) -> i64 {
+        self.tree.nodes[node as usize].value
+    }
+
+    fn total(&self, node: u32) -> i64 {
+        self.totals[node as usize]
+    }
+
+    fn children(&self, node: u32) -> impl Iterator<Item = u32> {
+        self.drawn.children(node).iter().copied()
+    }
 }
 
 /// A node of a [`TreeView`].
@@ -49,28 +95,19 @@ impl<'a> TreeView<'a> {
         let totals = tree.totals();
         let min = threshold(&totals[1..], max_nodes);
         let drawn = DrawnNodes::new(tree, |node| totals[node] != 0 && totals[node] >= min);
-        Self::build(tree, &totals, drawn.len(), |node| drawn.children(node).iter().copied())
+        Self::of(Truncated { tree, totals, drawn })
     }
 
-    /// Draws all nodes of a tree whose siblings are stored together, in the order of their names. `children` has their range for each node.
-    pub(crate) fn of_sorted(tree: &'a Tree, totals: &[i64], children: &[Range<u32>]) -> Self {
-        Self::build(tree, totals, children.len(), |node| children[node as usize].clone())
-    }
-
-    /// `children` lists the drawn children of a node by name. If a total exceeds the self value and their totals, the rest is truncated.
-    fn build<I: Iterator<Item = u32>>(
-        tree: &'a Tree,
-        totals: &[i64],
-        drawn: usize,
-        children: impl Fn(u32) -> I,
-    ) -> Self {
+    /// Draws all nodes of `tree`.
+    pub(crate) fn of(tree: impl Drawable<'a>) -> Self {
         // Each node can have a child that sums up the truncated ones. Room that is never written costs nothing.
-        let view = Self { nodes: Vec::with_capacity(2 * drawn), label_ids: Vec::with_capacity(2 * drawn) };
-        let mut builder = Builder { tree, totals, view, open: Vec::new() };
-        builder.push(ROOT, tree.label(ROOT), 0);
+        let room = 2 * tree.count();
+        let view = Self { nodes: Vec::with_capacity(room), label_ids: Vec::with_capacity(room) };
+        let mut builder = Builder { view, open: Vec::new() };
+        builder.push(&tree, ROOT, Label::ROOT, 0);
         while let Some((at, source)) = builder.open.pop() {
             let start = builder.view.nodes.len() as u32;
-            builder.push_children(source, children(source));
+            builder.push_children(&tree, source);
             let end = builder.view.nodes.len() as u32;
             let node = &mut builder.view.nodes[at];
             (node.children_start, node.children_len) = (start, end - start);
@@ -105,34 +142,31 @@ impl<'a> TreeView<'a> {
 }
 
 /// The view so far.
-struct Builder<'a, 'b> {
-    tree: &'a Tree,
-    totals: &'b [i64],
+struct Builder<'a> {
     view: TreeView<'a>,
     /// The nodes whose children are missing, each with its source node in the tree.
     open: Vec<(usize, u32)>,
 }
 
-impl<'a> Builder<'a, '_> {
-    fn push(&mut self, node: u32, label: Label<'a>, more: i64) {
+impl<'a> Builder<'a> {
+    fn push(&mut self, tree: &impl Drawable<'a>, node: u32, label: Label<'a>, more: i64) {
         self.open.push((self.view.nodes.len(), node));
-        let (value, total) = (self.tree.nodes[node as usize].value, self.totals[node as usize]);
-        self.view.push(label, value.wrapping_add(more), total.wrapping_add(more));
+        self.view.push(label, tree.value(node).wrapping_add(more), tree.total(node).wrapping_add(more));
     }
 
     /// Appends children in name order. A real function named `other` comes last and absorbs the total of the truncated siblings.
-    fn push_children(&mut self, parent: u32, children: impl Iterator<Item = u32>) {
-        let mut cut = self.totals[parent as usize].wrapping_sub(self.tree.nodes[parent as usize].value);
+    fn push_children(&mut self, tree: &impl Drawable<'a>, parent: u32) {
+        let mut cut = tree.total(parent).wrapping_sub(tree.value(parent));
         let mut real_other = None;
-        for child in children {
-            cut = cut.wrapping_sub(self.totals[child as usize]);
-            match self.tree.label(child) {
+        for child in tree.children(parent) {
+            cut = cut.wrapping_sub(tree.total(child));
+            match tree.label(child) {
                 label if label.text == OTHER => real_other = Some((child, label)),
-                label => self.push(child, label, 0),
+                label => self.push(tree, child, label, 0),
             }
         }
         if let Some((other, label)) = real_other {
-            self.push(other, label, cut);
+            self.push(tree, other, label, cut);
         } else if cut != 0 {
             self.view.push(Label::OTHER, cut, cut);
         }

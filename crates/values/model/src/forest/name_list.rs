@@ -1,0 +1,49 @@
+//! Function names by id, in one string.
+
+use std::cmp::Ordering;
+
+/// The names that the nodes of an outline or a crown refer to.
+#[derive(Debug)]
+pub(super) struct NameList {
+    text: String,
+    /// Where each name ends in `text`.
+    ends: Vec<usize>,
+    /// Whether the names rise with their ids, as those of a block do.
+    is_sorted: bool,
+}
+
+impl NameList {
+    pub(super) fn new(text: String, ends: Vec<usize>) -> Self {
+        let names = Self { text, ends, is_sorted: false };
+        let is_sorted = (1..names.len() as u32).all(|name| names.text(name - 1) < names.text(name));
+        Self { is_sorted, ..names }
+    }
+
+    pub(super) fn of(names: &[&str]) -> Self {
+        let ends = names.iter().scan(0, |end, name| {
+            *end += name.len();
+            Some(*end)
+        });
+        Self::new(names.concat(), ends.collect())
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.text.len() + size_of_val(&self.ends[..])
+    }
+
+    #[inline]
+    pub(super) fn text(&self, name: u32) -> &str {
+        let start = (name as usize).checked_sub(1).map_or(0, |before| self.ends[before]);
+        &self.text[start..self.ends[name as usize]]
+    }
+
+    /// Orders two names by their bytes.
+    #[inline]
+    pub(super) fn compare(&self, left: u32, right: u32) -> Ordering {
+        if self.is_sorted { left.cmp(&right) } else { self.text(left).cmp(self.text(right)) }
+    }
+}

@@ -1,0 +1,85 @@
+//! A set of nodes that tells at once how many of them come before a node.
+//!
+//! It is a bitmap with running counts, small enough for the CPU's cache. A member's count is its place in an array, so nothing is sorted
+//! or searched, and no array has a place for every node.
+
+/// Some of the nodes of an outline.
+#[derive(Clone, Debug)]
+pub(super) struct NodeSet {
+    words: Vec<Word>,
+    len: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Word {
+    bits: u32,
+    /// The number of members in the words before this one.
+    before: u32,
+}
+
+impl NodeSet {
+    /// Takes ids below `node_count`, in any order and with repetitions.
+    pub(super) fn of(nodes: impl Iterator<Item = u32>, node_count: usize) -> Self {
+        let (mut words, mut len) = (vec![Word::default(); node_count.div_ceil(32)], 0);
+        nodes.for_each(|node| words[node as usize / 32].bits |= 1 << (node % 32));
+        for word in &mut words {
+            word.before = len;
+            len += word.bits.count_ones();
+        }
+        Self { words, len }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len as usize
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        size_of_val(&self.words[..])
+    }
+
+    #[inline]
+    pub(super) fn contains(&self, node: u32) -> bool {
+        self.words[node as usize / 32].bits & 1 << (node % 32) != 0
+    }
+
+    /// Counts the members with smaller ids.
+    #[inline]
+    pub(super) fn count_before(&self, node: u32) -> u32 {
+        let Word { bits, before } = self.words[node as usize / 32];
+        before + (bits & ((1 << (node % 32)) - 1)).count_ones()
+    }
+
+    /// Returns the first member from `node` on, or `last` if that comes earlier.
+    #[inline]
+    pub(super) fn next_or(&self, mut node: u32, last: u32) -> u32 {
+        while let Some(word) = self.words.get(node as usize / 32).filter(|_| node < last) {
+            match word.bits >> (node % 32) {
+                0 => node = (node | 31).saturating_add(1),
+                bits => return last.min(node + bits.trailing_zeros()),
+            }
+        }
+        last
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn it_answers_like_a_sorted_set(nodes in prop::collection::vec(0..200_u32, 0..40), last in 0..300_u32) {
+            let (set, model) = (NodeSet::of(nodes.iter().copied(), 200), BTreeSet::from_iter(nodes));
+            prop_assert_eq!(set.len(), model.len());
+            for node in 0..200 {
+                prop_assert_eq!(set.contains(node), model.contains(&node));
+                prop_assert_eq!(set.count_before(node) as usize, model.range(..node).count());
+                prop_assert_eq!(set.next_or(node, last), model.range(node..).next().map_or(last, |next| last.min(*next)));
+            }
+        }
+    }
+}

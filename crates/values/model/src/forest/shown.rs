@@ -1,0 +1,73 @@
+//! The nodes that survive the cut, in the order in which they are drawn.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::name_list::NameList;
+use crate::tree::{Drawable, Label, ROOT, Tree};
+
+/// Node 0 is the root. Siblings are stored together after their parent, in the order of their names.
+#[derive(Clone, Debug)]
+pub(super) struct Shown<const SIDES: usize> {
+    nodes: Vec<ShownNode<SIDES>>,
+    names: Arc<NameList>,
+}
+
+/// A node with its exact values on each side of a comparison.
+#[derive(Clone, Debug)]
+pub(super) struct ShownNode<const SIDES: usize> {
+    /// The root has none, whatever this says.
+    name: u32,
+    pub(super) children: Range<u32>,
+    pub(super) values: [i64; SIDES],
+    pub(super) totals: [i64; SIDES],
+}
+
+impl<const SIDES: usize> ShownNode<SIDES> {
+    /// A node without children.
+    pub(super) fn new(name: u32, values: [i64; SIDES], totals: [i64; SIDES]) -> Self {
+        Self { name, children: 0..0, values, totals }
+    }
+}
+
+impl<const SIDES: usize> Shown<SIDES> {
+    pub(super) fn new(nodes: Vec<ShownNode<SIDES>>, names: Arc<NameList>) -> Self {
+        Self { nodes, names }
+    }
+
+    pub(super) fn nodes(&self) -> &[ShownNode<SIDES>] {
+        &self.nodes
+    }
+
+    /// The paths as a tree without values, with the same numbers.
+    pub(super) fn paths(&self) -> Tree {
+        let mut links: Vec<_> = self.nodes.iter().map(|node| (ROOT, node.name)).collect();
+        for (parent, node) in (0..).zip(&self.nodes) {
+            node.children.clone().for_each(|child| links[child as usize].0 = parent);
+        }
+        Tree::of_paths(&links[1..], self.names.len(), |name| self.names.text(name))
+    }
+}
+
+impl<'a> Drawable<'a> for &'a Shown<1> {
+    fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    fn label(&self, node: u32) -> Label<'a> {
+        let name = self.nodes[node as usize].name;
+        Label::of(name, self.names.text(name))
+    }
+
+    fn value(&self, node: u32) -> i64 {
+        self.nodes[node as usize].values[0]
+    }
+
+    fn total(&self, node: u32) -> i64 {
+        self.nodes[node as usize].totals[0]
+    }
+
+    fn children(&self, node: u32) -> impl Iterator<Item = u32> {
+        self.nodes[node as usize].children.clone()
+    }
+}

@@ -1,0 +1,126 @@
+//! Finds the crown of a forest that has a single whole tree, as that of one service in one block has.
+//!
+//! Nothing must be merged by name here. So a *run* of single children with one total is taken in one step, and runs are not sorted by their
+//! totals, but only put into narrow *bands*. The cut lies in the last band that is taken.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::SourceTree;
+use super::descent::nodes_max;
+use super::shown::{Shown, ShownNode};
+use super::source_tree::Branch;
+
+/// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
+const BAND_BITS: u32 = 4;
+
+/// Consecutive nodes of the outline, of which each but the last has one child and no self value.
+struct Run {
+    top: Branch,
+    /// The number of its nodes. It is known once the run is taken.
+    len: u32,
+    /// The runs below its last node. They are known once it is taken.
+    children: Range<u32>,
+}
+
+/// Returns the nodes that survive the cut, with the tree's values on every side. Returns `None` in the cases in which a descent gives up.
+pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<Shown<SIDES>> {
+    if !tree.is_ordered() {
+        return None;
+    }
+    let (runs, cut, count) = take_runs(tree, max_nodes)?;
+    copy_shown(tree, &runs, cut, count)
+}
+
+/// Takes runs until `max_nodes` nodes are known to be the heaviest. Returns the runs, the cut, and the number of nodes that reach it.
+fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
+    let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
+    // Room that is never written costs nothing, and growing would copy everything.
+    let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
+    runs.push(Run { top: tree.root(), len: 0, children: 0..0 });
+    bands.last_mut()?.push(0_u32);
+    // The total and the length of each run of the current band. The count includes the root, which the limit does not.
+    let (mut taken, mut count, wanted) = (Vec::new(), 0, max_nodes.saturating_add(1));
+    for band in (0..bands.len()).rev() {
+        taken.clear();
+        while !bands[band].is_empty() {
+            let wave = std::mem::take(&mut bands[band]);
+            // The runs lie far apart in the outline. If they are loaded together, the CPU waits for many at once.
+            wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
+            for at in wave {
+                let (top, start) = (runs[at as usize].top, runs.len() as u32);
+                let len = tree.run_len(top);
+                for child in tree.children(tree.skip(top, len - 1)).filter(|child| tree.total(*child) > 0) {
+                    bands[band_of(tree.total(child))].push(runs.len() as u32);
+                    runs.push(Run { top: child, len: 0, children: 0..0 });
+                }
+                runs[at as usize] = Run { top, len, children: start..runs.len() as u32 };
+                taken.push((tree.total(top), len as usize));
+                if runs.len() > nodes_max(max_nodes) {
+                    return None;
+                }
+            }
+        }
+        let in_band: usize = taken.iter().map(|(_, len)| len).sum();
+        if count + in_band < wanted {
+            count += in_band;
+            continue;
+        }
+        taken.sort_unstable_by_key(|(total, _)| std::cmp::Reverse(*total));
+        for tied in taken.chunk_by(|left, right| left.0 == right.0) {
+            count += tied.iter().map(|(_, len)| len).sum::<usize>();
+            if count >= wanted {
+                return (count <= nodes_max(max_nodes)).then_some((runs, tied[0].0, count));
+            }
+        }
+    }
+    Some((runs, 1, count))
+}
+
+/// A larger total never has a lower band.
+fn band_of(total: i64) -> usize {
+    let shift = (total | 1).ilog2().saturating_sub(BAND_BITS);
+    ((shift << BAND_BITS) as usize) + (total >> shift) as usize
+}
+
+fn copy_shown<const SIDES: usize>(tree: &SourceTree, runs: &[Run], cut: i64, count: usize) -> Option<Shown<SIDES>> {
+    let names = tree.outline().names();
+    let node = |branch: Branch| ShownNode::new(branch.name(), [0; SIDES], [tree.total(branch); SIDES]);
+    let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(count), vec![(0, &runs[0])], Vec::new());
+    nodes.push(node(runs[0].top));
+    while let Some((mut at, run)) = open.pop() {
+        for step in 1..run.len {
+            nodes[at].children = nodes.len() as u32..nodes.len() as u32 + 1;
+            at = nodes.len();
+            nodes.push(node(tree.skip(run.top, step)));
+        }
+        nodes[at].values = [tree.value(tree.skip(run.top, run.len - 1)); SIDES];
+        let children = &runs[run.children.start as usize..run.children.end as usize];
+        siblings.extend(children.iter().filter(|child| tree.total(child.top) >= cut));
+        siblings.sort_unstable_by(|left, right| names.compare(left.top.name(), right.top.name()));
+        if siblings.windows(2).any(|pair| names.compare(pair[0].top.name(), pair[1].top.name()).is_eq()) {
+            return None;
+        }
+        nodes[at].children = nodes.len() as u32..(nodes.len() + siblings.len()) as u32;
+        for child in siblings.drain(..) {
+            open.push((nodes.len(), child));
+            nodes.push(node(child.top));
+        }
+    }
+    Some(Shown::new(nodes, Arc::clone(names)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bands_rise_with_totals_and_are_narrow() {
+        let mut totals: Vec<i64> = (0..100).chain([i64::MAX]).collect();
+        totals.extend((6..63).flat_map(|bit| [-1, 0, 1].map(|step| (1 << bit) + step)));
+        totals.sort_unstable();
+        assert!(totals.is_sorted_by_key(|total| band_of(*total)));
+        assert!(totals.iter().all(|total| *total > 1 << 62 || band_of(total + total / 15 + 1) > band_of(*total)));
+        assert!(band_of(i64::MAX) < 1000);
+    }
+}
