@@ -70,6 +70,23 @@ async fn only_small_queries_run_in_a_process_that_is_full() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
+    let budget = budget(MemoryPressure::of(10 << 20, || Some(0)));
+    let query = || async {
+        let mut charge = Charge::empty();
+        let granted = [10, 11].map(|mebibytes| charge.try_add(mebibytes * MIB));
+        (granted, budget.bytes())
+    };
+    assert_eq!((budget.run(query).await, budget.bytes()), (Ok(([true, false], 10 << 20)), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_queries_do_not_measure_the_process() {
+    let budget = budget(MemoryPressure::of(100, || panic!("measured")));
+    assert_eq!(grow(&budget, 2).await, Ok(false));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_within_a_query_is_a_part_of_it() {
     let budget = budget(MemoryPressure::never());
     let outer = || async {

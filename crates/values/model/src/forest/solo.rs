@@ -3,7 +3,6 @@
 //! Nothing must be merged by name here. So a *run* of single children with one total is taken in one step, and runs are not sorted by their
 //! totals, but only put into narrow *bands*. The cut lies in the last band that is taken.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use super::SourceTree;
@@ -15,12 +14,20 @@ use super::source_tree::Branch;
 const BAND_BITS: u32 = 4;
 
 /// Consecutive nodes of the outline, of which each but the last has one child and no self value.
+#[derive(Clone, Copy)]
 struct Run {
     top: Branch,
+    total: i64,
     /// The number of its nodes. It is known once the run is taken.
     len: u32,
-    /// The runs below its last node. They are known once it is taken.
-    children: Range<u32>,
+    /// The range of the runs below its last node. They are known once it is taken.
+    children: [u32; 2],
+}
+
+impl Run {
+    fn new(tree: &SourceTree, top: Branch) -> Self {
+        Self { top, total: tree.total(top), len: 0, children: [0; 2] }
+    }
 }
 
 /// Returns the nodes that survive the cut, with the tree's values on every side. Returns `None` in the cases in which a descent gives up.
@@ -37,7 +44,7 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
     let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
     // Room that is never written costs nothing, and growing would copy everything.
     let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
-    runs.push(Run { top: tree.root(), len: 0, children: 0..0 });
+    runs.push(Run::new(tree, tree.root()));
     bands.last_mut()?.push(0_u32);
     // The total and the length of each run of the current band. The count includes the root, which the limit does not.
     let (mut taken, mut count, wanted) = (Vec::new(), 0, max_nodes.saturating_add(1));
@@ -48,14 +55,17 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
             // The runs lie far apart in the outline. If they are loaded together, the CPU waits for many at once.
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
             for at in wave {
-                let (top, start) = (runs[at as usize].top, runs.len() as u32);
+                let (Run { top, total, .. }, start) = (runs[at as usize], runs.len() as u32);
                 let len = tree.run_len(top);
-                for child in tree.children(tree.skip(top, len - 1)).filter(|child| tree.total(*child) > 0) {
-                    bands[band_of(tree.total(child))].push(runs.len() as u32);
-                    runs.push(Run { top: child, len: 0, children: 0..0 });
+                for child in tree.children(tree.skip(top, len - 1)) {
+                    let child = Run::new(tree, child);
+                    if child.total > 0 {
+                        bands[band_of(child.total)].push(runs.len() as u32);
+                        runs.push(child);
+                    }
                 }
-                runs[at as usize] = Run { top, len, children: start..runs.len() as u32 };
-                taken.push((tree.total(top), len as usize));
+                runs[at as usize] = Run { top, total, len, children: [start, runs.len() as u32] };
+                taken.push((total, len as usize));
                 if runs.len() > nodes_max(max_nodes) {
                     return None;
                 }
@@ -85,18 +95,21 @@ fn band_of(total: i64) -> usize {
 
 fn copy_shown<const SIDES: usize>(tree: &SourceTree, runs: &[Run], cut: i64, count: usize) -> Option<Shown<SIDES>> {
     let names = tree.outline().names();
-    let node = |branch: Branch| ShownNode::new(branch.name(), [0; SIDES], [tree.total(branch); SIDES]);
+    let node = |branch: Branch, total: i64| ShownNode::new(branch.name(), [0; SIDES], [total; SIDES]);
     let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(count), vec![(0, &runs[0])], Vec::new());
-    nodes.push(node(runs[0].top));
+    nodes.push(node(runs[0].top, runs[0].total));
     while let Some((mut at, run)) = open.pop() {
         for step in 1..run.len {
             nodes[at].children = nodes.len() as u32..nodes.len() as u32 + 1;
             at = nodes.len();
-            nodes.push(node(tree.skip(run.top, step)));
+            nodes.push(node(tree.skip(run.top, step), run.total));
         }
         nodes[at].values = [tree.value(tree.skip(run.top, run.len - 1)); SIDES];
-        let children = &runs[run.children.start as usize..run.children.end as usize];
-        siblings.extend(children.iter().filter(|child| tree.total(child.top) >= cut));
+        for child in &runs[run.children[0] as usize..run.children[1] as usize] {
+            if child.total >= cut {
+                siblings.push(child);
+            }
+        }
         siblings.sort_unstable_by(|left, right| names.compare(left.top.name(), right.top.name()));
         if siblings.windows(2).any(|pair| names.compare(pair[0].top.name(), pair[1].top.name()).is_eq()) {
             return None;
@@ -104,7 +117,7 @@ fn copy_shown<const SIDES: usize>(tree: &SourceTree, runs: &[Run], cut: i64, cou
         nodes[at].children = nodes.len() as u32..(nodes.len() + siblings.len()) as u32;
         for child in siblings.drain(..) {
             open.push((nodes.len(), child));
-            nodes.push(node(child.top));
+            nodes.push(node(child.top, child.total));
         }
     }
     Some(Shown::new(nodes, Arc::clone(names)))

@@ -41,6 +41,7 @@ pub(super) struct Branch {
 
 impl Branch {
     /// The id of its name in the outline.
+    #[inline]
     pub(super) fn name(self) -> u32 {
         self.place.name
     }
@@ -184,7 +185,7 @@ impl SourceTree {
     }
 
     /// Lists `(id, parent, name, value)` for the nodes that have a value at or below them. The ids rise from 1, and the root is 0.
-    fn walk(&self) -> impl Iterator<Item = (u32, u32, u32, i64)> + '_ {
+    pub(super) fn walk(&self) -> impl Iterator<Item = (u32, u32, u32, i64)> + '_ {
         let mut open: Vec<(u32, Branch)> = self.children(self.root()).map(|child| (0, child)).collect();
         (1..).map_while(move |id| {
             let (parent, branch) = open.pop()?;

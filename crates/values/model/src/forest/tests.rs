@@ -39,6 +39,35 @@ fn on_shared_outline(source: &Tree, is_sparse: bool) -> SourceTree {
     SourceTree::on(std::sync::Arc::new(outline), halves.collect())
 }
 
+/// Numbers the names in their order, as a block does.
+fn on_sorted_names(source: &Tree) -> SourceTree {
+    let mut names = NAMES;
+    names.sort_unstable();
+    let own = SourceTree::from(source);
+    let name = |id: u32| names.binary_search(&own.outline().text(id)).unwrap() as u32;
+    let (mut parents, mut node_names, mut values) = (vec![0], vec![0], Vec::new());
+    for (id, parent, their_name, value) in own.walk() {
+        parents.push(parent);
+        node_names.push(name(their_name));
+        values.push((id, value));
+    }
+    let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
+    SourceTree::on(
+        std::sync::Arc::new(Outline::in_preorder(&parents, node_names, names.concat(), ends).unwrap()),
+        values,
+    )
+}
+
+fn crown_of(source: SourceTree, max_nodes: usize) -> Option<Crown<1>> {
+    let mut forest = Forest::default();
+    forest.add(source);
+    match Crown::find([forest], max_nodes, &Demand::first(max_nodes)) {
+        Verdict::Exact(crown) => Some(crown),
+        Verdict::NeedsWholeTrees => None,
+        Verdict::Open(_) => panic!("a whole tree leaves nothing open"),
+    }
+}
+
 /// Asks every process, each of which has two sources. Returns the forest of the querier, and the number of nodes that were sent.
 fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (Forest, usize) {
     let (mut all, mut sent) = (Forest::default(), 0);
@@ -97,6 +126,13 @@ fn stacks() -> impl Strategy<Value = Vec<Stack>> {
     prop::collection::vec((prop::collection::vec(0..NAMES.len(), 1..6), value, 0..24_usize), 0..150)
 }
 
+/// Adds long runs of single children, self values in the middle of them, and totals that differ but share a band.
+fn stacks_with_runs() -> impl Strategy<Value = Vec<Stack>> {
+    let path = (0..NAMES.len(), 1..80_usize).prop_map(|(name, depth)| vec![name; depth]);
+    let runs = prop::collection::vec((path, prop_oneof![1..40_i64, 1000..1040_i64], 0..2_usize), 0..12);
+    (stacks(), runs).prop_map(|(stacks, runs)| [stacks, runs].concat())
+}
+
 fn links() -> impl Strategy<Value = Vec<Link>> {
     let link = prop_oneof![1 => Just(Link::InMemory), 1 => Just(Link::Detached), 1 => Just(Link::Shrunk), 6 => Just(Link::Remote), 1 => Just(Link::OldRelease)];
     prop::collection::vec(link, 1..5)
@@ -112,6 +148,23 @@ proptest! {
         let (crown, whole) = (crown.unwrap(), tree(&stacks));
         prop_assert_eq!(crown.view().to_bytes(), whole.view(Some(max_nodes)).to_bytes());
         prop_assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&whole.view(Some(max_nodes))));
+    }
+
+    #[test]
+    fn a_single_tree_gives_its_flame_graph(stacks in stacks_with_runs(), layout in 0..4_u8, max_nodes in 1..120_usize) {
+        let whole = tree(&stacks);
+        let source = match layout {
+            0 => SourceTree::from(&whole),
+            1 => on_sorted_names(&whole),
+            _ => on_shared_outline(&whole, layout == 2),
+        };
+        let (crown, view) = (crown_of(source, max_nodes).unwrap(), whole.view(Some(max_nodes)));
+        prop_assert_eq!(crown.view().to_bytes(), view.to_bytes());
+        prop_assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&view));
+        prop_assert_eq!((crown.node_count(), crown.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
+        // The list for an export has the same paths as that of a descent over two trees.
+        let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
+        prop_assert_eq!((crown.to_list(), crown.cut()), (halves.to_list(), halves.cut()));
     }
 
     #[test]
@@ -140,6 +193,28 @@ fn sums_that_overflow_need_whole_trees() {
             assert!(settle(|_| [stacks.clone()], &[link, link], 5).0.is_none(), "{link:?} {sources:?}");
         }
     }
+}
+
+#[test]
+fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
+    let source = |parents: &[u32], values: Vec<(u32, i64)>| {
+        let outline = Outline::in_preorder(parents, vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
+        SourceTree::on(std::sync::Arc::new(outline), values)
+    };
+    let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
+    assert_eq!(crown_of(run(200_000), 5).map(|crown| crown.node_count()), Some(200_000));
+    assert!(crown_of(run(300_000), 5).is_none());
+    assert!(crown_of(source(&[0, 0, 0], vec![(1, 1), (2, 1)]), 5).is_none());
+}
+
+#[test]
+fn the_values_of_a_source_add_up_by_node_in_any_order() {
+    let outline = Outline::in_preorder(&[0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
+    let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
+    let mut merged = Tree::new();
+    SourceTree::on(std::sync::Arc::new(outline), values).merge_into(&mut merged);
+    let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
+    assert_eq!(merged.stacks(), sums.into());
 }
 
 #[test]

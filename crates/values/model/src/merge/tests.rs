@@ -9,6 +9,7 @@ use rand::seq::SliceRandom as _;
 
 use super::*;
 use crate::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
+use crate::forest::Demand;
 use crate::function_index::{FunctionIndexQuery, FunctionOccurrence};
 use crate::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery, TotalPoint};
 use crate::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
@@ -306,4 +307,22 @@ fn only_few_small_parts_are_quick_to_merge() {
     assert!(!merger.is_quick(&[1; 5].map(names)));
     merger.add(names(257)).unwrap();
     assert!(!merger.is_quick(&[names(1)]));
+}
+
+#[test]
+fn forests_are_quick_to_merge_while_their_trees_stay_apart() {
+    let mut tree = Tree::new();
+    tree.add(["a", "b"], 1);
+    let (mut apart, mut merged) = (Forest::default(), Forest::default());
+    apart.add((&tree).into());
+    merged.add_merged(tree.clone());
+    let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
+    let [apart, merged] = [apart, merged].map(|forest| move || answer(PartialResult::Forest(Box::new(forest.clone()))));
+    let query =
+        PartialQuery::Forest { selection: selection(), filter: SampleFilter::default(), demand: Demand::default() };
+    let mut merger = Merger::<Stacks>::new(&query);
+    assert!(merger.is_quick(&[apart(), apart()]));
+    assert!(!merger.is_quick(&[apart(), merged()]) && !merger.is_quick(&[apart(), answer(PartialResult::Tree(tree))]));
+    merger.add(merged()).unwrap();
+    assert!(!merger.is_quick(&[apart()]));
 }
