@@ -16,8 +16,10 @@ pub mod prometheus;
 pub mod bad_s3;
 pub mod ledger;
 pub mod golden;
+mod waiting;
 
 pub use answers::{Tree, tree_of};
 pub use client::{Client, Protocol, RpcError};
 pub use pushes::{cpu_profile, now_ns, push_cpu, push_request};
 pub use server::{Server, ServerOptions};
+pub use waiting::until;

@@ -1,13 +1,12 @@
 //! The watch finds what was planted in real pushes, keeps it through a kill and a change of owner, and forgets it after a delete.
 
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::{files, unless_deleted};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request};
+use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request, until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
@@ -78,16 +77,6 @@ async fn refresh(client: &Client) -> anyhow::Result<Value> {
     let (status, answer) = client.json("api/v1/findings/refresh?from=now-2d&state=all", &json!({})).await?;
     ensure!(status == 200, "{status} {answer}");
     Ok(answer)
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
-    for _ in 0..1200 {
-        if holds().await? {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    anyhow::bail!("never happened: {what}")
 }
 
 #[tokio::test]

@@ -1,15 +1,13 @@
 //! Promise P9 with real processes: an operator's mistake destroys no data. The tests simulate the passing of days by shifting the wall
 //! clock.
-#![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame, flame_sum};
 use flamelake_integration_tests::faults::files;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, until};
 use flamelake_testkit::{seeded_rng, tools};
 use rand::Rng as _;
 
@@ -18,7 +16,6 @@ use crate::delete::{delete, receipt};
 
 const DAY_S: i64 = 86_400;
 const DAY_NS: i64 = DAY_S * 1_000_000_000;
-const WITHIN: Duration = Duration::from_secs(90);
 
 fn options() -> ServerOptions {
     ServerOptions::new().fast_pushes().flags([
@@ -60,15 +57,6 @@ impl ShiftedClock {
         fs::write(&new, format!("{:+}\n", days * DAY_S))?;
         Ok(fs::rename(new, file)?)
     }
-}
-
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    while !holds().await? {
-        ensure!(begun.elapsed() < WITHIN, "not within {WITHIN:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    Ok(())
 }
 
 /// Waits until a complete cleanup round has run that started after this call.

@@ -8,7 +8,7 @@ use anyhow::{bail, ensure};
 use flamelake_integration_tests::answers::{Range, flame, flame_sum};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::pushes::push_cpu;
-use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns};
+use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, until};
 use serde_json::{Value, json};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -122,11 +122,5 @@ async fn one_member_holds_the_format_back() -> anyhow::Result<()> {
 }
 
 async fn until_logged(cluster: &mut Cluster, text: &str) -> anyhow::Result<()> {
-    for _ in 0..1200 {
-        if cluster.server("new").log().contains(text) {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    bail!("the server does not log {text:?}")
+    until(text, async || Ok(cluster.server("new").log().contains(text))).await
 }

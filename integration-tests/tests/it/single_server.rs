@@ -2,11 +2,10 @@
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame, flame_sum};
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, until};
 use flamelake_testkit::s3_server::S3Server;
 
 use crate::admin::admin;
-use crate::mistakes::until;
 
 async fn total(server: &Server) -> anyhow::Result<i64> {
     Ok(flame_sum(&flame(&server.client(), "{}", Range::around_now()).await?))

@@ -1,26 +1,13 @@
 //! Promises P1 and P2 on the object stores of other makers: a server with its log in the bucket is killed while it flushes and merges.
-#![expect(clippy::disallowed_methods, reason = "a test outside of the server takes real time")]
-
-use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use flamelake_integration_tests::ledger::Pushers;
-use flamelake_integration_tests::{Server, ServerOptions};
+use flamelake_integration_tests::{Server, ServerOptions, until};
 use flamelake_testkit::stores::{Store, StoreKind};
 
 const KILLS: usize = 2;
 /// Number of pushes that are acknowledged between two steps.
 const PUSHES: usize = 20;
-const STEP_WITHIN: Duration = Duration::from_secs(120);
-
-async fn until(what: &str, is_done: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    while !is_done().await? {
-        ensure!(begun.elapsed() < STEP_WITHIN, "waited {STEP_WITHIN:?} for {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    Ok(())
-}
 
 async fn push_more(pushers: &Pushers) -> anyhow::Result<()> {
     let goal = pushers.ledger().acknowledged() + PUSHES;

@@ -69,10 +69,9 @@ async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<(
         server.metric("flamelake_query_memory_restarts_total").await? > 0.0,
         "the queries were too small to test this"
     );
-    crate::mistakes::until(
-        "all is given back",
-        async || Ok(server.metric("flamelake_query_memory_bytes").await? == 0.0),
-    )
+    flamelake_integration_tests::until("all is given back", async || {
+        Ok(server.metric("flamelake_query_memory_bytes").await? == 0.0)
+    })
     .await
 }
 
