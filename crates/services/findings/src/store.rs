@@ -97,6 +97,7 @@ impl DerivedData for FindingStore {
         match self.change(tenant, erase).await {
             // A document that cannot be read must not hold up a delete. The watch finds again what is still there.
             Err(error) if error.code == ErrorCode::DataLoss => {
+                tracing::warn!(%tenant, %error, "the findings cannot be read: a delete discards them, with what was dismissed");
                 self.delete_states(tenant, 0).await?;
                 self.change(tenant, erase).await?;
             }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::{DateTime, Datelike as _, Timelike as _};
+use chrono::{DateTime, SecondsFormat};
 use flamelake_analysis::finding::Finding;
 use flamelake_model::TenantId;
 use flamelake_runtime::with_causes;
@@ -139,7 +139,5 @@ fn to_line(finding: &Finding) -> String {
 }
 
 fn format_time(unix_ms: i64) -> String {
-    let time = DateTime::from_timestamp_millis(unix_ms).unwrap_or_default();
-    let (date, clock) = ((time.year(), time.month(), time.day()), (time.hour(), time.minute(), time.second()));
-    format!("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z", date.0, date.1, date.2, clock.0, clock.1, clock.2)
+    DateTime::from_timestamp_millis(unix_ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
 }
