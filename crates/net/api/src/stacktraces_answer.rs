@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use crate::querier::v1::{FlameGraph, Level, SelectMergeStacktracesResponse};
 
-/// The tag and the length of a field need at most this.
-const HEADER_BYTES_MAX: usize = 11;
+/// The tag and the length of a flame graph between 16 KiB and 2 MiB need this, and most are that large.
+const HEADER_BYTES_USUAL: usize = 4;
 
 /// A response that has the same bytes and the same JSON as the message within.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -26,10 +26,10 @@ impl Message for StacktracesAnswer {
         };
         let (tree, dot, r#async, pprof) = (tree.clone(), dot.clone(), r#async.clone(), pprof.clone());
         let rest = SelectMergeStacktracesResponse { flamegraph: None, tree, dot, r#async, pprof };
-        let graph = encode_graph(graph);
-        let mut bytes = Vec::with_capacity(HEADER_BYTES_MAX + graph.len() + rest.encoded_len());
-        put_header(1, graph.len(), &mut bytes);
-        bytes.extend_from_slice(&graph);
+        let (mut bytes, mut header) = (vec![0; HEADER_BYTES_USUAL], Vec::new());
+        put_graph(graph, &mut bytes);
+        put_header(1, bytes.len() - HEADER_BYTES_USUAL, &mut header);
+        bytes.splice(..HEADER_BYTES_USUAL, header);
         rest.encode_raw(&mut bytes);
         bytes
     }
@@ -57,27 +57,26 @@ impl Message for StacktracesAnswer {
     }
 }
 
-fn encode_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph) -> Vec<u8> {
+fn put_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph, bytes: &mut Vec<u8>) {
     let numbers: usize = levels.iter().map(|level| level.values.len()).sum();
     // Most numbers have at most four bytes.
-    let (mut bytes, mut packed) =
-        (Vec::with_capacity(string::encoded_len_repeated(1, names) + 4 * numbers), Vec::new());
-    string::encode_repeated(1, names, &mut bytes);
+    bytes.reserve(string::encoded_len_repeated(1, names) + 4 * numbers);
+    string::encode_repeated(1, names, bytes);
+    let mut packed = Vec::new();
     for Level { values } in levels {
         packed.clear();
         VarintWriter::append(&mut packed, |out| values.iter().for_each(|value| out.put_irregular(*value as u64)));
         if packed.is_empty() {
-            put_header(2, 0, &mut bytes);
+            put_header(2, 0, bytes);
             continue;
         }
-        put_header(2, 1 + prost::length_delimiter_len(packed.len()) + packed.len(), &mut bytes);
-        put_header(1, packed.len(), &mut bytes);
+        put_header(2, 1 + prost::length_delimiter_len(packed.len()) + packed.len(), bytes);
+        put_header(1, packed.len(), bytes);
         bytes.extend_from_slice(&packed);
     }
     for (tag, number) in [(3, total), (4, max_self)].into_iter().filter(|(_, number)| **number != 0) {
-        int64::encode(tag, number, &mut bytes);
+        int64::encode(tag, number, bytes);
     }
-    bytes
 }
 
 fn put_header(tag: u32, length: usize, bytes: &mut Vec<u8>) {
@@ -98,7 +97,10 @@ mod tests {
         let levels = [&numbers[..], &[], &[0], &numbers[..50]].map(|values| Level { values: values.to_vec() }).into();
         let full =
             FlameGraph { names: vec!["total".into(), String::new(), "größe".into()], levels, total: -7, max_self: 9 };
-        for flamegraph in [None, Some(FlameGraph::default()), Some(full)] {
+        // Their lengths need three and four bytes.
+        let [usual, huge] =
+            [20_000, 3 << 20].map(|bytes| FlameGraph { names: vec!["a".repeat(bytes)], ..full.clone() });
+        for flamegraph in [None, Some(FlameGraph::default()), Some(full), Some(usual), Some(huge)] {
             for r#async in [None, Some(AsyncQueryResponse::default())] {
                 let message =
                     SelectMergeStacktracesResponse { flamegraph: flamegraph.clone(), r#async, ..Default::default() };

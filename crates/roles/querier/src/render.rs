@@ -3,19 +3,13 @@
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1;
-use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
-use flamelake_model::tree::{Tree, TreeView};
+use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
 use flamelake_pprof::{Coverage, PprofBuilder, PprofMeta, finish_encoded};
 use prost::Message as _;
 
 use crate::error::QuerierError;
-
-/// Lays out a truncated tree.
-pub(crate) fn flamegraph(view: &TreeView<'_>) -> v1::FlameGraph {
-    FlameGraph::new(view).into()
-}
 
 /// Builds the diff of two exact trees, which are truncated together.
 pub(crate) fn diff(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Result<v1::FlameGraphDiff, StatusError> {

@@ -51,8 +51,7 @@ pub(crate) async fn self_values(
     }
     let sums = StackSums::in_parts(symbols.stack_count());
     let mut values = sum_stacks(source, partition, series_filter, filter, sums, true, stats).await?.into_parts();
-    // Most of these lookups miss the CPU's cache. In a loop without branches, it waits for many at once.
-    values.iter_mut().for_each(|(id, _)| *id = symbols.function_node(*id));
+    symbols.replace_by_function_nodes(&mut values);
     // A stack without any name ends in the root, and flame graphs leave it out.
     values.retain(|(node, _)| *node != 0 && site.accepts(*node));
     let leaves = Leaves::resolve(&*symbols, &filter.leaf_skips);

@@ -81,6 +81,11 @@ pub trait SymbolSource: Send + Sync {
     fn stack_location(&self, stack: u32) -> u32;
     /// Returns the node of the function tree in which a stack ends.
     fn function_node(&self, stack: u32) -> u32;
+    /// Replaces each stack by its [`function_node`](Self::function_node). Most of these lookups miss the CPU's cache. In a loop without calls,
+    /// it waits for many at once.
+    fn replace_by_function_nodes(&self, values: &mut [(u32, i64)]) {
+        values.iter_mut().for_each(|(id, _)| *id = self.function_node(*id));
+    }
     /// Number of function-tree nodes, root included.
     fn function_node_count(&self) -> u32;
     /// Parent of a function-tree node.

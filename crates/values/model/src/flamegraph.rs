@@ -1,6 +1,9 @@
 //! Lays out a truncated tree as the levels of bars in a flame graph (docs/compatibility/query.md#flame-graph-encoding).
 
-use crate::tree::{Label, OTHER, TreeView};
+use crate::tree::{Bar, Drawable, OTHER, TreeView};
+
+/// The name of the virtual root.
+const TOTAL: &str = "total";
 
 /// A flame graph as rows of bars. Level 0 is the virtual root, named `total`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,66 +21,98 @@ pub struct FlameGraph {
 impl FlameGraph {
     /// Lays out a tree view.
     pub fn new(view: &TreeView<'_>) -> Self {
-        let nodes = view.nodes();
-        let names = NameTable::of(nodes.len(), |at| view.label(at), |at| view.child_indexes(at));
-        let mut graph = Self { names: names.texts, levels: Vec::new(), total: nodes[0].total, max_self: 0 };
-        // The nodes of one level from left to right, each with its left edge.
-        let (mut row, mut below) = (vec![(0, 0_i64)], Vec::new());
-        while !row.is_empty() {
-            let (mut level, mut right) = (Vec::with_capacity(4 * row.len()), 0_i64);
-            for (at, left) in row.drain(..) {
-                let node = &nodes[at];
-                level.extend([left.wrapping_sub(right), node.total, node.value, names.indexes[at]]);
-                right = left.wrapping_add(node.total);
-                graph.max_self = graph.max_self.max(node.value);
-                // A bar's self value is on its left, and its children follow to the right.
-                let mut left = left.wrapping_add(node.value);
-                for child in view.child_indexes(at) {
-                    below.push((child, left));
-                    left = left.wrapping_add(nodes[child].total);
-                }
+        Self::of(view)
+    }
+
+    /// Visits the bars in the order of the name table, so each level is filled from right to left and turned around afterwards.
+    pub(crate) fn of<'a>(tree: &impl Drawable<'a>) -> Self {
+        let (mut names, mut levels, mut max_self) = (NameTable::new(), Vec::<Vec<[i64; 4]>>::new(), 0);
+        let root = Bar::root(tree);
+        // Each bar with its level and its left edge.
+        let mut open = vec![(root, 0, 0_i64)];
+        while let Some((bar, depth, left)) = open.pop() {
+            if depth == levels.len() {
+                levels.push(Vec::new());
             }
-            graph.levels.push(level);
-            std::mem::swap(&mut row, &mut below);
+            levels[depth].push([
+                left,
+                bar.total,
+                bar.value,
+                names.index(bar.label_id(tree), || (bar, bar.bytes(tree))),
+            ]);
+            max_self = max_self.max(bar.value);
+            // A bar's self value is on its left, and its children follow to the right.
+            let mut left = left.wrapping_add(bar.value);
+            bar.each_below(tree, |child| {
+                open.push((child, depth + 1, left));
+                left = left.wrapping_add(child.total);
+            });
         }
-        graph
+        Self {
+            names: names.finish(|bar| bar.text(tree)),
+            levels: levels.into_iter().map(finish_level).collect(),
+            total: root.total,
+            max_self,
+        }
     }
 }
 
-/// The name table of a flame graph, in the order of a depth-first walk that visits siblings from last to first. The empty name becomes
-/// `total`.
-pub(crate) struct NameTable {
-    pub(crate) texts: Vec<String>,
-    /// For each node, the index of its name in `texts`.
-    pub(crate) indexes: Vec<i64>,
+/// Orders the bars from left to right, and replaces each left edge by its distance from the bar before.
+fn finish_level(mut bars: Vec<[i64; 4]>) -> Vec<i64> {
+    bars.reverse();
+    let mut right = 0_i64;
+    for [left, total, ..] in &mut bars {
+        (*left, right) = (left.wrapping_sub(right), left.wrapping_add(*total));
+    }
+    bars.into_flattened()
 }
 
-impl NameTable {
-    pub(crate) fn of<'a>(
-        count: usize,
-        label: impl Fn(usize) -> Label<'a>,
-        children: impl Fn(usize) -> std::ops::Range<usize>,
-    ) -> Self {
-        let mut names = Self { texts: vec!["total".to_owned()], indexes: vec![0; count] };
-        let (mut seen, mut other, mut stack) = (Vec::<Option<u32>>::new(), None, vec![0]);
-        while let Some(at) = stack.pop() {
-            let Label { id, text } = label(at);
-            if seen.len() <= id as usize {
-                seen.resize(2 * id as usize + 1, None);
-            }
-            let mut add = || {
-                names.texts.push(text.to_owned());
-                names.texts.len() as u32 - 1
-            };
-            names.indexes[at] = i64::from(*seen[id as usize].get_or_insert_with(|| match text {
-                "" | "total" => 0,
-                OTHER => *other.get_or_insert_with(add),
-                _ => add(),
-            }));
-            // Pushed first to last, so that the last is visited first.
-            stack.extend(children(at));
+/// The name table of a flame graph. Names must be added in the order of a depth-first walk that visits siblings from last to first. The
+/// empty name becomes `total`.
+pub(crate) struct NameTable<T> {
+    /// For each name after `total`, the first bar that has it.
+    bars: Vec<T>,
+    /// For each label id, the index of its name plus 1, or 0 if it has not occurred.
+    known: Vec<u32>,
+    /// A real function of this name shares it with the truncated nodes.
+    other: Option<u32>,
+}
+
+impl<T> NameTable<T> {
+    pub(crate) fn new() -> Self {
+        Self { bars: Vec::new(), known: Vec::new(), other: None }
+    }
+
+    /// Returns the index of a label's name. It asks for the bar and the bytes of the name only if the label is new.
+    #[inline]
+    pub(crate) fn index<'a>(&mut self, label_id: u32, describe: impl FnOnce() -> (T, &'a [u8])) -> i64 {
+        match self.known.get(label_id as usize).and_then(|known| known.checked_sub(1)) {
+            Some(index) => index.into(),
+            None => self.add(label_id as usize, describe()).into(),
         }
-        names
+    }
+
+    /// Lists the names. They lie far apart, and in a short loop the CPU waits for many at once.
+    pub(crate) fn finish<'a>(self, text: impl Fn(T) -> &'a str) -> Vec<String> {
+        let texts: Vec<&str> = std::iter::once(TOTAL).chain(self.bars.into_iter().map(text)).collect();
+        texts.into_iter().map(str::to_owned).collect()
+    }
+
+    fn add(&mut self, label_id: usize, (bar, name): (T, &[u8])) -> u32 {
+        let push = || {
+            self.bars.push(bar);
+            self.bars.len() as u32
+        };
+        let index = match name {
+            _ if name.is_empty() || name == TOTAL.as_bytes() => 0,
+            _ if name == OTHER.as_bytes() => *self.other.get_or_insert_with(push),
+            _ => push(),
+        };
+        if self.known.len() <= label_id {
+            self.known.resize(label_id + 1, 0);
+        }
+        self.known[label_id] = index + 1;
+        index
     }
 }
 

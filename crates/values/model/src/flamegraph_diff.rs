@@ -99,10 +99,15 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
 }
 
 fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
-    let names = NameTable::of(bars.len(), |at| bars[at].name, |at| bars[at].children.clone());
+    let (mut names, mut indexes, mut open) = (NameTable::new(), vec![0; bars.len()], vec![0]);
+    while let Some(at) = open.pop() {
+        let Bar { name, children, .. } = &bars[at];
+        indexes[at] = names.index(name.id, || (name.text, name.text.as_bytes()));
+        open.extend(children.clone());
+    }
     let [left, right] = bars[0].sides.map(|side| side.total);
     let mut graph = FlameGraphDiff {
-        names: names.texts,
+        names: names.finish(|text| text),
         levels: Vec::new(),
         total: left.wrapping_add(right),
         max_self: 0,
@@ -122,7 +127,7 @@ fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
             rights[depth][side] = lefts[at][side].wrapping_add(numbers.total);
             graph.max_self = graph.max_self.max(numbers.value);
         }
-        graph.levels[depth].push(names.indexes[at]);
+        graph.levels[depth].push(indexes[at]);
         let mut next = [0, 1].map(|side| lefts[at][side].wrapping_add(bar.sides[side].value));
         for child in bar.children.clone() {
             (lefts[child], depths[child]) = (next, depth + 1);

@@ -7,6 +7,7 @@
 mod names;
 mod numbering;
 mod drawn;
+mod bars;
 mod view;
 mod varint;
 mod bytes;
@@ -21,9 +22,10 @@ use self::names::NameInterner;
 use self::numbering::IdMap;
 use crate::{Coded, ErrorCode};
 
+pub use self::bars::OTHER;
+pub(crate) use self::bars::{Bar, Drawable, Label};
 pub(crate) use self::drawn::DrawnNodes;
-pub(crate) use self::view::{Drawable, Label};
-pub use self::view::{OTHER, TreeView, ViewNode};
+pub use self::view::{TreeView, ViewNode};
 
 /// Index of the virtual root.
 pub const ROOT: u32 = 0;
@@ -277,7 +279,10 @@ impl Tree {
 
     /// The name of a node with its id. The root has the empty name, and an id of its own.
     pub(crate) fn label(&self, node: u32) -> Label<'_> {
-        if node == ROOT { Label::ROOT } else { Label::of(self.nodes[node as usize].name, self.name_of(node)) }
+        match node {
+            ROOT => Label::ROOT,
+            _ => Label { id: self.nodes[node as usize].name + Label::FIRST_NAME, text: self.name_of(node) },
+        }
     }
 
     pub(crate) fn name_of(&self, node: u32) -> &str {

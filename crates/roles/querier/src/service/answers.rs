@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
 use flamelake_model::coverage::Coverage;
-use flamelake_model::forest::Forest;
+use flamelake_model::flamegraph::FlameGraph;
+use flamelake_model::forest::{Crown, Forest};
 use flamelake_model::function_index::FunctionIndex;
 use flamelake_model::function_series::FunctionSeries;
 use flamelake_model::heatmap::HeatmapDots;
@@ -137,7 +138,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<Answer<v1::FlameGraph>, StatusError> {
-        self.draw(caller, input, render::flamegraph).await
+        Ok(self.draw(caller, input, Crown::flame_graph, FlameGraph::new).await?.map(Into::into))
     }
 
     /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
@@ -146,7 +147,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<Answer<Vec<u8>>, StatusError> {
-        self.draw(caller, input, |view| view.to_bytes()).await
+        self.draw(caller, input, |crown| crown.view().to_bytes(), |view| view.to_bytes()).await
     }
 
     /// Renders the nodes that survive the request's limit. Nodes that tie at the threshold are all kept.
@@ -154,18 +155,17 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        render: fn(&TreeView<'_>) -> T,
+        of_crown: fn(&Crown<1>) -> T,
+        of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<Answer<T>, StatusError> {
         let checked = self.check(caller, |checker| checker.tree(input))?;
         let max_nodes = max_nodes(checked.as_ref());
         in_budget(|| async {
-            if let Some(drawn) =
-                self.crown(caller, [side(&checked)], max_nodes, move |crown| render(&crown.view())).await?
-            {
+            if let Some(drawn) = self.crown(caller, [side(&checked)], max_nodes, move |crown| of_crown(&crown)).await? {
                 return Ok(drawn);
             }
             let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
-            truncate_and_render(tree, move |merged| Ok(render(&merged.tree.view(max_nodes)))).await
+            truncate_and_render(tree, move |merged| Ok(of_whole(&merged.tree.view(max_nodes)))).await
         })
         .await
     }

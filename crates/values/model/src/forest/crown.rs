@@ -10,6 +10,7 @@ use super::name_list::NameList;
 use super::shown::{Shown, ShownNode};
 use super::{Demand, Forest, SourceTree, Treetop, solo};
 use crate::StatusError;
+use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
 use crate::tree::TreeView;
 
@@ -36,7 +37,12 @@ pub enum Verdict<const SIDES: usize> {
 impl Crown<1> {
     /// The same as [`Tree::view`](crate::tree::Tree::view) of the merged forest.
     pub fn view(&self) -> TreeView<'_> {
-        TreeView::of(&self.0)
+        TreeView::of(&&self.0, self.0.nodes().len())
+    }
+
+    /// The same as [`FlameGraph::new`] of the view, without building that.
+    pub fn flame_graph(&self) -> FlameGraph {
+        FlameGraph::of(&&self.0)
     }
 
     /// The sum of all values, shown or not.

@@ -1,6 +1,7 @@
 //! Function names by id, in one string.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 /// The names that the nodes of an outline or a crown refer to.
 #[derive(Debug)]
@@ -37,13 +38,23 @@ impl NameList {
 
     #[inline]
     pub(super) fn text(&self, name: u32) -> &str {
-        let start = (name as usize).checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.text[start..self.ends[name as usize]]
+        &self.text[self.range(name)]
+    }
+
+    /// Unlike [`text`](Self::text), this does not load the name into the CPU's cache.
+    #[inline]
+    pub(super) fn bytes(&self, name: u32) -> &[u8] {
+        &self.text.as_bytes()[self.range(name)]
+    }
+
+    #[inline]
+    fn range(&self, name: u32) -> Range<usize> {
+        (name as usize).checked_sub(1).map_or(0, |before| self.ends[before])..self.ends[name as usize]
     }
 
     /// Orders two names by their bytes.
     #[inline]
     pub(super) fn compare(&self, left: u32, right: u32) -> Ordering {
-        if self.is_sorted { left.cmp(&right) } else { self.text(left).cmp(self.text(right)) }
+        if self.is_sorted { left.cmp(&right) } else { self.bytes(left).cmp(self.bytes(right)) }
     }
 }

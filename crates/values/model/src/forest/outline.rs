@@ -164,7 +164,17 @@ impl Outline {
     #[inline]
     pub(super) fn skip(&self, place: Place, steps: u32) -> Place {
         let node = place.node + steps;
-        Place { node, name: self.name_of(node), fork: place.fork }
+        if steps == 0 { place } else { Place { node, name: self.name_of(node), fork: place.fork } }
+    }
+
+    /// Loads the names of the single children below a node, and the children of the next fork, into the CPU's cache.
+    #[inline]
+    pub(super) fn touch_run(&self, place: Place) {
+        let heading = self.forks[place.fork as usize];
+        // A choice between two loads needs no branch, which could not be predicted.
+        let name = self.name_of(if heading.node == place.node { 0 } else { place.node });
+        let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
+        std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));
     }
 
     /// The children of a fork, in the order of their ids. It is empty for other nodes.

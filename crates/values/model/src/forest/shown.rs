@@ -50,13 +50,16 @@ impl<const SIDES: usize> Shown<SIDES> {
 }
 
 impl<'a> Drawable<'a> for &'a Shown<1> {
-    fn count(&self) -> usize {
-        self.nodes.len()
+    fn label_id(&self, node: u32) -> u32 {
+        self.nodes[node as usize].name + Label::FIRST_NAME
     }
 
-    fn label(&self, node: u32) -> Label<'a> {
-        let name = self.nodes[node as usize].name;
-        Label::of(name, self.names.text(name))
+    fn text(&self, node: u32) -> &'a str {
+        self.names.text(self.nodes[node as usize].name)
+    }
+
+    fn bytes(&self, node: u32) -> &'a [u8] {
+        self.names.bytes(self.nodes[node as usize].name)
     }
 
     fn value(&self, node: u32) -> i64 {

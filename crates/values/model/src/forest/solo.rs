@@ -54,6 +54,7 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
             let wave = std::mem::take(&mut bands[band]);
             // The runs lie far apart in the outline. If they are loaded together, the CPU waits for many at once.
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
+            wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
             for at in wave {
                 let (Run { top, total, .. }, start) = (runs[at as usize], runs.len() as u32);
                 let len = tree.run_len(top);

@@ -127,7 +127,13 @@ impl SourceTree {
     /// Loads what the outline says about a node into the CPU's cache.
     #[inline]
     pub(super) fn touch(&self, branch: Branch) {
-        std::hint::black_box(self.outline.next_fork(branch.place) ^ self.outline.name_of(branch.place.node));
+        std::hint::black_box(self.outline.next_fork(branch.place));
+    }
+
+    /// The same for the rest of its run and for the list of the children below. This is quick only after [`touch`](Self::touch).
+    #[inline]
+    pub(super) fn touch_run(&self, branch: Branch) {
+        self.outline.touch_run(branch.place);
     }
 
     #[inline]

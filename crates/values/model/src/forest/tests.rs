@@ -148,6 +148,7 @@ proptest! {
         let (crown, whole) = (crown.unwrap(), tree(&stacks));
         prop_assert_eq!(crown.view().to_bytes(), whole.view(Some(max_nodes)).to_bytes());
         prop_assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&whole.view(Some(max_nodes))));
+        prop_assert_eq!(crown.flame_graph(), FlameGraph::new(&whole.view(Some(max_nodes))));
     }
 
     #[test]
@@ -160,7 +161,7 @@ proptest! {
         };
         let (crown, view) = (crown_of(source, max_nodes).unwrap(), whole.view(Some(max_nodes)));
         prop_assert_eq!(crown.view().to_bytes(), view.to_bytes());
-        prop_assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&view));
+        prop_assert_eq!(crown.flame_graph(), FlameGraph::new(&view));
         prop_assert_eq!((crown.node_count(), crown.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
         // The list for an export has the same paths as that of a descent over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();

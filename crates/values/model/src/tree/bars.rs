@@ -1,0 +1,89 @@
+//! The bars that are drawn below a node: its children by name, and one for all that were truncated
+//! (docs/compatibility/query.md#limit-on-nodes).
+
+use super::ROOT;
+
+/// The name of the node that sums up truncated siblings.
+pub const OTHER: &str = "other";
+
+/// The name of a drawn node, with a small number, so that it need not be hashed. Equal ids have equal texts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Label<'a> {
+    pub(crate) id: u32,
+    pub(crate) text: &'a str,
+}
+
+impl Label<'_> {
+    /// The label of the virtual root.
+    pub(crate) const ROOT: Self = Self { id: 0, text: "" };
+    /// The label of the node that sums up truncated siblings.
+    pub(crate) const OTHER: Self = Self { id: 1, text: OTHER };
+    /// The id of a tree's first name.
+    pub(crate) const FIRST_NAME: u32 = 2;
+}
+
+/// The nodes of a tree that survive truncation. If a total exceeds the self value and the totals of the children, the rest was truncated.
+pub(crate) trait Drawable<'a> {
+    /// The id of the [`Label`] of a node other than the root.
+    fn label_id(&self, node: u32) -> u32;
+    fn text(&self, node: u32) -> &'a str;
+    fn value(&self, node: u32) -> i64;
+    fn total(&self, node: u32) -> i64;
+    /// Lists the children in the order of their names.
+    fn children(&self, node: u32) -> impl Iterator<Item = u32>;
+
+    /// The bytes of the text, if possible without loading them.
+    fn bytes(&self, node: u32) -> &'a [u8] {
+        self.text(node).as_bytes()
+    }
+}
+
+/// A node as it is drawn.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bar {
+    /// `None` if it only sums up truncated siblings.
+    node: Option<u32>,
+    pub(crate) value: i64,
+    pub(crate) total: i64,
+}
+
+impl Bar {
+    pub(crate) fn root<'a>(tree: &impl Drawable<'a>) -> Self {
+        Self::of(tree, ROOT)
+    }
+
+    #[inline]
+    fn of<'a>(tree: &impl Drawable<'a>, node: u32) -> Self {
+        Self { node: Some(node), value: tree.value(node), total: tree.total(node) }
+    }
+
+    #[inline]
+    pub(crate) fn label_id<'a>(self, tree: &impl Drawable<'a>) -> u32 {
+        self.node.map_or(Label::OTHER.id, |node| if node == ROOT { Label::ROOT.id } else { tree.label_id(node) })
+    }
+
+    pub(crate) fn text<'a>(self, tree: &impl Drawable<'a>) -> &'a str {
+        self.node.map_or(OTHER, |node| if node == ROOT { Label::ROOT.text } else { tree.text(node) })
+    }
+
+    #[inline]
+    pub(crate) fn bytes<'a>(self, tree: &impl Drawable<'a>) -> &'a [u8] {
+        self.node.map_or(OTHER.as_bytes(), |node| if node == ROOT { &[] } else { tree.bytes(node) })
+    }
+
+    /// Calls `draw` for the bars below this one, from left to right. A real function named `other` comes last and absorbs the total of the
+    /// truncated siblings.
+    #[inline]
+    pub(crate) fn each_below<'a>(self, tree: &impl Drawable<'a>, mut draw: impl FnMut(Self)) {
+        let Some(parent) = self.node else { return };
+        let (mut cut, mut other) = (self.total.wrapping_sub(self.value), Self { node: None, value: 0, total: 0 });
+        for child in tree.children(parent) {
+            let bar = Self::of(tree, child);
+            cut = cut.wrapping_sub(bar.total);
+            if tree.bytes(child) == OTHER.as_bytes() { other = bar } else { draw(bar) }
+        }
+        if other.node.is_some() || cut != 0 {
+            draw(Self { value: other.value.wrapping_add(cut), total: other.total.wrapping_add(cut), ..other });
+        }
+    }
+}
