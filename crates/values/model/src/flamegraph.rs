@@ -21,18 +21,20 @@ pub struct FlameGraph {
 impl FlameGraph {
     /// Lays out a tree view.
     pub fn new(view: &TreeView<'_>) -> Self {
-        Self::of(view)
+        Self::of(view, view.nodes().len())
     }
 
-    /// Visits the bars in the order of the name table, so each level is filled from right to left and turned around afterwards.
-    pub(crate) fn of<'a>(tree: &impl Drawable<'a>) -> Self {
+    /// Visits the bars in the order of the name table, so each level is filled from right to left and turned around afterwards. The tree
+    /// must number its `count` nodes from 0, parents first.
+    pub(crate) fn of<'a>(tree: &impl Drawable<'a>, count: usize) -> Self {
+        let rooms = level_sizes_max(tree, count);
         let (mut names, mut levels, mut max_self) = (NameTable::new(), Vec::<Vec<[i64; 4]>>::new(), 0);
         let root = Bar::root(tree);
         // Each bar with its level and its left edge.
         let mut open = vec![(root, 0, 0_i64)];
         while let Some((bar, depth, left)) = open.pop() {
             if depth == levels.len() {
-                levels.push(Vec::new());
+                levels.push(Vec::with_capacity(rooms[depth]));
             }
             levels[depth].push([
                 left,
@@ -55,6 +57,24 @@ impl FlameGraph {
             max_self,
         }
     }
+}
+
+/// Returns the largest number of bars that each level can have. That is quicker than letting the levels grow.
+fn level_sizes_max<'a>(tree: &impl Drawable<'a>, count: usize) -> Vec<usize> {
+    let (mut depths, mut sizes) = (vec![0_u32; count], vec![1]);
+    for node in 0..count {
+        let below = depths[node] + 1;
+        if below as usize == sizes.len() {
+            sizes.push(0);
+        }
+        // One more bar can sum up the truncated children.
+        sizes[below as usize] += 1;
+        for child in tree.children(node as u32) {
+            depths[child as usize] = below;
+            sizes[below as usize] += 1;
+        }
+    }
+    sizes
 }
 
 /// Orders the bars from left to right, and replaces each left edge by its distance from the bar before.

@@ -152,6 +152,21 @@ impl fmt::Display for Labels {
     }
 }
 
+/// Builds label sets that share their texts. They need less memory, and a search through them finds the names in the CPU's cache.
+#[derive(Debug, Default)]
+pub struct LabelTexts(hashbrown::HashSet<Arc<str>, foldhash::fast::RandomState>);
+
+impl LabelTexts {
+    /// The same as [`Labels::from_pairs`].
+    pub fn labels<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Labels {
+        let mut builder = LabelsBuilder::default();
+        for (name, value) in pairs {
+            builder.set_with(name, value, |text| Arc::clone(self.0.get_or_insert_with(text, |text| Arc::from(text))));
+        }
+        builder.build()
+    }
+}
+
 /// Collects labels in any order.
 #[derive(Clone, Debug, Default)]
 pub struct LabelsBuilder(Vec<Label>);
@@ -164,11 +179,15 @@ impl LabelsBuilder {
 
     /// Sets a label; an empty value removes it.
     pub fn set(&mut self, name: &str, value: &str) -> &mut Self {
+        self.set_with(name, value, |text| Arc::from(text))
+    }
+
+    fn set_with(&mut self, name: &str, value: &str, mut keep: impl FnMut(&str) -> Arc<str>) -> &mut Self {
         match self.0.binary_search_by(|label| label.name.as_ref().cmp(name)) {
             Ok(at) if value.is_empty() => drop(self.0.remove(at)),
-            Ok(at) => self.0[at].value = Arc::from(value),
+            Ok(at) => self.0[at].value = keep(value),
             Err(_) if value.is_empty() => {}
-            Err(at) => self.0.insert(at, Label { name: Arc::from(name), value: Arc::from(value) }),
+            Err(at) => self.0.insert(at, Label { name: keep(name), value: keep(value) }),
         }
         self
     }
@@ -220,6 +239,14 @@ mod tests {
             (Some("2"), None, Some("1"))
         );
         assert_eq!(builder.retain(|label| &*label.name != "a").clone().build().to_string(), r#"{c="3"}"#);
+    }
+
+    #[test]
+    fn sets_with_shared_texts_equal_the_others() {
+        let (mut texts, pairs) = (LabelTexts::default(), [("b", "1"), ("a", "2"), ("b", "3"), ("c", "")]);
+        let (first, second) = (texts.labels(pairs), texts.labels([("a", "9")]));
+        assert_eq!(first, Labels::from_pairs(pairs));
+        assert!(Arc::ptr_eq(&first.as_slice()[0].name, &second.as_slice()[0].name));
     }
 
     #[test]

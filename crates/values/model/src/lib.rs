@@ -39,7 +39,7 @@ pub mod merge;
 pub use answer::Answer;
 pub use decimal::decimal_times;
 pub use error_code::{Coded, ErrorCode, StatusError};
-pub use labels::{Label, Labels, LabelsBuilder, label_name};
+pub use labels::{Label, LabelTexts, Labels, LabelsBuilder, label_name};
 pub use profile_id::ProfileId;
 pub use profile_type::{ProfileType, ProfileTypeError, is_state, is_state_series};
 pub use tenant::{TenantId, TenantIdError};

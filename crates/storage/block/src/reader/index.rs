@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray, MapArray, StringArray};
 use flamelake_model::rows::{ProfileRow, SeriesEntry};
-use flamelake_model::{Labels, ProfileId, TimestampNs, label_name};
+use flamelake_model::{LabelTexts, Labels, ProfileId, TimestampNs, label_name};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -198,7 +198,7 @@ fn decode_ids(columns: &Columns<'_>) -> Result<Vec<ProfileId>, ReadError> {
 }
 
 fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
-    let mut out = Vec::with_capacity(columns.rows());
+    let (mut out, mut texts) = (Vec::with_capacity(columns.rows()), LabelTexts::default());
     for part in columns.parts::<MapArray>("labels")? {
         for at in 0..part.len() {
             let entries = part.value(at);
@@ -209,9 +209,7 @@ fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
                 return Err(columns.damaged("labels are not texts"));
             };
             let pairs = names.iter().zip(values.iter());
-            out.push(Labels::from_pairs(
-                pairs.map(|(name, value)| (name.unwrap_or_default(), value.unwrap_or_default())),
-            ));
+            out.push(texts.labels(pairs.map(|(name, value)| (name.unwrap_or_default(), value.unwrap_or_default()))));
         }
     }
     Ok(out)

@@ -42,7 +42,7 @@ impl Crown<1> {
 
     /// The same as [`FlameGraph::new`] of the view, without building that.
     pub fn flame_graph(&self) -> FlameGraph {
-        FlameGraph::of(&&self.0)
+        FlameGraph::of(&&self.0, self.0.nodes().len())
     }
 
     /// The sum of all values, shown or not.

@@ -12,6 +12,8 @@ use super::source_tree::Branch;
 
 /// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
 const BAND_BITS: u32 = 4;
+/// The first room of a band. Growing from nothing took an eighth of the search.
+const BAND_ROOM: usize = 64;
 
 /// Consecutive nodes of the outline, of which each but the last has one child and no self value.
 #[derive(Clone, Copy)]
@@ -48,20 +50,26 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
     bands.last_mut()?.push(0_u32);
     // The total and the length of each run of the current band. The count includes the root, which the limit does not.
     let (mut taken, mut count, wanted) = (Vec::new(), 0, max_nodes.saturating_add(1));
+    let mut wave = Vec::new();
     for band in (0..bands.len()).rev() {
         taken.clear();
         while !bands[band].is_empty() {
-            let wave = std::mem::take(&mut bands[band]);
+            wave.clear();
+            std::mem::swap(&mut wave, &mut bands[band]);
             // The runs lie far apart in the outline. If they are loaded together, the CPU waits for many at once.
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
             wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
-            for at in wave {
+            for &at in &wave {
                 let (Run { top, total, .. }, start) = (runs[at as usize], runs.len() as u32);
                 let len = tree.run_len(top);
                 for child in tree.children(tree.skip(top, len - 1)) {
                     let child = Run::new(tree, child);
                     if child.total > 0 {
-                        bands[band_of(child.total)].push(runs.len() as u32);
+                        let band = &mut bands[band_of(child.total)];
+                        if band.capacity() == 0 {
+                            band.reserve(BAND_ROOM);
+                        }
+                        band.push(runs.len() as u32);
                         runs.push(child);
                     }
                 }
