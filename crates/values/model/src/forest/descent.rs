@@ -20,7 +20,6 @@ pub(super) fn nodes_max(max_nodes: usize) -> usize {
 /// A path of function names that occurs in some of the trees. Arrays have one entry for each side of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node<const SIDES: usize> {
-    pub(super) parent: u32,
     /// It is known once the node is expanded.
     pub(super) name: u32,
     /// The sum over the trees that have the node.
@@ -114,7 +113,6 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
         let origins: Vec<Origin> = sources.iter().zip(0..).map(origin).collect();
         let first_origin = (origins.len() as u32).wrapping_sub(1);
         let root = Node {
-            parent: 0,
             name: NONE,
             totals,
             values: [0; SIDES],
@@ -163,10 +161,10 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
             for child in tree.children(branch) {
                 // The children in a single source differ anyway, so only those that are shown need a name.
                 let at = if first.next == NONE {
-                    self.push(parent, NONE)
+                    self.push(NONE)
                 } else {
                     let name = self.name_id(source, child);
-                    self.child(parent, name, first_child)
+                    self.child(name, first_child)
                 };
                 let merged = &mut self.nodes[at];
                 match side {
@@ -194,25 +192,16 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
     }
 
     /// Finds or creates the child with this name. The children of the node that is being expanded begin at `first_child`.
-    fn child(&mut self, parent: u32, name: u32, first_child: usize) -> usize {
+    fn child(&mut self, name: u32, first_child: usize) -> usize {
         if (self.newest[name as usize] as usize) < first_child {
-            self.newest[name as usize] = self.push(parent, name) as u32;
+            self.newest[name as usize] = self.push(name) as u32;
         }
         self.newest[name as usize] as usize
     }
 
-    fn push(&mut self, parent: u32, name: u32) -> usize {
+    fn push(&mut self, name: u32) -> usize {
         let (totals, values, doubts) = ([0; SIDES], [0; SIDES], self.bounds);
-        self.nodes.push(Node {
-            parent,
-            name,
-            totals,
-            values,
-            doubts,
-            is_listed: false,
-            first_origin: NONE,
-            children: [0; 2],
-        });
+        self.nodes.push(Node { name, totals, values, doubts, is_listed: false, first_origin: NONE, children: [0; 2] });
         self.nodes.len() - 1
     }
 

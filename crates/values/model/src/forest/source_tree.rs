@@ -94,7 +94,19 @@ impl SourceTree {
     pub(super) fn have_at_most(trees: &[Self], limit: usize) -> bool {
         let sum = |count: fn(&Self) -> usize| trees.iter().map(count).sum::<usize>();
         sum(Self::len) <= limit
-            || (sum(|tree| tree.leaves.len()) <= limit && trees.iter().flat_map(Self::walk).nth(limit).is_none())
+            || (sum(|tree| tree.leaves.len()) <= limit
+                && trees.iter().flat_map(Self::run_lens).try_fold(limit + trees.len(), usize::checked_sub).is_some())
+    }
+
+    /// The lengths of all runs, of which the first includes the root.
+    fn run_lens(&self) -> impl Iterator<Item = usize> + '_ {
+        let mut open = vec![self.root()];
+        std::iter::from_fn(move || {
+            let top = open.pop()?;
+            let len = self.run_len(top);
+            open.extend(self.children(self.skip(top, len - 1)));
+            Some(len as usize)
+        })
     }
 
     /// Whether it has no value, not even in nodes that were left out.

@@ -163,6 +163,8 @@ proptest! {
         prop_assert_eq!(crown.view().to_bytes(), view.to_bytes());
         prop_assert_eq!(crown.flame_graph(), FlameGraph::new(&view));
         prop_assert_eq!((crown.node_count(), crown.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
+        let sent = settle(|_| [stacks.iter().map(|(path, value, _)| (path.clone(), *value, 0)).collect()], &[Link::Remote], max_nodes);
+        prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
         // The list for an export has the same paths as that of a descent over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
         prop_assert_eq!((crown.to_list(), crown.cut()), (halves.to_list(), halves.cut()));
@@ -279,7 +281,7 @@ fn a_full_forest_gives_up_shared_outlines_before_it_merges() {
 
 #[test]
 fn a_small_part_of_a_large_outline_is_sent_whole() {
-    let source = tree(&(0..5).map(|name| (vec![0, name], 1 + name as i64, 0)).collect::<Vec<_>>());
+    let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let bound = |max_nodes: usize| {
         let mut forest = Forest::new(Demand::first(max_nodes));
         forest.add(on_shared_outline(&source, true));
@@ -287,4 +289,17 @@ fn a_small_part_of_a_large_outline_is_sent_whole() {
         top.bound()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
+}
+
+#[test]
+fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
+    let sent = |light: usize| {
+        let heavy = (0..5).map(|name| (vec![0, name], 9, 0));
+        let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
+        let mut forest = Forest::new(Demand::first(1));
+        forest.add((&source).into());
+        let Pruned::Top(top) = forest.prune() else { panic!("the values are positive") };
+        (top.nodes().len(), top.bound())
+    };
+    assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));
 }

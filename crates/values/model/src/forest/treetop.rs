@@ -7,6 +7,11 @@ use super::{Forest, Outline, SourceTree};
 use crate::StatusError;
 use crate::tree::Tree;
 
+/// Trees with at most this many times the demanded nodes are sent whole. Several similar parts need two rounds and a list, which cost as much.
+const WHOLE_FACTOR: usize = 6;
+/// The same for the nodes that a treetop would really have, which ties and a low floor can make many more.
+const WHOLE_FACTOR_OF_TAKEN: usize = 3;
+
 /// Which nodes a treetop must have. It can have more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Demand {
@@ -90,23 +95,47 @@ impl Treetop {
         size_of_val(&self.nodes[..]) + self.names.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
     }
 
-    /// Takes the root and some expanded nodes of a descent, with the values of its first side. Parents must come before their children.
+    /// Takes the root and some expanded nodes of a descent, with the values of its first side. Their parents must be among them. They are
+    /// stored depth first, so that the distance to a parent mostly needs one byte.
     pub(super) fn of<const SIDES: usize>(descent: &Descent<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
         let mut top = Self { names: Vec::new(), nodes: Vec::with_capacity(taken.len() + 1), bound };
-        let (mut own_nodes, mut own_names) = (vec![0; descent.nodes.len()], vec![None; descent.names.len()]);
+        let (mut is_taken, mut own_names) = (vec![false; descent.nodes.len()], vec![None; descent.names.len()]);
+        taken.iter().for_each(|at| is_taken[*at as usize] = true);
+        let below = |at: u32, own: u32| {
+            descent.nodes[at as usize]
+                .children()
+                .filter(|child| is_taken[*child as usize])
+                .map(move |child| (child, own))
+        };
         top.nodes.push(TreetopNode { rest: descent.nodes[0].totals[0], ..TreetopNode::default() });
-        for &at in taken {
+        let mut open: Vec<_> = below(0, 0).collect();
+        while let Some((at, parent)) = open.pop() {
             let node = &descent.nodes[at as usize];
-            let name = *own_names[node.name as usize].get_or_insert_with(|| {
-                top.names.push(descent.names[node.name as usize].to_owned());
-                top.names.len() as u32 - 1
-            });
-            let (parent, total, value) = (own_nodes[node.parent as usize], node.totals[0], node.values[0]);
-            own_nodes[at as usize] = top.nodes.len() as u32;
+            let name =
+                *own_names[node.name as usize].get_or_insert_with(|| top.add_name(descent.names[node.name as usize]));
+            let (total, value) = (node.totals[0], node.values[0]);
+            open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
             top.nodes.push(TreetopNode { parent, name, value, rest: total - value });
         }
         top
+    }
+
+    /// Takes all nodes of a tree whose values are not negative.
+    fn whole(tree: &SourceTree) -> Self {
+        let root = TreetopNode { rest: tree.value(tree.root()), ..TreetopNode::default() };
+        let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
+        let mut own_names = vec![None; tree.outline().name_count()];
+        for (_, parent, name, value) in tree.walk() {
+            let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.outline().text(name)));
+            top.nodes.push(TreetopNode { parent, name, value, rest: 0 });
+        }
+        top
+    }
+
+    fn add_name(&mut self, name: &str) -> u32 {
+        self.names.push(name.to_owned());
+        self.names.len() as u32 - 1
     }
 
     /// Drops the values, which a list does not need.
@@ -166,16 +195,34 @@ impl Forest {
 }
 
 fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
+    let small = demand.heaviest.saturating_mul(WHOLE_FACTOR);
+    if SourceTree::have_at_most(&trees[0], small) {
+        return take_all(trees, demand);
+    }
+    let top = descend(trees, demand, false)?;
+    let nearly_whole = top.nodes.len() * WHOLE_FACTOR_OF_TAKEN;
+    if top.bound > 0 && nearly_whole > small && SourceTree::have_at_most(&trees[0], nearly_whole) {
+        return take_all(trees, demand).or(Some(top));
+    }
+    Some(top)
+}
+
+fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
+    match &trees[0][..] {
+        [tree] => tree.is_ordered().then(|| Treetop::whole(tree)),
+        _ => descend(trees, &Demand { listed: None, ..*demand }, true),
+    }
+}
+
+fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<Treetop> {
     let listed = demand.listed_tree();
     let mut descent = Descent::new(trees, listed.as_ref(), demand.heaviest)?;
-    // Sending a tree that is not much larger than the demand saves a second round.
-    let is_small = SourceTree::have_at_most(&trees[0], demand.heaviest.saturating_mul(2));
     let (mut taken, mut bound, mut tie) = (Vec::new(), 0, i64::MAX);
     while let Some((total, at)) = descent.pop(0) {
         if taken.len() < demand.heaviest {
             tie = total;
         }
-        if is_small || total >= tie || total > demand.floor || descent.nodes[at as usize].is_listed {
+        if takes_all || total >= tie || total > demand.floor || descent.nodes[at as usize].is_listed {
             taken.push(at);
             descent.expand(at);
         } else {
