@@ -12,12 +12,17 @@ impl From<&Treetop> for v1::Treetop {
     fn from(top: &Treetop) -> Self {
         let nodes = top.nodes();
         let unit = nodes.iter().flat_map(|node| [node.value, node.rest]).fold(0, common_divisor).max(1);
+        // A whole tree has no rests, and a list has no values either.
+        let column = |number: fn(&TreetopNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
+            true => nodes.iter().map(|node| number(node) / unit).collect(),
+            false => Vec::new(),
+        };
         Self {
             names: top.names().to_vec(),
             parent_distances: nodes.iter().zip(0_u32..).map(|(node, at)| at.saturating_sub(node.parent)).collect(),
             name_indexes: nodes.iter().map(|node| node.name).collect(),
-            values: nodes.iter().map(|node| node.value / unit).collect(),
-            rests: nodes.iter().map(|node| node.rest / unit).collect(),
+            values: column(|node| node.value),
+            rests: column(|node| node.rest),
             unit,
             bound: top.bound(),
         }
@@ -35,12 +40,14 @@ impl TryFrom<v1::Treetop> for Treetop {
     type Error = StatusError;
 
     fn try_from(top: v1::Treetop) -> Result<Self, StatusError> {
+        let number =
+            |column: &[i64], at: usize| if column.is_empty() { Some(0) } else { column.get(at)?.checked_mul(top.unit) };
         let node = |at: usize| {
             Some(TreetopNode {
                 parent: u32::try_from(at).ok()?.checked_sub(*top.parent_distances.get(at)?)?,
                 name: *top.name_indexes.get(at)?,
-                value: top.values.get(at)?.checked_mul(top.unit)?,
-                rest: top.rests.get(at)?.checked_mul(top.unit)?,
+                value: number(&top.values, at)?,
+                rest: number(&top.rests, at)?,
             })
         };
         // Without any node, the treetop is refused as malformed.
@@ -61,5 +68,22 @@ impl TryFrom<kind::Demand> for Demand {
     fn try_from(demand: kind::Demand) -> Result<Self, StatusError> {
         let listed = demand.listed.map(Treetop::try_from).transpose()?.map(Arc::new);
         Ok(Self { heaviest: usize::try_from(demand.heaviest).unwrap_or(usize::MAX), floor: demand.floor, listed })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_column_of_zeros_is_left_out_and_a_short_one_is_refused() {
+        for (value, rest) in [(0, 0), (6, 0), (0, 9), (6, 9)] {
+            let nodes = vec![TreetopNode::default(), TreetopNode { parent: 0, name: 0, value, rest }];
+            let top = Treetop::new(vec!["a".to_owned()], nodes, 0).unwrap();
+            let sent = v1::Treetop::from(&top);
+            assert_eq!((sent.values.is_empty(), sent.rests.is_empty()), (value == 0, rest == 0));
+            assert!(Treetop::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
+            assert_eq!(Treetop::try_from(sent), Ok(top));
+        }
     }
 }
