@@ -12,7 +12,7 @@ use super::source_tree::Branch;
 
 /// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
 const BAND_BITS: u32 = 4;
-/// The first room of a band. Growing from nothing took an eighth of the search.
+/// The first room of a band. There are hundreds of bands, so growing each from nothing is slow.
 const BAND_ROOM: usize = 64;
 
 /// Consecutive nodes of the outline, of which each but the last has one child and no self value.
@@ -61,7 +61,8 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
             wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
             for &at in &wave {
                 let (Run { top, total, .. }, start) = (runs[at as usize], runs.len() as u32);
-                let len = tree.run_len(top);
+                // Only the root can be without a total, and nothing below it is shown then.
+                let len = if total > 0 { tree.run_len(top) } else { 1 };
                 for child in tree.children(tree.skip(top, len - 1)) {
                     let child = Run::new(tree, child);
                     if child.total > 0 {

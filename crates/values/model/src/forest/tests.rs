@@ -207,6 +207,7 @@ fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
     assert_eq!(crown_of(run(200_000), 5).map(|crown| crown.node_count()), Some(200_000));
     assert!(crown_of(run(300_000), 5).is_none());
+    assert_eq!(crown_of(source(&[0, 0, 1], vec![(2, 0)]), 5).map(|crown| crown.node_count()), Some(0));
     assert!(crown_of(source(&[0, 0, 0], vec![(1, 1), (2, 1)]), 5).is_none());
 }
 
