@@ -154,7 +154,7 @@ impl Outline {
         Place { node: 0, name: NONE, fork: 0 }
     }
 
-    /// The id of the first fork from this node on. It need not be below the node, and is larger than any id if there is none.
+    /// The id of the first fork from this node on. It need not be below the node, and is larger than any id after the last fork.
     #[inline]
     pub(super) fn next_fork(&self, place: Place) -> u32 {
         self.forks[place.fork as usize].node

@@ -1,7 +1,7 @@
 //! Finds the crown of a forest that has a single whole tree, as that of one service in one block has.
 //!
 //! Nothing must be merged by name here. So a *run* of single children with one total is taken in one step, and runs are not sorted by their
-//! totals, but only put into narrow *bands*. The cut lies in the last band that is taken.
+//! totals, but only put into narrow *bands*. The last band that is taken decides the cut.
 
 use std::sync::Arc;
 
