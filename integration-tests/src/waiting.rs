@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
-/// Generous, because a busy machine is slow. Only a failing test waits this long.
+/// This is generous, because a busy machine is slow. Only a failing test waits this long.
 const WITHIN: Duration = Duration::from_secs(120);
 
 /// Repeats a check until it holds. `what` names it in the error.

@@ -10,7 +10,7 @@ mod source_tree;
 mod queue;
 mod descent;
 mod treetop;
-mod shown;
+mod crown_nodes;
 mod solo;
 mod crown;
 

@@ -23,8 +23,8 @@ pub(crate) type Side = Option<(Selection, SampleFilter)>;
 
 /// How far a round has come on its blocking thread.
 enum Round<const SIDES: usize, T> {
-    Drawn(T, Charge),
-    Judged(Verdict<SIDES>),
+    Drawing(T, Charge),
+    Verdict(Verdict<SIDES>),
 }
 
 impl Querier {
@@ -60,22 +60,22 @@ impl Querier {
                 match verdict {
                     // Drawing at once saves a change of thread, and the crown is still in the CPU's cache.
                     Verdict::Exact(crown) if try_charge_drawing(&mut drawing, crown.node_count() * SIDES) => {
-                        Round::Drawn(draw(crown), drawing)
+                        Round::Drawing(draw(crown), drawing)
                     }
-                    verdict => Round::Judged(verdict),
+                    verdict => Round::Verdict(verdict),
                 }
             };
             match off_reactor(find).await? {
-                Round::Drawn(value, drawing) => {
+                Round::Drawing(value, drawing) => {
                     hold_until_sent(drawing);
                     return Ok(Some(Answer { value, set_aside }));
                 }
-                Round::Judged(Verdict::Exact(crown)) => {
+                Round::Verdict(Verdict::Exact(crown)) => {
                     charge_drawing(crown.node_count() * SIDES).await;
                     return Ok(Some(Answer { value: off_reactor(move || draw(crown)).await?, set_aside }));
                 }
-                Round::Judged(Verdict::Open(next)) => demand = next,
-                Round::Judged(Verdict::NeedsWholeTrees) => break,
+                Round::Verdict(Verdict::Open(next)) => demand = next,
+                Round::Verdict(Verdict::NeedsWholeTrees) => break,
             }
             self.shared.metrics.later_rounds.inc();
         }

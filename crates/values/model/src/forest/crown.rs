@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
+use super::crown_nodes::{CrownNode, CrownNodes};
 use super::descent::{Descent, Node, nodes_max};
 use super::name_list::NameList;
-use super::shown::{Shown, ShownNode};
 use super::{Demand, Forest, SourceTree, Treetop, solo};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
@@ -21,7 +21,7 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 
 /// The nodes that survive the cut, with their exact values on each side of a comparison.
 #[derive(Clone, Debug)]
-pub struct Crown<const SIDES: usize>(Shown<SIDES>);
+pub struct Crown<const SIDES: usize>(CrownNodes<SIDES>);
 
 /// What the forests of a query allow to conclude.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ impl<const SIDES: usize> Crown<SIDES> {
         search.next_demand(demand, trees.iter().map(treetops).max().unwrap_or(1))
     }
 
-    fn verdict(shown: Option<Shown<SIDES>>) -> Verdict<SIDES> {
+    fn verdict(shown: Option<CrownNodes<SIDES>>) -> Verdict<SIDES> {
         shown.map(Self).map_or(Verdict::NeedsWholeTrees, Verdict::Exact)
     }
 }
@@ -150,9 +150,9 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
 
     /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory from start to end.
     /// Returns `None` for siblings of one name, which only a malformed source has.
-    fn copy_shown(&self) -> Option<Shown<SIDES>> {
+    fn copy_shown(&self) -> Option<CrownNodes<SIDES>> {
         let Self { descent, shown, cut, .. } = self;
-        let copy = |node: &Node<SIDES>| ShownNode::new(node.name, node.values, node.totals);
+        let copy = |node: &Node<SIDES>| CrownNode::new(node.name, node.values, node.totals);
         let text = |node: &&Node<SIDES>| descent.names[node.name as usize];
         let root = &descent.nodes[0];
         let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(shown + 1), vec![(0, root)], Vec::new());
@@ -170,7 +170,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
                 nodes.push(copy(child));
             }
         }
-        Some(Shown::new(nodes, Arc::new(NameList::of(&descent.names))))
+        Some(CrownNodes::new(nodes, Arc::new(NameList::of(&descent.names))))
     }
 
     /// Lists the nodes that matter. If the bounds are near the cut, it also lowers the floor until they add up to half of it.

@@ -173,6 +173,7 @@ impl Outline {
         let heading = self.forks[place.fork as usize];
         // A choice between two loads needs no branch, which could not be predicted.
         let name = self.name_of(if heading.node == place.node { 0 } else { place.node });
+        // Five places fit into a line of the cache, so these steps reach the next three lines.
         let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
         std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));
     }

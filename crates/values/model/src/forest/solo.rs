@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::SourceTree;
+use super::crown_nodes::{CrownNode, CrownNodes};
 use super::descent::nodes_max;
-use super::shown::{Shown, ShownNode};
 use super::source_tree::Branch;
 
 /// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
@@ -33,7 +33,7 @@ impl Run {
 }
 
 /// Returns the nodes that survive the cut, with the tree's values on every side. Returns `None` in the cases in which a descent gives up.
-pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<Shown<SIDES>> {
+pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<CrownNodes<SIDES>> {
     if !tree.is_ordered() {
         return None;
     }
@@ -103,9 +103,14 @@ fn band_of(total: i64) -> usize {
     ((shift << BAND_BITS) as usize) + (total >> shift) as usize
 }
 
-fn copy_shown<const SIDES: usize>(tree: &SourceTree, runs: &[Run], cut: i64, count: usize) -> Option<Shown<SIDES>> {
+fn copy_shown<const SIDES: usize>(
+    tree: &SourceTree,
+    runs: &[Run],
+    cut: i64,
+    count: usize,
+) -> Option<CrownNodes<SIDES>> {
     let names = tree.outline().names();
-    let node = |branch: Branch, total: i64| ShownNode::new(branch.name(), [0; SIDES], [total; SIDES]);
+    let node = |branch: Branch, total: i64| CrownNode::new(branch.name(), [0; SIDES], [total; SIDES]);
     let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(count), vec![(0, &runs[0])], Vec::new());
     nodes.push(node(runs[0].top, runs[0].total));
     while let Some((mut at, run)) = open.pop() {
@@ -130,7 +135,7 @@ fn copy_shown<const SIDES: usize>(tree: &SourceTree, runs: &[Run], cut: i64, cou
             nodes.push(node(child.top, child.total));
         }
     }
-    Some(Shown::new(nodes, Arc::clone(names)))
+    Some(CrownNodes::new(nodes, Arc::clone(names)))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Tests that a forest gives the same flame graphs as one merged tree, however its stacks are spread over sources and processes.
 
 use proptest::prelude::*;
+use rand::Rng as _;
 
 use super::*;
 use crate::flamegraph::FlameGraph;
@@ -230,6 +231,25 @@ fn what_is_sent_depends_on_the_answer_and_not_on_the_tree() {
     };
     let (few, many) = (sent(2000), sent(20_000));
     assert!(few >= 300 && many < 330, "{few} and {many} nodes");
+}
+
+/// Small parts are sent whole, so the random cases above seldom need a later round.
+#[test]
+fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds() {
+    let mut rng = flamelake_testkit::seeded_rng("later_rounds");
+    let mut later_rounds = 0;
+    for _ in 0..40 {
+        let mut stack = || {
+            let path = (0..rng.random_range(3..8)).map(|_| rng.random_range(0..NAMES.len())).collect();
+            (path, 1000 / rng.random_range(1..1000_i64), rng.random_range(0..24))
+        };
+        let stacks: Vec<Stack> = (0..3000).map(|_| stack()).collect();
+        let max_nodes = rng.random_range(10..60);
+        let (crown, last_round) = settle(|_| [stacks.clone()], &[Link::Remote; 4], max_nodes);
+        assert_eq!(crown.unwrap().flame_graph(), FlameGraph::new(&tree(&stacks).view(Some(max_nodes))));
+        later_rounds += last_round;
+    }
+    assert!(later_rounds >= 20, "{later_rounds} later rounds");
 }
 
 #[test]

@@ -195,7 +195,8 @@ impl Forest {
 }
 
 fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
-    let small = demand.heaviest.saturating_mul(WHOLE_FACTOR);
+    // A descent through all nodes of larger trees would give up on its way.
+    let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
     if SourceTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
     }

@@ -6,13 +6,13 @@ use super::drawn::DrawnNodes;
 use super::{Bar, Drawable, Tree, threshold};
 
 /// A whole tree, and what its truncation leaves.
-struct Truncated<'a> {
+struct Truncation<'a> {
     tree: &'a Tree,
     totals: Vec<i64>,
     drawn: DrawnNodes,
 }
 
-impl<'a> Drawable<'a> for Truncated<'a> {
+impl<'a> Drawable<'a> for Truncation<'a> {
     fn label_id(&self, node: u32) -> u32 {
         self.tree.label(node).id
     }
@@ -62,7 +62,7 @@ impl<'a> TreeView<'a> {
         let min = threshold(&totals[1..], max_nodes);
         let drawn = DrawnNodes::new(tree, |node| totals[node] != 0 && totals[node] >= min);
         let count = drawn.len();
-        Self::of(&Truncated { tree, totals, drawn }, count)
+        Self::of(&Truncation { tree, totals, drawn }, count)
     }
 
     /// Draws all nodes of `tree`, which has `count` with the root.
