@@ -12,6 +12,8 @@ jobs:
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
+        # The test of upgrades builds the last release.
+        with: {fetch-depth: 0}
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/setup-go@v5
         with: {go-version: "1.26"}

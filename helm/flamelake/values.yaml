@@ -381,5 +381,20 @@ canary:
   token: {existingSecret: {name: "", key: token}}
   clientCertificate: {existingSecret: {name: "", key: client.pem}}
 
+# Runs `flamelake admin backup` on a schedule (docs/runbooks/backup.md). With networkPolicy, allow another store in networkPolicy.extraEgress.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  # The place of the backup: keys of `storage` without that prefix, for example {backend: s3, s3.bucket-name: profiles-backup}.
+  to: {}
+  # A configuration file with further keys of `storage` for that place, such as its credentials.
+  existingSecret: {name: "", key: backup.yaml}
+  # Empty: all tenants.
+  tenants: []
+  resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {memory: 1Gi}}
+  # For a backup to a volume.
+  extraVolumes: []
+  extraVolumeMounts: []
+
 # More objects to install. They may contain template expressions.
 extraObjects: []

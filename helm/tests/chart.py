@@ -539,6 +539,18 @@ def a_network_policy_stands_in_for_certificates_of_members():
     assert "allow-insecure" not in rpc(tls={"internal": {"existingSecret": "internal"}}, networkPolicy={"enabled": True})
 
 
+def the_backup_runs_with_the_configuration_of_the_servers() -> None:
+    values = {"backup": {"enabled": True, "tenants": ["a"], "to": {"backend": "s3", "s3.bucket-name": "copy"}, "existingSecret": {"name": "keys"}}}
+    valid("values-microservices.yaml", VERSIONS[-1], values)
+    [job] = of(render("values-microservices.yaml", values), "CronJob")
+    pod = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    [container] = pod["containers"]
+    assert container["args"] == ["admin", "backup", "a", "--config.file=/etc/flamelake/config/flamelake.yaml", "--backup.backend=s3",
+                                 "--backup.s3.bucket-name=copy", "--backup.config.file=/etc/flamelake/backup/backup.yaml"], container["args"]
+    assert {mount["name"] for mount in container["volumeMounts"]} == {volume["name"] for volume in pod["volumes"]} >= {"config", "tmp", "backup-config"}
+    assert job["spec"]["concurrencyPolicy"] == "Forbid" and "readinessProbe" not in container and container["securityContext"]["readOnlyRootFilesystem"]
+
+
 def names_fit():
     text = helm("template", "a-release-with-a-very-long-name-indeed", str(CHART), f"--values={CHART / 'values-zones.yaml'}",
                 values=ALL_ON | {"architecture": {"microservices": {"enabled": True}, "zones": [{"name": "zone-12345", "topologyZone": "z"}]}})
@@ -781,7 +793,7 @@ def main():
                  zones_are_rolled_one_after_the_other, common_values_reach_every_pod, the_admin_port_stays_inside, both_spellings, the_bucket_of_structured_config_is_the_bucket,
                  roles_restart_for_their_own_keys, images_are_where_releases_are, a_network_policy_knows_what_is_configured, an_etcd_with_certificates,
                  values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation,
-                 runbooks_of_your_own_are_named_after_the_alerts):
+                 runbooks_of_your_own_are_named_after_the_alerts, the_backup_runs_with_the_configuration_of_the_servers):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})
@@ -795,6 +807,9 @@ def main():
     refused("need a bucket", {"storage": {"backend": "filesystem"}}, "values-microservices.yaml")
     refused("need an etcd .* and a bucket", {"flamelake": {"replicaCount": 2}})
     refused("lost with the pod", {"flamelake": {"persistence": {"enabled": False}}})
+    refused("requires a bucket", {"backup": {"enabled": True, "to": {"backend": "s3"}}})
+    refused("place of the backup", {"backup": {"enabled": True}}, "values-microservices.yaml")
+    refused("readable in the CronJob", {"backup": {"enabled": True, "to": {"s3.secret-access-key": "x"}}}, "values-microservices.yaml")
     refused("bucketName", {"storage": {"backend": "s3"}})
     refused("use existingSecret", {"flamelake": {"structuredConfig": {"storage": {"s3": {"secret-access-key": "canary"}}}}})
     refused("autoscaler", {"flamelake": {"components": {"ingester": {"autoscaling": {"enabled": True}}}}}, "values-microservices.yaml")

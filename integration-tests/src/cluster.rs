@@ -258,6 +258,16 @@ impl Cluster {
         Ok(())
     }
 
+    /// Fails if any process has repaired a catalog, which a cluster without damage never needs.
+    pub fn expect_no_repairs(&self) -> anyhow::Result<()> {
+        for (name, server) in &self.servers {
+            let log = server.log();
+            let repair = log.lines().find(|line| line.contains("is repaired from the blocks"));
+            anyhow::ensure!(repair.is_none(), "{name}: {repair:?}");
+        }
+        Ok(())
+    }
+
     /// Fails if any process has logged a panic or an error, and lists those lines.
     pub fn expect_no_errors(&self) -> anyhow::Result<()> {
         let logged_errors: Vec<(&String, Vec<String>)> = self

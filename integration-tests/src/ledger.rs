@@ -107,9 +107,17 @@ impl Ledger {
     /// Checks that a query finds every acknowledged profile, none more than once, and none that was never sent. The clients may keep
     /// pushing meanwhile.
     pub async fn verify(&self, client: &Client) -> anyhow::Result<()> {
-        let acknowledged = lock(&self.acknowledged).clone();
-        let tree = retry(|| flame(client, "{}", self.range)).await?;
-        self.compare(&tree, &acknowledged)
+        self.verify_snapshot(client, &self.snapshot()).await
+    }
+
+    /// The names of the profiles that have been acknowledged so far.
+    pub fn snapshot(&self) -> HashSet<String> {
+        lock(&self.acknowledged).clone()
+    }
+
+    /// Like [`verify`](Self::verify), but requires only the profiles of an earlier [`snapshot`](Self::snapshot).
+    pub async fn verify_snapshot(&self, client: &Client, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
+        self.compare(&retry(|| flame(client, "{}", self.range)).await?, acknowledged)
     }
 
     /// Like [`verify`](Self::verify), but fails if the first query fails.

@@ -183,6 +183,8 @@ def schema() -> dict[str, Any]:
         "prometheusRule": obj({"enabled": BOOL, "labels": TEXT_MAP, "runbookUrl": TEXT}),
         "dashboards": obj({"enabled": BOOL, "labels": TEXT_MAP, "annotations": TEXT_MAP}),
         "tests": obj(client | {"enabled": BOOL, "thenPost": TEXT}),
+        "backup": obj({"enabled": BOOL, "schedule": TEXT, "to": {"type": "object", "additionalProperties": SCALAR}, "tenants": TEXTS, "resources": RESOURCES,
+                       "existingSecret": obj({"name": TEXT, "key": TEXT}), "extraVolumes": OBJECTS, "extraVolumeMounts": OBJECTS}),
         "canary": obj(client | {"enabled": BOOL, "interval": DURATION, "resources": RESOURCES}),
         "extraObjects": LIST,
     })

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Writes integration-tests/testdata/stores/VERSION.tar.gz: the whole folder of a server that was killed, with what every later version must
-read: a merged block, an unmerged one, rows that only the log has, catalogs of two tenants, a setting. Beside it VERSION.json: what queries
+read: merged shards with rows of two days, a pending delete, rows that only the log has, catalogs of two tenants, a setting. Beside it VERSION.json: what queries
 answered before. Run by hand with the binary of a release (FLAMELAKE_BIN), once for each; a file that is there is never written anew.
 Usage: scripts/release/store-fixture.py VERSION"""
 import json
@@ -21,7 +21,8 @@ TENANTS, SERVICES = ("team-a", "team-b"), ("cart", "shop", *(f"worker{n}" for n 
 BEGAN = 1_793_491_200
 ROUNDS = 4
 FLAGS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0", "--querier.max-query-lookback=0", "--querier.max-query-length=0",
-         "--retention-period=0", "--ingester.flush-interval=24h", "--compactor.compaction-interval=1s", "--compactor.blocks-per-merge-max=2"]
+         "--retention-period=0", "--ingester.flush-interval=24h", "--compactor.compaction-interval=1s", "--compactor.blocks-per-merge-max=2",
+         "--compactor.block-services-max=16"]
 
 
 def samples(tenant: str, service: str, round_: int) -> dict[str, int]:
@@ -53,7 +54,7 @@ class Server:
     def push(self, round_: int) -> None:
         for tenant in TENANTS:
             for service in SERVICES:
-                at, stacks = BEGAN + round_ * 60, "".join(f"{stack} {count}\n" for stack, count in samples(tenant, service, round_).items())
+                at, stacks = BEGAN + (round_ - 1) * 60, "".join(f"{stack} {count}\n" for stack, count in samples(tenant, service, round_).items())
                 self.post(f"/ingest?name={service}.cpu{{pod=p{round_}}}&from={at}&until={at + 10}&sampleRate=100", tenant, stacks.encode())
 
     def flush(self) -> None:
@@ -87,7 +88,11 @@ def main() -> None:
             while server.merges() < len(TENANTS):
                 time.sleep(0.2)
             server.push(2)
+            server.post(f"/ingest?name=shop.cpu{{pod=deleted}}&from={BEGAN}&until={BEGAN + 10}", "team-a", b"main;deleted 1\n")
             server.flush()
+            delete = json.loads(server.post("/api/v1/delete", "team-a", json.dumps({"selector": '{pod="deleted"}'}).encode()))["id"]
+            while not pathlib.Path(folder, "data/tenants/team-a/deletes", delete, "rewritten.json").exists():
+                time.sleep(0.2)
             server.push(3)
             server.post("/settings.v1.SettingsService/Set", "team-a", json.dumps({"setting": {"name": "theme", "value": "dark"}}).encode())
             answers = [server.answer(tenant, service) for tenant in TENANTS for service in SERVICES]

@@ -6,10 +6,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use flamelake_integration_tests::ServerOptions;
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::around;
 use flamelake_integration_tests::ledger::Pushers;
+use flamelake_integration_tests::{ServerOptions, until};
 use flamelake_testkit::seeded_rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -76,6 +76,7 @@ impl Run {
     /// Like `expect_service`, but sends the queries to the process `front`.
     pub(crate) async fn expect_service_at(&self, front: &str, what: &str) -> anyhow::Result<()> {
         let (begun, before) = (Instant::now(), self.pushers.ledger().acknowledged());
+        until("a first push", async || Ok(self.pushers.ledger().acknowledged() > 0)).await?;
         self.pushers.ledger().verify(&self.cluster.client(front)).await?;
         let query_time = begun.elapsed();
         while self.pushers.ledger().acknowledged() == before {
@@ -92,7 +93,7 @@ impl Run {
         for front in ["front-0", "front-1"] {
             ledger.verify_at_rest(&cluster.client(front)).await?;
         }
-        Ok(())
+        cluster.expect_no_repairs()
     }
 }
 

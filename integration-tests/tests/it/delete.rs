@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame};
+use flamelake_integration_tests::answers::{Range, flame, flame_sum};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::{files, unless_deleted};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
@@ -100,4 +100,27 @@ async fn roles_of_a_cluster_delete_everything_of_a_tenant() -> anyhow::Result<()
     ensure!(flame(&of("front-0", "gone"), "{}", Range::around_now()).await?.is_empty());
     ensure!(flame(&of("front-0", "stays"), "{}", Range::around_now()).await?.contains_key("main;b"));
     cluster.expect_no_errors()
+}
+
+#[tokio::test]
+async fn deletes_that_race_on_two_compactors_are_final() -> anyhow::Result<()> {
+    let processes = [("front", "distributor,ingester,querier,store-gateway"), ("fast", "compactor")];
+    let options = ServerOptions::new().flags(FLAGS).flags(["catalog.delete-delay=8s", "log.flush-interval=1ms"]);
+    let Some(mut cluster) = Cluster::start("deletes_that_race", options, &processes).await? else { return Ok(()) };
+    cluster.add_with("slow", "compactor", &["testing.storage-faults=put tenants/ delay:200ms"]).await?;
+    let front = cluster.client("front");
+    for _ in 0..4 {
+        for (service, stack) in [("keep", "main 1"), ("a", "main 100"), ("b", "main 10000")] {
+            push_cpu(&front, service, stack, now_ns()).await?;
+        }
+        cluster.flush(&["front"]).await?;
+    }
+    let of_a = delete(&cluster.client("slow"), r#"{service_name="a"}"#).await?;
+    let of_b = delete(&cluster.client("fast"), r#"{service_name="b"}"#).await?;
+    for id in [of_a, of_b] {
+        let receipt = receipt(&cluster.client("fast"), &id).await?;
+        ensure!(receipt["profiles"] == 4, "{receipt}");
+    }
+    ensure!(flame_sum(&flame(&front, "{}", Range::around_now()).await?) == 4);
+    cluster.expect_no_repairs()
 }

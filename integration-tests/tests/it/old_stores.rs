@@ -7,13 +7,15 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{Range, flame};
-use flamelake_integration_tests::{Server, ServerOptions, server};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, server};
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::admin::admin;
+use crate::repetitions::is_of_one_day;
 use crate::shards::{are_merged_shards, live_list};
 
-/// Moves the catalogs to format 2 at once, and has their blocks merged into shards.
+/// Moves the catalogs to the newest format at once, and has their blocks merged into shards.
 const UPGRADE: [&str; 3] =
     ["catalog.upgrade-delay=0s", "compactor.compaction-interval=100ms", "compactor.block-services-max=16"];
 
@@ -76,6 +78,23 @@ fn verify_storage(data: &Path, tenant: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn format_of(server: &Server) -> anyhow::Result<u32> {
+    let (_, text) = admin(server, "catalog show team-a")?;
+    Ok(text.lines().find_map(|line| line.strip_prefix("format")).context("a format")?.trim().parse()?)
+}
+
+#[tokio::test]
+async fn rows_that_are_only_in_a_log_keep_a_rollback_possible() -> anyhow::Result<()> {
+    for log in ["log.url=bucket", "log.url="] {
+        let mut server = Server::start(ServerOptions::new().multitenant().flag(log)).await?;
+        push_cpu(&server.tenant("team-a"), "shop", "main;work 1", now_ns()).await?;
+        server.crash().await?;
+        server.flush().await?;
+        ensure!(format_of(&server)? == 1, "{log}");
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn stores_of_older_versions_are_read_and_written_on() -> anyhow::Result<()> {
     for path in stores()? {
@@ -85,6 +104,7 @@ async fn stores_of_older_versions_are_read_and_written_on() -> anyhow::Result<()
         let unpacked =
             Command::new("tar").arg("-xzf").arg(path.with_extension("tar.gz")).arg("-C").arg(&folder).status()?;
         ensure!(unpacked.success(), "unpack {}", path.display());
+        let format_before = format_of(&server)?;
         server.launch().await.with_context(|| format!("on a store of {}", store.written_by))?;
         expect_old_results(&server, &store).await.with_context(|| store.written_by.clone())?;
         // The rows of the old log become a block in the current format, next to the old blocks in the same catalog.
@@ -92,16 +112,20 @@ async fn stores_of_older_versions_are_read_and_written_on() -> anyhow::Result<()
         expect_old_results(&server, &store).await.context("after a flush")?;
         server.crash().await?;
         expect_old_results(&server, &store).await.context("after a crash")?;
-        ensure!(!server.data().join("tenants/team-a/live").exists(), "a rollback is possible during the delay");
+        ensure!(format_of(&server)? == format_before, "a rollback is possible during the delay");
         server.set_flags(&UPGRADE.map(str::to_owned));
         server.restart().await?;
         // The first store has too few services for shards.
         let has_many = store.answers.len() > 16;
         for tenant in store.answers.iter().map(|answer| &answer.tenant) {
-            let is_done = |lines: &[_]| if has_many { are_merged_shards(lines) } else { lines.len() == 1 };
+            let is_done = |lines: &[_]| match (format_before, has_many) {
+                (1, true) => are_merged_shards(lines),
+                (1, false) => lines.len() == 1,
+                _ => lines.iter().all(is_of_one_day),
+            };
             live_list(&server.data(), tenant, is_done).await?;
         }
-        expect_old_results(&server, &store).await.context("in format 2")?;
+        expect_old_results(&server, &store).await.context("in the newest format")?;
         server.stop().await?;
         for tenant in store.answers.iter().map(|answer| &answer.tenant) {
             verify_storage(&server.data(), tenant)?;

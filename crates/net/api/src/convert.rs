@@ -12,7 +12,7 @@ mod query;
 use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{AnswerAssembler, answer_chunks};
-pub use query::{is_unknown_query, tenant};
+pub use query::tenant;
 
 use crate::types::v1;
 

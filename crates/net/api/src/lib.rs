@@ -16,7 +16,7 @@ mod go_pgo;
 pub mod roles;
 mod stacktraces_answer;
 
-pub use convert::{AnswerAssembler, answer_chunks, is_unknown_query, label_pairs, labels_from_pairs, tenant};
+pub use convert::{AnswerAssembler, answer_chunks, label_pairs, labels_from_pairs, tenant};
 pub use generated::{
     adhocprofiles, capabilities, debuginfo, flamelake, google, push, querier, settings, status, types, vcs, version,
 };

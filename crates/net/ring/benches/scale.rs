@@ -28,6 +28,8 @@ fn member(number: usize, others: &[Member]) -> Member {
         log_url: Some("bucket".to_owned()),
         opens_marks: false,
         storage_format: None,
+        reads_format: None,
+        announcement: Default::default(),
         registered_at_ms: 1_800_000_000_000,
         read_only_since_ms: None,
         tokens,
@@ -35,7 +37,7 @@ fn member(number: usize, others: &[Member]) -> Member {
 }
 
 fn snapshot(members: &[Member]) -> Snapshot {
-    let seen = |member: &Member| MemberStatus { member: Arc::new(member.clone()), healthy: true, forget: false };
+    let seen = |member: &Member| MemberStatus::new(Arc::new(member.clone()), true, false);
     Snapshot::new(1, members.iter().map(seen).collect())
 }
 

@@ -19,6 +19,8 @@ pub(crate) fn member(name: &str, roles: &[Role]) -> Member {
         log_url: None,
         opens_marks: false,
         storage_format: None,
+        reads_format: None,
+        announcement: Default::default(),
         registered_at_ms: 0,
         read_only_since_ms: None,
         tokens: Vec::new(),

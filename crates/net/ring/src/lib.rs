@@ -7,6 +7,7 @@
 //! This crate knows nothing about the roles' work, the write-ahead log or the catalog. The model ([`Snapshot`], [`TokenRing`],
 //! [`choose_tokens`]) does no I/O.
 
+mod spread;
 mod member;
 mod key;
 mod tokens;
@@ -32,12 +33,13 @@ pub use config::{EtcdConfig, RingConfig};
 pub use error::{RingError, StoreError};
 pub use etcd::{EtcdNames, EtcdStore, open_member_store};
 pub use key::RingKey;
-pub use member::{Alive, FORMAT, Member, MemberId, Role, State, TOKENS_MAX};
+pub use member::{Alive, Announcement, FORMAT, Member, MemberId, Role, State, TOKENS_MAX};
 pub use membership::{Instance, Membership};
 pub use memory::MemoryStore;
 pub use page::routes;
 pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, Snapshot};
+pub use spread::Spread;
 pub use store::{
     Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, RevisedValue, Revision, Transaction, Write,
 };

@@ -5,6 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use ulid::Ulid;
 
+use crate::spread::Spread;
+
 /// The version of the stored format.
 pub const FORMAT: u32 = 1;
 /// Maximum number of tokens per member.
@@ -114,6 +116,18 @@ impl State {
     }
 }
 
+/// What a member tells the others while it runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Announcement {
+    /// The highest format of any catalog that it has read or written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored_format: Option<u32>,
+    /// The tenants and services that need more than one ingester.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub spreads: Vec<Spread>,
+}
+
 /// A member's registration. Its liveness is stored under a separate key ([`Alive`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
@@ -141,6 +155,12 @@ pub struct Member {
     /// The highest format of catalogs and blocks that it reads and allows. Releases that know only format 1 do not state it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_format: Option<u32>,
+    /// The highest format that its release reads, whatever its settings allow. Use [`Member::readable_format`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reads_format: Option<u32>,
+    /// What it has learnt since its start.
+    #[serde(flatten)]
+    pub announcement: Announcement,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
     /// When it stopped accepting writes, in Unix milliseconds.
@@ -154,6 +174,11 @@ impl Member {
     /// Whether the member runs this role.
     pub fn has_role(&self, role: Role) -> bool {
         self.roles.contains(&role)
+    }
+
+    /// The highest format of catalogs and blocks that its release reads. Earlier releases differ in whether they state any format.
+    pub fn readable_format(&self) -> u32 {
+        self.reads_format.unwrap_or(if self.storage_format.is_some() { 2 } else { 1 })
     }
 
     /// Whether a peer can recover the member's log. It cannot if the log is on the member's own disk.

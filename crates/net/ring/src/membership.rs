@@ -12,7 +12,7 @@ use tracing::{error, info, warn};
 use ulid::Ulid;
 
 use crate::error::{RingError, StoreError};
-use crate::member::{Alive, FORMAT, Member, MemberId, Role, State};
+use crate::member::{Alive, Announcement, FORMAT, Member, MemberId, Role, State};
 use crate::shared::{Shared, is_registered};
 use crate::store::{Guard, LeaseId, MemberStore, Transaction, Write};
 use crate::tokens::choose_tokens;
@@ -41,6 +41,8 @@ pub struct Instance {
     pub opens_marks: bool,
     /// See [`Member::storage_format`].
     pub storage_format: Option<u32>,
+    /// See [`Member::reads_format`].
+    pub reads_format: Option<u32>,
 }
 
 /// This process's membership. A background task renews its lease until [`leave`](Self::leave), [`pause`](Self::pause) or drop. After a
@@ -61,7 +63,14 @@ impl Membership {
         instance: Instance,
         state: State,
     ) -> Result<Self, RingError> {
-        let own = Registration { instance, state, read_only_since_ms: None, tokens: Vec::new(), lease: None };
+        let own = Registration {
+            instance,
+            state,
+            announcement: Announcement::default(),
+            read_only_since_ms: None,
+            tokens: Vec::new(),
+            lease: None,
+        };
         let (stop, superseded) = (CancellationToken::new(), CancellationToken::new());
         let registrar = Arc::new(Registrar { shared, store, own: Mutex::new(own), stop, superseded });
         registrar.register_with_retries().await?;
@@ -90,6 +99,11 @@ impl Membership {
     /// Publishes a new lifecycle state.
     pub async fn set_state(&self, state: State) -> Result<(), RingError> {
         self.registrar.update(|own| own.state = state).await
+    }
+
+    /// Publishes an announcement in the place of the last one.
+    pub async fn announce(&self, announcement: &Announcement) -> Result<(), RingError> {
+        self.registrar.update(|own| own.announcement.clone_from(announcement)).await
     }
 
     /// Stops or resumes accepting writes. Returns since when the member has been read-only, in Unix milliseconds; a repeated call keeps the
@@ -137,6 +151,7 @@ struct Registrar {
 struct Registration {
     instance: Instance,
     state: State,
+    announcement: Announcement,
     read_only_since_ms: Option<i64>,
     tokens: Vec<u32>,
     lease: Option<LeaseId>,
@@ -148,7 +163,7 @@ impl Registration {
     }
 
     fn member(&self, registered_at_ms: i64) -> Member {
-        let Instance { id, incarnation, roles, address, zone, log_url, opens_marks, storage_format } =
+        let Instance { id, incarnation, roles, address, zone, log_url, opens_marks, storage_format, reads_format } =
             self.instance.clone();
         let tokens = self.tokens.clone();
         let (state, read_only_since_ms) = (self.state, self.read_only_since_ms);
@@ -163,6 +178,8 @@ impl Registration {
             log_url,
             opens_marks,
             storage_format,
+            reads_format,
+            announcement: self.announcement.clone(),
             registered_at_ms,
             read_only_since_ms,
             tokens,

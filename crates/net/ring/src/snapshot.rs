@@ -18,12 +18,19 @@ pub struct MemberStatus {
     pub healthy: bool,
     /// Whether an operator has marked it for recovery.
     pub forget: bool,
+    /// Whether the storage has a format that it cannot read.
+    is_outdated: bool,
 }
 
 impl MemberStatus {
-    /// Whether it can be given work: it is alive and `ACTIVE`.
+    /// The status of a member, before a [`Snapshot`] compares it with the others.
+    pub fn new(member: Arc<Member>, healthy: bool, forget: bool) -> Self {
+        Self { member, healthy, forget, is_outdated: false }
+    }
+
+    /// Whether it can be given work: it is alive and `ACTIVE`, and can read the storage.
     pub fn is_usable(&self) -> bool {
-        self.healthy && self.member.state == State::Active
+        self.healthy && self.member.state == State::Active && !self.is_outdated
     }
 
     /// Whether it accepts new profiles.
@@ -54,6 +61,8 @@ impl Snapshot {
     /// Builds a snapshot from members in any order. `epoch` counts the changes of membership.
     pub fn new(epoch: u64, mut members: Vec<MemberStatus>) -> Self {
         members.sort_by(|a, b| a.member.id.cmp(&b.member.id));
+        let stored = members.iter().filter_map(|seen| seen.member.announcement.stored_format).max().unwrap_or(1);
+        members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.readable_format() < stored);
         let [ingesters, gateways, compactors] =
             [Role::Ingester, Role::StoreGateway, Role::Compactor].map(|role| RoleRing::new(&members, role));
         Self { epoch, members, ingesters, gateways, compactors }
@@ -200,10 +209,7 @@ mod tests {
     use crate::fixtures::cluster;
 
     fn seen(members: Vec<Member>) -> Vec<MemberStatus> {
-        members
-            .into_iter()
-            .map(|member| MemberStatus { member: Arc::new(member), healthy: true, forget: false })
-            .collect()
+        members.into_iter().map(|member| MemberStatus::new(Arc::new(member), true, false)).collect()
     }
 
     #[test]
@@ -228,6 +234,19 @@ mod tests {
         assert_eq!(Snapshot::new(1, members.clone()).storage_format(), 2);
         (Arc::make_mut(&mut members[1].member).storage_format, members[1].healthy) = (None, false);
         assert_eq!((Snapshot::new(1, members).storage_format(), Snapshot::default().storage_format()), (1, 1));
+    }
+
+    #[test]
+    fn a_member_that_cannot_read_the_storage_gets_no_work() {
+        let mut members = seen(cluster(3, &[]));
+        Arc::make_mut(&mut members[1].member).storage_format = Some(1);
+        Arc::make_mut(&mut members[2].member).reads_format = Some(3);
+        for (stored, at_work) in [(None, 3), (Some(2), 2), (Some(3), 1)] {
+            Arc::make_mut(&mut members[2].member).announcement.stored_format = stored;
+            let snapshot = Snapshot::new(1, members.clone());
+            assert_eq!(snapshot.gateways_for(Ulid::nil(), 9).len(), at_work);
+            assert_eq!(snapshot.ingesters_for(RingKey(7), 9).len(), at_work);
+        }
     }
 
     fn names(members: &[Arc<Member>]) -> Vec<&str> {

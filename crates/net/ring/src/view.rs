@@ -65,13 +65,15 @@ impl View {
     /// Builds a snapshot. Its epoch is at least `epoch_floor`, so that users of snapshots never see the epoch decrease. `remembered` are
     /// members that the store has lost; they are included as down.
     pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
-        let seen = |stored: &RevisedValue<Arc<Member>>| MemberStatus {
-            healthy: self.is_healthy(&stored.value),
-            forget: self.forget.contains(&stored.value.id),
-            member: Arc::clone(&stored.value),
+        let seen = |stored: &RevisedValue<Arc<Member>>| {
+            MemberStatus::new(
+                Arc::clone(&stored.value),
+                self.is_healthy(&stored.value),
+                self.forget.contains(&stored.value.id),
+            )
         };
         let unknown = remembered.filter(|member| !self.members.contains_key(&member.id));
-        let unknown = unknown.map(|member| MemberStatus { member: Arc::clone(member), healthy: false, forget: false });
+        let unknown = unknown.map(|member| MemberStatus::new(Arc::clone(member), false, false));
         Snapshot::new(self.epoch().max(epoch_floor), self.members.values().map(seen).chain(unknown).collect())
     }
 }

@@ -45,6 +45,7 @@ async fn join(ring: &Ring, id: &str) -> Membership {
         log_url: Some("bucket".to_owned()),
         opens_marks: false,
         storage_format: None,
+        reads_format: None,
     };
     within("join", ring.join(instance, State::Active)).await.expect("join")
 }

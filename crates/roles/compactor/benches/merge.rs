@@ -107,7 +107,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
     let catalog = catalog(&bucket);
     for number in 1..=BLOCKS {
         let state = catalog.load(&tenant).await.expect("a catalog");
-        let range = LogRange { log: LOG.to_owned(), from: number * 10, to: number * 10 + 10 };
+        let range = LogRange::new(LOG, number * 10, number * 10 + 10);
         let identity = BlockIdentity {
             ulid: catalog.next_block_id(&state),
             tenant: tenant.clone(),

@@ -116,6 +116,7 @@ pub(crate) struct Agenda {
     poll_step: Duration,
     cleanup_step: Duration,
     entries: Mutex<BTreeMap<TenantId, Entry>>,
+    allowed_format: Mutex<u32>,
 }
 
 impl Agenda {
@@ -124,6 +125,7 @@ impl Agenda {
             poll_step: config.compaction_interval.min(config.cleanup_interval).min(POLL_STEP_MAX),
             cleanup_step: config.cleanup_interval.min(CLEANUP_STEP_MAX),
             entries: Mutex::default(),
+            allowed_format: Mutex::default(),
         }
     }
 
@@ -162,6 +164,13 @@ impl Agenda {
             let steps_max = if outline.is_empty() { EMPTY_POLL_PAUSE_MAX } else { POLL_PAUSE_MAX };
             entry.poll = if has_changed { Pace { done_at: now, steps: 1 } } else { entry.poll.slower(now, steps_max) };
         });
+    }
+
+    /// A later format allows more jobs, so all tenants are planned again when it rises.
+    pub(crate) fn note_allowed_format(&self, format: u32) {
+        if std::mem::replace(&mut *self.allowed_format.lock(), format) < format {
+            self.entries.lock().values_mut().for_each(|entry| entry.merged = None);
+        }
     }
 
     pub(crate) fn is_merge_due(&self, tenant: &TenantId, version: u64, now_ns: i64) -> bool {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome, RemovalReason};
+use flamelake_block::meta::{BlockMeta, Ulid, VERSION_PERIODS};
+use flamelake_catalog::{CatalogError, CatalogState, CommitOutcome, FORMAT_SHARDS, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpace;
 use futures::future::join_all;
@@ -98,6 +98,8 @@ impl Compactor {
         if !state.is_format_2() {
             return plan(blocks, excluded, &limits, now_ns).into_iter().map(Task::from).collect();
         }
+        let may_cut = state.format.max(self.deps.catalog.allowed_format()) >= VERSION_PERIODS;
+        let limits = PlanLimits { may_cut, ..limits };
         plan_shards(blocks, excluded, &limits, self.deps.ownership.seat().map_or(1, |seat| seat.count), now_ns)
     }
 
@@ -127,17 +129,17 @@ impl Compactor {
         self.run_task(tenant, state, &Task::from(job.clone())).await
     }
 
-    /// Like [`run_job`](Self::run_job), but can divide the rows among shards. One commit adds all of them.
+    /// Like [`run_job`](Self::run_job), but can divide the rows among shards or by time. One commit adds all of them.
     pub async fn run_task(&self, tenant: &TenantId, state: &CatalogState, task: &Task) -> Result<bool, MergeError> {
         let (job, started) = (&task.job, self.deps.clock.monotonic());
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
-        let ids = (0..1 << task.split_bits).map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
+        let ids = (0..(task.cuts.len() + 1) << task.split_bits)
+            .map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
         let merge_job = MergeJob {
             ulids: &ids,
-            level: job.level,
+            task,
             is_format_2: state.is_format_2(),
-            sources: &job.blocks,
             rows_bytes_max: self.config.rows_bytes_max(),
             predicate: None,
         };
@@ -146,9 +148,7 @@ impl Compactor {
         let add: Vec<Arc<BlockMeta>> =
             join_all(blocks.into_iter().map(MergedBlock::upload)).await.into_iter().collect::<Result<_, _>>()?;
         let (id, results, bytes) = (ids[0], add.len(), add.iter().map(|meta| meta.bytes).sum::<u64>());
-        let commit =
-            Commit { add, remove: job.blocks.clone(), reason: Some(RemovalReason::Merged), ..Commit::default() };
-        match self.deps.catalog.commit(tenant, commit).await? {
+        match self.deps.catalog.replace(tenant, &job.blocks, add, RemovalReason::Merged).await? {
             CommitOutcome::Committed(_) | CommitOutcome::AlreadyDone(_) => {}
             CommitOutcome::Invalid { why, .. } => {
                 self.metrics.lost_races_total.inc();
@@ -219,11 +219,11 @@ impl Compactor {
                 return false;
             }
         };
-        let is_gate_open = self.deps.catalog.is_gate_open();
+        self.agenda.note_allowed_format(self.deps.catalog.allowed_format());
         let has_backlog = &AtomicBool::new(false);
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
-                match self.take_turn_if_due(&tenant, is_gate_open).await {
+                match self.take_turn_if_due(&tenant).await {
                     Ok(turn) if turn.is_cut_short => has_backlog.store(true, Ordering::Relaxed),
                     Ok(_) => {}
                     Err(error) => {
@@ -245,14 +245,17 @@ impl Compactor {
         Ok(self.owned_tenants().await?.into_iter().chain(shared).collect())
     }
 
-    async fn take_turn_if_due(&self, tenant: &TenantId, is_gate_open: bool) -> Result<Turn, MergeError> {
+    async fn take_turn_if_due(&self, tenant: &TenantId) -> Result<Turn, MergeError> {
         if !self.deps.ownership.owns(tenant) {
             return self.take_turn(tenant, self.config.compaction_interval).await;
         }
         let mut outline = self.outline(tenant).await?;
         let has_room = self.deps.bucket.free_space() == FreeSpace::Enough;
-        // The round may have been long, so check the members again.
-        if is_gate_open && !outline.is_format_2 && outline.version > 0 && has_room && self.deps.catalog.is_gate_open() {
+        if !outline.is_format_2
+            && outline.version > 0
+            && has_room
+            && self.deps.catalog.allowed_format() >= FORMAT_SHARDS
+        {
             outline = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
             info!(%tenant, version = outline.version, "the catalog has format 2 now, which earlier releases cannot read");
         }

@@ -3,6 +3,7 @@
 //! The objects in a delete's folder alone determine its progress. Each step is a put-if-absent or a catalog commit, so any process can
 //! perform it at any time, even twice.
 
+mod request;
 mod http;
 mod objects;
 mod fence;
@@ -14,17 +15,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
+use flamelake_catalog::delete_objects::Request;
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
 pub use self::http::delete_routes;
+use self::objects::Folder;
 pub use self::objects::{DeleteState, DeleteStatus, Receipt};
-use self::objects::{Folder, Request};
+pub use self::request::DeleteRequest;
 use crate::Compactor;
 use crate::config::TENANTS_AT_ONCE;
 use crate::error::DeleteError;
-use crate::predicate::DeleteRequest;
 
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. It also sets the fence if all ingesters respond.
@@ -33,9 +35,9 @@ impl Compactor {
         if self.pending_deletes(tenant).await?.len() >= max {
             return Err(DeleteError::TooMany { max });
         }
-        let id = Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), Ulid::new().random());
+        let id = Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.deps.clock.random());
         let folder = Folder::new(&self.deps.bucket, tenant, id);
-        folder.put_new(&Request::new(id, self.now_ms(), request)).await?;
+        folder.put_new(&Request::new(id, self.now_ms(), request.selector.clone(), &request.predicate)).await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
         if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
@@ -83,8 +85,7 @@ impl Compactor {
     /// Advances one delete, and returns whether it is done.
     async fn work_on_delete(&self, tenant: &TenantId, id: Ulid) -> Result<bool, DeleteError> {
         let folder = Folder::new(&self.deps.bucket, tenant, id);
-        let Some(request) = folder.request().await? else { return Ok(false) };
-        let predicate = request.predicate().map_err(|error| folder.damaged("request.json", &error.message))?;
+        let Some((request, predicate)) = folder.predicate().await? else { return Ok(false) };
         let fence = self.fence(tenant, &folder).await?;
         let rewritten = match folder.rewritten().await? {
             Some(rewritten) => rewritten,
@@ -122,7 +123,8 @@ impl Compactor {
             let rewritten = if files.contains("rewritten.json") { folder.rewritten().await? } else { None };
             match rewritten {
                 Some(rewritten) => apart.extend(rewritten.suspects(&fence, state).iter().map(|meta| meta.ulid)),
-                None => apart.extend(fence.blocks_below(state).map(|meta| meta.ulid)),
+                None => apart
+                    .extend(state.blocks.values().filter(|meta| fence.holds(&meta.log_ranges)).map(|meta| meta.ulid)),
             }
         }
         Ok(Some(apart))

@@ -1,4 +1,4 @@
-//! Merges blocks of one shard into one block, or divides their rows among smaller shards, a partition at a time.
+//! Merges blocks of one shard into one block, or divides their rows among smaller shards or by time, a partition at a time.
 //!
 //! At any moment, memory holds:
 //!
@@ -14,6 +14,7 @@
 //! id.
 
 mod ahead;
+mod results;
 mod rows;
 mod slices;
 mod uploads;
@@ -21,22 +22,24 @@ mod uploads;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, VERSION};
+use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::shard::Shard;
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, ShardIdentity, block_folder};
+use flamelake_block::writer::{FinishedBlock, block_folder};
+use flamelake_catalog::DeletePredicate;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, TenantId, TimeRange, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::{SymbolSource, SymbolTable};
+use futures::future::BoxFuture;
 
+use self::results::Results;
 use self::rows::RowsMerger;
 use self::slices::slices;
 use self::uploads::Uploads;
 use crate::error::MergeError;
-use crate::predicate::DeletePredicate;
+use crate::plan::Task;
 
 /// The memory per buffered sample: its stack and value, once as read and once more while they are encoded.
 const SAMPLE_BYTES: u64 = 24;
@@ -52,7 +55,6 @@ const PROFILE_BYTES: u64 = 80;
 /// The result of a merge.
 #[derive(Debug)]
 pub(crate) struct MergeOutput {
-    /// One block for each id of the job.
     pub(crate) blocks: Vec<MergedBlock>,
     pub(crate) counts: Counts,
 }
@@ -128,13 +130,11 @@ fn row_samples(row: &ProfileRow) -> u64 {
 /// The sources and parameters of a merge.
 #[derive(Debug)]
 pub(crate) struct MergeJob<'a> {
-    /// The ids of the results. Their number is a power of two, and the shard of the sources is divided into as many parts.
+    /// One id for each of the task's results.
     pub(crate) ulids: &'a [Ulid],
-    /// The level of the results.
-    pub(crate) level: u32,
+    pub(crate) task: &'a Task,
     /// Whether all members read blocks of version 2. If not, the result must be readable by every release.
     pub(crate) is_format_2: bool,
-    pub(crate) sources: &'a [Ulid],
     /// The limit for the rows held in memory.
     pub(crate) rows_bytes_max: u64,
     /// Rows that match this predicate are dropped.
@@ -142,89 +142,68 @@ pub(crate) struct MergeJob<'a> {
 }
 
 /// Reads the sources and encodes the results. A result without rows has no partitions.
-pub(crate) async fn merge(bucket: &Bucket, tenant: &TenantId, job: MergeJob<'_>) -> Result<MergeOutput, MergeError> {
-    let uploads_of = |ulid: &Ulid| Uploads::new(bucket.clone(), block_folder(tenant, *ulid));
-    let mut uploads: Vec<Uploads> = job.ulids.iter().map(uploads_of).collect();
-    match Box::pin(encode(bucket, tenant, job, &mut uploads)).await {
-        Ok((blocks, counts)) => {
-            let blocks = blocks.into_iter().zip(uploads).map(|(block, uploads)| MergedBlock { block, uploads });
-            Ok(MergeOutput { blocks: blocks.collect(), counts })
+pub(crate) fn merge<'a>(
+    bucket: &'a Bucket,
+    tenant: &'a TenantId,
+    job: MergeJob<'a>,
+) -> BoxFuture<'a, Result<MergeOutput, MergeError>> {
+    Box::pin(async move {
+        let uploads_of = |ulid: &Ulid| (*ulid, Uploads::new(bucket.clone(), block_folder(tenant, *ulid)));
+        let mut uploads: BTreeMap<Ulid, Uploads> = job.ulids.iter().map(uploads_of).collect();
+        match encode(bucket, tenant, job, &mut uploads).await {
+            Ok((blocks, counts)) => {
+                let with_uploads =
+                    |block: FinishedBlock| Some(MergedBlock { uploads: uploads.remove(&block.meta.ulid)?, block });
+                Ok(MergeOutput { blocks: blocks.into_iter().filter_map(with_uploads).collect(), counts })
+            }
+            Err(error) => {
+                futures::future::join_all(uploads.into_values().map(Uploads::abort)).await;
+                Err(error)
+            }
         }
-        Err(error) => {
-            futures::future::join_all(uploads.into_iter().map(Uploads::abort)).await;
-            Err(error)
-        }
-    }
+    })
 }
 
 async fn encode(
     bucket: &Bucket,
     tenant: &TenantId,
     job: MergeJob<'_>,
-    uploads: &mut [Uploads],
+    uploads: &mut BTreeMap<Ulid, Uploads>,
 ) -> Result<(Vec<FinishedBlock>, Counts), MergeError> {
-    let MergeJob { ulids, level, is_format_2, sources, rows_bytes_max, predicate } = job;
+    let MergeJob { ulids, task, is_format_2, rows_bytes_max, predicate } = job;
     let open = |block: Ulid| async move {
         BlockReader::open(bucket.clone(), tenant, block).await.map_err(|source| MergeError::Read { block, source })
     };
-    let mut readers = Vec::with_capacity(sources.len());
-    for some in sources.chunks(OPENS_AT_ONCE) {
+    let mut readers = Vec::new();
+    for some in task.job.blocks.chunks(OPENS_AT_ONCE) {
         readers.extend(futures::future::try_join_all(some.iter().copied().map(open)).await?);
     }
-    let log_ranges = log_ranges(readers.iter().flat_map(|reader| reader.meta().log_ranges.iter()));
-    let shards = result_shards(&readers, ulids.len())?;
-    // A block of version 2 stays one, even if its catalog was lost and has begun again in format 1.
-    let is_version_2 =
-        is_format_2 || !shards[0].is_whole() || readers.iter().any(|reader| reader.meta().version > VERSION);
-    let new_writer = |ulid: &Ulid| {
-        let writer = BlockWriter::new(*ulid).and_then(BlockWriter::with_rollups);
-        writer.map(|writer| if is_version_2 { writer.with_long_rollups() } else { writer })
-    };
-    let mut writers: Vec<BlockWriter> = ulids.iter().map(new_writer).collect::<Result<_, _>>()?;
+    let mut results = Results::new(&readers, task, ulids, is_format_2)?;
     let mut counts = Counts::default();
     let ahead_bytes_max = rows_bytes_max / AHEAD_SHARE;
     for run in ahead::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
         let _ahead = ahead::fetch(&readers, &run, ahead_bytes_max).await?;
         for (service, mut inputs) in run.services {
-            let own = Shard::of_service(&service);
-            let at = shards.iter().position(|shard| shard.contains(own)).ok_or(MergeError::MixedShards)?;
             let symbols = merge_symbols(&readers, &mut inputs).await?;
             let series = all_series(&readers, &inputs, predicate).await?;
             for slice in slices(&readers, &inputs, series, rows_bytes_max).await? {
-                let mut series = RowsMerger::new(&readers, &inputs, rows_bytes_max).rows(&slice, &mut counts).await?;
-                series.retain(|one| !one.profiles.is_empty());
-                if series.is_empty() {
-                    continue;
+                for (at, period) in results.targets(&service, slice.period)? {
+                    let mut series =
+                        RowsMerger::new(&readers, &inputs, rows_bytes_max).rows(&slice, period, &mut counts).await?;
+                    series.retain(|one| !one.profiles.is_empty());
+                    if let Some(uploads) = uploads.get_mut(&ulids[at]).filter(|_| !series.is_empty()) {
+                        let rows =
+                            PartitionRows { service_name: service.clone(), symbols: Arc::clone(&symbols), series };
+                        uploads.add(results.write(at, rows).await?).await?;
+                    }
                 }
-                let rows = PartitionRows { service_name: service.clone(), symbols: Arc::clone(&symbols), series };
-                let write = move || writers[at].write_partition(rows).map(|()| writers);
-                writers = flamelake_runtime::spawn_blocking(write).await.map_err(|_| MergeError::WriterDied)??;
-                uploads[at].add(writers[at].take_parts()).await?;
             }
             for input in inputs {
                 readers[input.source].forget(input.part);
             }
         }
     }
-    let empty_time_ns = readers.iter().map(|reader| reader.meta().max_time_ns).max().unwrap_or_default();
-    let mut blocks = Vec::new();
-    for ((writer, &ulid), &shard) in writers.into_iter().zip(ulids).zip(&shards) {
-        let (tenant, log_ranges, sources) = (tenant.clone(), log_ranges.clone(), sources.to_vec());
-        let identity = BlockIdentity { ulid, tenant, level, log_ranges, sources };
-        let shard = is_version_2.then_some(ShardIdentity { shard, is_split: ulids.len() > 1, empty_time_ns });
-        let finish = move || writer.finish_as(identity, shard);
-        blocks.push(flamelake_runtime::spawn_blocking(finish).await.map_err(|_| MergeError::WriterDied)??);
-    }
-    Ok((blocks, counts))
-}
-
-/// Divides the common shard of the sources into `count` parts. Every part gets a block, even without rows: a repair could not tell an
-/// empty shard from a missing one.
-fn result_shards(readers: &[BlockReader], count: usize) -> Result<Vec<Shard>, MergeError> {
-    let shard = readers.first().map_or(Shard::WHOLE, |reader| reader.meta().shard);
-    let parts: Vec<Shard> = shard.split(count.trailing_zeros() as u8).collect();
-    let is_common = readers.iter().all(|reader| reader.meta().shard == shard);
-    if is_common && parts.len() == count { Ok(parts) } else { Err(MergeError::MixedShards) }
+    Ok((results.finish(tenant, &readers).await?, counts))
 }
 
 /// Groups the partitions of all sources by service. Each service's inputs are in the order of the sources.
@@ -293,31 +272,4 @@ async fn all_series(
         predicate.filter(|predicate| predicate.matches_series(labels)).map(|predicate| predicate.range)
     };
     Ok(merged.into_iter().map(|(labels, one)| MergedSeries { delete_range: range(&labels), labels, ..one }).collect())
-}
-
-/// Combines the log ranges of all sources. Adjacent or overlapping ranges of the same log are joined.
-fn log_ranges<'a>(ranges: impl Iterator<Item = &'a LogRange>) -> Vec<LogRange> {
-    let mut sorted: Vec<&LogRange> = ranges.collect();
-    sorted.sort_by_key(|range| (&range.log, range.from, range.to));
-    let mut out: Vec<LogRange> = Vec::new();
-    for range in sorted {
-        match out.last_mut() {
-            Some(last) if last.log == range.log && range.from <= last.to => last.to = last.to.max(range.to),
-            _ => out.push(range.clone()),
-        }
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn touching_ranges_of_a_log_become_one() {
-        let range = |log: &str, from, to| LogRange { log: log.to_owned(), from, to };
-        let ranges = [range("b", 5, 9), range("a", 10, 20), range("a", 0, 4), range("a", 4, 7), range("b", 5, 9)];
-        let merged = log_ranges(ranges.iter());
-        assert_eq!(merged, [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]);
-    }
 }

@@ -4,6 +4,7 @@
 //! there are enough of them or the window is complete. All lower-level blocks in a complete long window are merged to level 2. Every merge
 //! reduces the number of blocks, so compaction terminates. Catalogs of format 2 follow the rules of `shards` instead.
 
+mod cuts;
 mod shards;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +14,7 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::writer::PARTITIONS_MAX;
 
 pub(crate) use self::shards::next_change_ns;
-pub use self::shards::{Task, plan_shards};
+pub use self::shards::plan_shards;
 use crate::CompactorConfig;
 
 /// A job may have one partition for this many of its allowed bytes. The files of a small partition are tiny, but its metadata stays in
@@ -21,6 +22,8 @@ use crate::CompactorConfig;
 const PARTITION_BYTES: u64 = 1024;
 /// The number of partitions that a job may have with any budget.
 const PARTITIONS_MIN: u64 = 1024;
+/// A merged block of a whole day rests if it has more than `1 / RESTING_SHARE` of the bytes of a job.
+const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +32,27 @@ pub struct Job {
     pub level: u32,
     /// The source blocks; at least two.
     pub blocks: Vec<Ulid>,
+}
+
+/// A job, with the number of its results and its place among the compactors.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Task {
+    /// The sources, which all belong to one shard. A split or a cut can have a single one.
+    pub job: Job,
+    /// The job writes 2 to the power of this many blocks, one for each part of its shard.
+    pub split_bits: u8,
+    /// The times in Unix nanoseconds at which a further result begins, ascending. A job with cuts does not split its shard.
+    pub cuts: Vec<i64>,
+    /// Whether the last result belongs to a day that is not complete, and so gets level 1.
+    pub ends_in_open_day: bool,
+    /// Modulo the number of compactors, this says which of them runs the job.
+    pub lane: usize,
+}
+
+impl From<Job> for Task {
+    fn from(job: Job) -> Self {
+        Self { job, split_bits: 0, cuts: Vec::new(), ends_in_open_day: false, lane: 0 }
+    }
 }
 
 /// The windows and size limits for planning.
@@ -44,6 +68,8 @@ pub struct PlanLimits {
     pub bytes_max: u64,
     /// A window with more services is divided into shards.
     pub services_max: usize,
+    /// Whether all members read blocks that are cut by time.
+    pub may_cut: bool,
 }
 
 impl PlanLimits {
@@ -68,6 +94,7 @@ impl From<&CompactorConfig> for PlanLimits {
             blocks_max: config.blocks_per_merge_max.max(2),
             bytes_max: config.memory_bytes_max.0 / 4,
             services_max: config.block_services_max,
+            may_cut: false,
         }
     }
 }
@@ -117,6 +144,13 @@ pub(crate) fn next_completion_ns<'a>(
         windows.map(move |window_ns| limits.completion_ns(block.max_time_ns.div_euclid(window_ns), window_ns))
     };
     blocks.into_iter().flat_map(completions).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
+}
+
+/// Until when a large block of a day is left alone, so that a trickle of late profiles does not have it written again in every round.
+fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
+    let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
+    let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;
+    rests.then(|| written_ns.saturating_add(limits.windows_ns[0]))
 }
 
 /// Groups blocks that are adjacent in time, within the limits on blocks, bytes and partitions.

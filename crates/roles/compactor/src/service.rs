@@ -240,6 +240,18 @@ impl Compactor {
             self.note(tenant, &state);
         }
         self.agenda.swept(tenant, state.version, self.deps.clock.monotonic());
+        for (meta, delete) in &report.to_rewrite {
+            if let Err(error) = self.rewrite_unlisted(tenant, meta, *delete).await {
+                self.metrics.delete_failures_total.inc();
+                warn!(%tenant, block = %meta.ulid, error = &error as &dyn std::error::Error, "an unlisted block is rewritten later");
+            }
+        }
+        let ingesters = self.deps.ingesters.all_for_admin();
+        // Without any ingester, this process has not heard of the ring.
+        if !ingesters.is_empty() {
+            let names = ingesters.iter().map(|member| member.name.as_str()).collect();
+            self.deps.catalog.drop_old_watermarks(tenant, &state, &names).await?;
+        }
         if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.agenda.require_sweep(tenant))? {
             self.agenda.require_sweep(tenant);
         }

@@ -126,22 +126,29 @@ impl RoutedIngesters {
         let AppendRequest { tenant, frames } = request;
         let mut outcomes = vec![None; frames.len()];
         let bytes = frames.iter().map(|frame| frame.encoded.len() as u64).sum();
-        let tenant_shards = self.tenant_rates.tenant_shards(&tenant, bytes);
-        let mut known: BTreeMap<String, Candidates> = BTreeMap::new();
+        let tenant_needs = self.tenant_rates.tenant_shards(&tenant, bytes);
+        let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
         for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
-            let service = match Frame::peek_header(&frame) {
-                Ok(header) => header.service_name.to_owned(),
+            let (service, time_ns) = match Frame::peek_header(&frame) {
+                Ok(header) => (header.service_name.to_owned(), header.time_ns),
                 Err(error) => {
                     outcomes[at] = Some(Err(StatusError::from_coded(&error)));
                     continue;
                 }
             };
-            let shards = self.service_rates.shards(&tenant, &service, frame.len() as u64);
-            let candidates = known.entry(service).or_insert_with_key(|service| Candidates {
-                members: self.members.for_service(&tenant, service, tenant_shards, shards + INGESTERS_MAX - 1).into(),
-                shards,
-            });
+            let tenant_shards =
+                tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
+            let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
+            let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
+            let candidates =
+                known.entry((service, tenant_shards, shards)).or_insert_with_key(|(service, ..)| Candidates {
+                    members: self
+                        .members
+                        .for_service(&tenant, service, tenant_shards, shards + INGESTERS_MAX - 1)
+                        .into(),
+                    shards,
+                });
             let first = candidates.first(shard_key);
             pending.push(PendingFrame { at, frame, candidates: Arc::clone(&candidates.members), first, refusals: 0 });
         }

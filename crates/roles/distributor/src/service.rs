@@ -62,7 +62,9 @@ impl Distributor {
         let series = Arc::new(ActiveSeries::new(Arc::clone(&clock)));
         let preparer = Preparer::new(limiter, Arc::clone(&series), Arc::clone(&clock), metrics.clone());
         let workers = Workers::new(config.decode_threads, preparer);
-        metrics.inflight_bytes_max.set(i64::try_from(config.inflight_bytes_max.0).unwrap_or(i64::MAX));
+        // An alert divides by this gauge, so it is not 0 without a limit.
+        let limit = i64::try_from(config.inflight_bytes_max.0).ok().filter(|max| *max > 0);
+        metrics.inflight_bytes_max.set(limit.unwrap_or(i64::MAX));
         let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.inflight_bytes.clone());
         let default_rules = relabel::default_rules().expect("literals that a test compiles");
         Ok(Arc::new(Self { config, clock, limits, ingester, metrics, workers, series, inflight, default_rules }))

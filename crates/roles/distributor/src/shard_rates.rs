@@ -1,8 +1,8 @@
-//! Measures the ingestion rate of services or of whole tenants, and derives the number of ingesters over which each is spread
+//! Measures the ingestion rate of services or of whole tenants, and derives the number of ingesters that each needs
 //! (docs/design/pushes.md#routing).
 //!
-//! Above the rate that one shard accepts, the number grows to 2, 4, 8 or more. Any ingester can hold any rows, so it affects only cost,
-//! never results.
+//! Above the rate that one shard accepts, the number grows to 2, 4, 8 or more. This is one distributor's estimate. Routing follows the
+//! highest estimate of all distributors.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -76,9 +76,9 @@ impl ShardRates {
         Self { clock, distributors, bytes_per_shard: bytes_per_shard as f64, spread, services }
     }
 
-    /// Records pushed bytes of a tenant. Returns the number of ingesters that it uses, which is unlimited without a rate per shard.
-    pub(crate) fn tenant_shards(&self, tenant: &TenantId, bytes: u64) -> usize {
-        if self.bytes_per_shard <= 0.0 { usize::MAX } else { self.shards(tenant, "", bytes) }
+    /// Records pushed bytes of a tenant. Returns the number of ingesters that it needs, or `None` if tenants use all of them.
+    pub(crate) fn tenant_shards(&self, tenant: &TenantId, bytes: u64) -> Option<usize> {
+        (self.bytes_per_shard > 0.0).then(|| self.shards(tenant, "", bytes))
     }
 
     /// Records pushed bytes of a service. Returns its current number of shards, which is a power of two.

@@ -1,6 +1,7 @@
 //! Applies durable log segments to the head, which makes their rows visible to queries.
 
 use std::borrow::Borrow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -36,11 +37,21 @@ pub(crate) struct AppliedEpoch {
     pub(crate) log: String,
     /// All segments up to and including this one are in the head.
     pub(crate) seq: u64,
+    /// The segments without rows that purges have written.
+    empty: BTreeSet<u64>,
+}
+
+impl AppliedEpoch {
+    /// The last segment with rows up to `seq`. Deletion stops there: no watermark reaches an empty segment, so a replay would take its
+    /// absence for damage.
+    pub(crate) fn last_with_rows(&self, seq: u64) -> u64 {
+        (0..=seq).rev().find(|seq| !self.empty.contains(seq)).unwrap_or(0)
+    }
 }
 
 impl Apply for HeadApplier {
     fn epoch_began(&self, log_name: &str) {
-        self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0 });
+        self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0, empty: BTreeSet::new() });
     }
 
     fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>) {
@@ -61,11 +72,13 @@ impl Apply for HeadApplier {
                 None => by_tenant.push((entry.tenant.clone(), frames.collect())),
             }
         }
+        let is_empty = by_tenant.is_empty();
         for (tenant, frames) in by_tenant {
             self.apply_tenant(&tenant, &log, seq, &frames);
         }
         if let Some(epoch) = self.epochs.lock().last_mut() {
             epoch.seq = seq;
+            epoch.empty.extend(is_empty.then_some(seq));
         }
     }
 }

@@ -14,7 +14,7 @@ use tracing::warn;
 use crate::flush_all::flush_each;
 use crate::head::TenantHead;
 use crate::shared::Shared;
-use crate::small_heads::WaitingRoom;
+use crate::small_heads::{WaitingRoom, may_hold_copies, within_the_day};
 
 /// Maximum number of tenants that one round flushes for memory, and also for all other reasons together. Rounds stay short, so that
 /// thousands of tenants that are due at once do not delay the answer to a shortage.
@@ -41,7 +41,7 @@ pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
         excess = memory.excess();
     }
     let mut backlogs = backlogs(shared, now);
-    mark_waiting(shared, &mut backlogs);
+    mark_waiting(shared, &mut backlogs, now);
     // Alerts read this gauge as a sign of failing flushes, so it leaves out rows that wait on purpose.
     let oldest =
         backlogs.iter().filter(|backlog| !backlog.is_waiting).map(|backlog| backlog.age).max().unwrap_or_default();
@@ -91,13 +91,14 @@ fn backlogs(shared: &Shared, now: Duration) -> Vec<Backlog> {
 }
 
 /// Marks the small heads that may wait. If there is no room for all, the smallest wait, because they save the most requests per byte.
-fn mark_waiting(shared: &Shared, backlogs: &mut [Backlog]) {
+fn mark_waiting(shared: &Shared, backlogs: &mut [Backlog], now: Duration) {
     let Ok(journal) = shared.journal() else { return };
-    let mut room =
-        WaitingRoom::measure(&journal, shared.small_flush_interval, shared.log_bytes_max, shared.head.memory.max());
+    let interval = within_the_day(shared.small_flush_interval, shared.clock.unix_nanos());
+    let mut room = WaitingRoom::measure(&journal, interval, shared.log_bytes_max, shared.head.memory.max());
     backlogs.sort_by_key(|backlog| backlog.rows_bytes);
     for backlog in backlogs.iter_mut().filter(|backlog| backlog.age >= shared.config.flush_interval) {
-        backlog.is_waiting = room.admit(&backlog.head, backlog.rows_bytes, backlog.age);
+        backlog.is_waiting = !may_hold_copies(&backlog.head, now - backlog.age)
+            && room.admit(&backlog.head, backlog.rows_bytes, backlog.age);
     }
 }
 

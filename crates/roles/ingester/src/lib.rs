@@ -22,6 +22,8 @@ mod apply;
 mod decoded_frames;
 mod dedup;
 mod head;
+mod encode;
+mod block_builder;
 mod flush;
 mod flush_all;
 mod flush_due;
@@ -33,6 +35,7 @@ mod error;
 mod metrics;
 mod rpc;
 
+pub use block_builder::BlockBuilder;
 pub use config::IngesterConfig;
 pub use deps::{IngesterDeps, NoRing, Registrar};
 pub use error::IngesterError;

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Commit, OpenMark};
 use tracing::debug;
@@ -42,6 +43,9 @@ pub(crate) async fn hold(shared: &Shared, head: &Arc<TenantHead>, log: &str) -> 
             let mark = shared.catalog.new_mark(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
+            if let Some(state) = shared.catalog.cached(&head.tenant) {
+                note_move(shared, head, &state, log, has_recent_rows_of_others(shared, &state, log));
+            }
         }
     }
     Ok(hold)
@@ -58,7 +62,9 @@ pub(crate) async fn review(
     let state = shared.catalog.load_checked(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     // Look at the log only now: no push can open a mark for a later one until this turn ends.
-    let needed = needed_logs(shared, head, &state, open_log()?);
+    let open_log = open_log()?;
+    open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
+    let needed = needed_logs(shared, head, &state, open_log);
     let is_obsolete = |log: &str| !needed.contains(log) && shared.may_close_marks_of(log);
     let close: Vec<OpenMark> = state.marks.iter().filter(|mark| mark.log().is_some_and(is_obsolete)).cloned().collect();
     commit(shared, head, &missing_marks(shared, &state, &needed), &close).await?;
@@ -78,6 +84,29 @@ pub(crate) async fn open_for_replayed(shared: &Shared, head: &TenantHead) -> Res
     commit(shared, head, &missing_marks(shared, &state, &logs), &[]).await?;
     head.mark.state.lock().review_at = Some(shared.clock.monotonic() + shared.config.flush_interval);
     Ok(())
+}
+
+/// Records a move of the tenant if another ingester has opened a mark. Both ingesters may then hold a copy of a repeated push.
+fn note_move(shared: &Shared, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
+    let of_others = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
+    let (of_others, mut own): (BTreeSet<OpenMark>, _) = (of_others.cloned().collect(), head.mark.state.lock());
+    if has_moved || !of_others.is_subset(&own.of_others) {
+        own.moved_at = Some(shared.clock.monotonic());
+    }
+    own.of_others = of_others;
+}
+
+/// Whether a block of another ingester was written within `ingester.dedup-window`, as by one that has just left.
+fn has_recent_rows_of_others(shared: &Shared, state: &CatalogState, own_log: &str) -> bool {
+    let since =
+        Duration::from_nanos(shared.clock.unix_nanos().unsigned_abs()).saturating_sub(shared.config.dedup_window);
+    let recent =
+        state.blocks.values().rev().take_while(|meta| Duration::from_millis(meta.ulid.timestamp_ms()) >= since);
+    recent.flat_map(|meta| &meta.log_ranges).any(|range| is_of_another(&range.log, own_log))
+}
+
+fn is_of_another(log: &str, own_log: &str) -> bool {
+    log.split('/').next() != own_log.split('/').next()
 }
 
 /// Returns the logs that have uncovered rows or may get some. If the current mark is lost or will be closed, the next push opens another.

@@ -71,6 +71,9 @@ pub(crate) async fn recover(
 ) -> Result<Vec<OldEpoch>, IngesterError> {
     let started = shared.clock.monotonic();
     let epochs = older_epochs(logs, ingester, None).await?;
+    if !epochs.is_empty() {
+        shared.catalog.note_earlier_log();
+    }
     let mut existing_logs: BTreeSet<String> = epochs.iter().map(OldEpoch::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);
     restore_tenants(shared, ingester, &epochs, &existing_logs, owner).await?;

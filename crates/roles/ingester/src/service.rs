@@ -252,7 +252,8 @@ async fn purge_log(shared: &Arc<Shared>) -> Result<(), IngesterError> {
     if shared.head.tenants().iter().any(is_uncovered) {
         return Err(IngesterError::LogStays { log });
     }
-    journal.delete_covered_of(&log, cut_at - 1).await?;
+    let open = shared.apply.epochs().into_iter().find(|epoch| epoch.log == log);
+    journal.delete_covered_of(&log, open.map_or(0, |epoch| epoch.last_with_rows(cut_at - 1))).await?;
     let ended = shared.apply.epochs().into_iter().map(|epoch| epoch.log).find(|other| *other != log);
     match ended.or_else(|| old_logs.into_iter().next()) {
         Some(log) => Err(IngesterError::LogStays { log }),
@@ -270,8 +271,10 @@ async fn delete_covered(shared: &Arc<Shared>) -> Vec<String> {
         for (position, epoch) in epochs.iter().enumerate() {
             let first = tenants.iter().filter_map(|tenant| tenant.first_uncovered(&epoch.log)).min();
             let through = first.map_or(epoch.seq, |first| first.saturating_sub(1).min(epoch.seq));
+            let has_ended = first.is_none() && position + 1 < epochs.len();
+            let through = if has_ended { through } else { epoch.last_with_rows(through) };
             match journal.delete_covered_of(&epoch.log, through).await {
-                Ok(()) if first.is_none() && position + 1 < epochs.len() => shared.apply.forget_epoch(&epoch.log),
+                Ok(()) if has_ended => shared.apply.forget_epoch(&epoch.log),
                 Ok(()) => {}
                 Err(error) => {
                     warn!(

@@ -22,6 +22,23 @@ const LOG_SHARE: u64 = 8;
 /// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head. This is half of what a stand-in has for all rows of an ingester.
 const MEMORY_SHARE: u64 = 8;
 
+const DAY: Duration = Duration::from_secs(24 * 3600);
+/// How long after midnight in UTC the last profiles of a day have usually arrived.
+const DAY_ENDS_AFTER: Duration = Duration::from_secs(5 * 60);
+/// Rows that arrive within this time after a move of their tenant can be repetitions of rows on the other ingester.
+const REPEATED_WITHIN: Duration = Duration::from_secs(10 * 60);
+
+/// Shortens the wait so that it ends with the day. Otherwise the compactor would merge that day twice.
+pub(crate) fn within_the_day(interval: Duration, now_ns: i64) -> Duration {
+    let now = Duration::from_nanos(now_ns.unsigned_abs()).saturating_sub(DAY_ENDS_AFTER);
+    interval.min(Duration::from_secs(now.as_secs() % DAY.as_secs()))
+}
+
+/// Whether rows that have arrived since the monotonic time `opened_at` may be on another ingester too. Only a merge removes such copies.
+pub(crate) fn may_hold_copies(head: &TenantHead, opened_at: Duration) -> bool {
+    head.mark.state.lock().moved_at.is_some_and(|at| at + REPEATED_WITHIN >= opened_at)
+}
+
 /// Returns the age at which a small head is flushed. By default it does not wait in two cases. A disk can be lost with the rows in its log,
 /// and an operator who has shortened `ingester.flush-interval` wants blocks early.
 pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool) -> Duration {
@@ -89,6 +106,12 @@ mod tests {
         assert_eq!(minutes(600, 0, false), 600);
         assert_eq!(minutes(1, 60, true), 60);
         assert_eq!(minutes(15, 1, false), 15);
+    }
+
+    #[test]
+    fn no_head_waits_across_the_end_of_a_day() {
+        let minutes = |of_day: i64| within_the_day(DEFAULT_INTERVAL, (1440 + of_day) * 60_000_000_000).as_secs() / 60;
+        assert_eq!([4, 5, 65, 600].map(minutes), [240, 0, 60, 240]);
     }
 
     #[test]

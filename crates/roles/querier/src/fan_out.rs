@@ -208,7 +208,7 @@ impl FanOut {
 
 /// Reports the rows that the catalog records as lost, in the same way as damaged blocks.
 fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
-    let note = |LogRange { log, from, to }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
+    let note = |LogRange { log, from, to, .. }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
     answer.stats.set_aside.extend(state.lost.iter().map(note));
     answer
 }

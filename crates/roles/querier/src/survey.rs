@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use flamelake_analysis::reading::{Readings, Scope, Steps};
-use flamelake_api::is_unknown_query;
 use flamelake_model::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{
@@ -58,9 +57,13 @@ impl Querier {
         let mut steps = Steps::new(range, input.step_ms);
         let (mut cell_ms, mut sample_labels) = (steps.cell_ms(), SampleLabels::default());
         let (parts, knows_processes) = loop {
+            if !self.members_know_coverage() {
+                break (self.fetch_sums(caller, input, steps).await?, false);
+            }
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break (parts, true),
-                Err(error) if is_unknown_query(&error) => break (self.fetch_sums(caller, input, steps).await?, false),
+                // A member was rolled back meanwhile.
+                Err(_) if !self.members_know_coverage() => {}
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.

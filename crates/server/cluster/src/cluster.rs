@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, Registrar};
-use flamelake_ring::{Instance, MemberId, Ring, RingError, RingHandle, State};
+use flamelake_ring::{Instance, MemberId, Ring, RingError, RingHandle, Role, State};
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
 
@@ -143,6 +143,14 @@ impl Cluster {
         let membership = self.ring.join(self.instance.clone(), State::Joining).await?;
         self.registration.begin(membership).await;
         Ok(())
+    }
+
+    /// Returns the task that publishes this process's announcements. Those of the others are read at once, before any push is routed.
+    pub(crate) fn announcer(&self) -> impl Future<Output = ()> + use<> {
+        let (members, ring, registration) = (self.members(), self.handle(), Arc::clone(&self.registration));
+        let (routes, clock) = (self.instance.roles.contains(&Role::Distributor), SharedClock::clone(&self.clock));
+        members.announcements.exchange(&ring.snapshot(), routes, clock.unix_nanos());
+        async move { members.announcements.keep(&ring, &registration, routes, &clock).await }
     }
 
     /// Returns when another process has registered with this process's id.

@@ -8,6 +8,8 @@ mod life;
 mod cluster;
 mod registration;
 mod gate;
+mod spreads;
+mod announcements;
 mod members;
 mod ring_view;
 mod recovery;

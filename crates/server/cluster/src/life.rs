@@ -120,7 +120,9 @@ impl Lifecycle {
         ready: impl FnOnce(),
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), LifecycleError> {
+        let announcer = cluster.announcer();
         self.unless_failed(cluster.join()).await??;
+        self.background("announcements", |stop| async move { stop.run_until_cancelled(announcer).await.unwrap_or(()) });
         ready();
         let leave = async {
             shutdown.await;
@@ -176,6 +178,7 @@ mod tests {
             log_url: None,
             opens_marks: false,
             storage_format: None,
+            reads_format: None,
         };
         let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
         Arc::new(Cluster::new(config, instance, ClusterDeps { ring, remote, clock }))

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tracing::info;
 use ulid::Ulid;
 
+use crate::announcements::Announcements;
 use crate::remote::Remote;
 use crate::ring_view::RingView;
 
@@ -51,6 +52,7 @@ pub struct RingMembers {
     fetched_view: Mutex<Option<RingView>>,
     ingester: OnceLock<Arc<dyn IngesterApi>>,
     gateway: OnceLock<Arc<dyn StoreGatewayApi>>,
+    pub(crate) announcements: Announcements,
 }
 
 impl fmt::Debug for RingMembers {
@@ -69,6 +71,7 @@ impl RingMembers {
             fetched_view: Mutex::new(None),
             ingester: OnceLock::new(),
             gateway: OnceLock::new(),
+            announcements: Announcements::default(),
         }
     }
 
@@ -103,9 +106,14 @@ impl RingMembers {
         self.ring.snapshot().compactor_seat(&self.own)
     }
 
-    /// The highest format of catalogs and blocks that all members read. It is 1 while this process may have missed a member.
-    pub fn storage_format(&self) -> u32 {
-        self.ring.complete_snapshot().map_or(1, |snapshot| snapshot.storage_format())
+    /// The highest format of catalogs and blocks that all members read. It is `None` while this process may have missed a member.
+    pub fn storage_format(&self) -> Option<u32> {
+        self.ring.complete_snapshot().map(|snapshot| snapshot.storage_format())
+    }
+
+    /// Tells the members that a catalog has this format. Those that cannot read it get no more work.
+    pub fn announce_format(&self, format: u32) {
+        self.announcements.raise_format(format);
     }
 
     /// Closes the connections to processes that are no longer members.
@@ -186,6 +194,12 @@ impl AppendTargets for RingMembers {
         members.iter().map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _)).collect()
     }
 
+    fn agree_on_shards(&self, tenant: &TenantId, service: Option<&str>, needed: usize, time_ns: i64) -> usize {
+        let key = service.map_or_else(|| RingKey::of_home(tenant), |service| RingKey::of_service(tenant, service));
+        self.announcements.shards(key, u32::try_from(needed).unwrap_or(u32::MAX), time_ns, self.clock.unix_nanos())
+            as usize
+    }
+
     async fn until_writable(&self) {
         self.until_any(Role::Ingester, MemberStatus::takes_writes).await;
     }
@@ -250,6 +264,13 @@ impl QueryTargets for RingMembers {
         }
     }
 
+    fn all_know_coverage(&self) -> bool {
+        let snapshot = self.ring.snapshot();
+        let gateways = snapshot.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
+        // Such queries came with the release that introduced format 2.
+        snapshot.with_role(Role::Ingester).chain(gateways).all(|seen| seen.member.readable_format() >= 2)
+    }
+
     fn is_recoverable(&self, name: &str) -> bool {
         let snapshot = self.ring.snapshot();
         MemberId::parse(name).is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.log_is_shared()))
@@ -260,7 +281,9 @@ impl QueryTargets for RingMembers {
 impl StoreGateways for RingMembers {
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
-        let members = self.ring.snapshot().gateways_for(block, CANDIDATES);
+        let mut members = self.ring.snapshot().gateways_for(block, CANDIDATES);
+        // The ring may not show yet what this process has just read in a catalog.
+        members.retain(|member| member.readable_format() >= self.announcements.stored_format());
         members.iter().map(|member| self.gateway(member)).collect()
     }
 
@@ -318,6 +341,7 @@ mod tests {
             log_url: None,
             opens_marks: false,
             storage_format: None,
+            reads_format: None,
         };
         let membership = ring.join(instance, State::Joining).await.unwrap();
         let activate = async {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_ingester::Registrar;
-use flamelake_ring::{Instance, Member, Membership, RingError, RingHandle, Role, State};
+use flamelake_ring::{Announcement, Instance, Member, Membership, RingError, RingHandle, Role, State};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::join_all;
 use tokio::sync::{Mutex, OnceCell};
@@ -69,6 +69,13 @@ impl Registration {
     pub(crate) async fn set_state(&self, state: State) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
             Some(membership) => membership.set_state(state).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) async fn publish(&self, announcement: &Announcement) -> Result<(), RingError> {
+        match self.membership.lock().await.as_ref() {
+            Some(membership) => membership.announce(announcement).await,
             None => Ok(()),
         }
     }
@@ -201,6 +208,7 @@ mod tests {
             log_url: None,
             opens_marks: false,
             storage_format: None,
+            reads_format: None,
         };
         let membership = ring.join(instance.clone(), State::Joining).await.unwrap();
         let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));

@@ -27,14 +27,12 @@ use crate::tls::Tls;
 use crate::{arbiter, membership};
 
 /// Keys that cannot be 0, because every request would fail or a loop would never pause.
-const ABOVE_ZERO: [&str; 35] = [
+const ABOVE_ZERO: [&str; 32] = [
     "server.request-bodies-bytes-max",
     "server.http-idle-timeout",
     "server.http-body-idle-timeout",
     "auth.oidc.session-lifetime",
     "storage.request-timeout",
-    "distributor.inflight-bytes-max",
-    "distributor.push.timeout",
     "ingester.tenants-max",
     "log.queue-bytes",
     "log.queue-entries",
@@ -49,7 +47,6 @@ const ABOVE_ZERO: [&str; 35] = [
     "store-gateway.blocks-per-query-max",
     "symbolizer.debuginfod-timeout",
     "symbolizer.upload-timeout",
-    "querier.timeout",
     "querier.promql-samples-max",
     "vcs.github.timeout",
     "recording-rules.remote-write-timeout",
@@ -83,7 +80,10 @@ pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Re
     flamelake_telemetry::check(&settings.telemetry)?;
     let mut warnings = check_values(settings, values)?;
     let format = settings.catalog.format_max;
-    anyhow::ensure!((1..=FORMAT_MAX).contains(&format), "catalog.format-max is {format}: set it to 1 or {FORMAT_MAX}");
+    anyhow::ensure!(
+        (1..=FORMAT_MAX).contains(&format),
+        "catalog.format-max is {format}: set it to a number from 1 to {FORMAT_MAX}"
+    );
     check_folder(settings)?;
     check_storage(settings, values)?;
     membership::check(settings)?;
@@ -203,4 +203,24 @@ fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
          members can reach that port"
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_config::Flags;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_key_whose_help_explains_0_accepts_it() {
+        let explained = ServerSettings::keys().into_iter().filter(|spec| spec.doc.contains(" 0 = "));
+        let keys: Vec<&str> = explained.map(|spec| spec.key).collect();
+        assert!(keys.len() > 40, "{keys:?}");
+        for key in keys {
+            let mut values = Values::new(ServerSettings::keys());
+            values.add_flags(Flags::parse(&[format!("--{key}=0")], &ServerSettings::keys()).unwrap()).unwrap();
+            let checked = settings(&ServerSettings::load(&mut values).unwrap(), &values);
+            assert!(checked.as_ref().is_ok_and(Vec::is_empty), "{key}: {checked:?}");
+        }
+    }
 }

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
+use flamelake_backup::Direction;
 use flamelake_cli::sql::USAGE as USAGE_OF_SQL;
 use flamelake_cli::terminal::print;
 use flamelake_cli::{Commands, Exit};
@@ -12,7 +13,7 @@ use flamelake_telemetry::BuildInfo;
 use crate::allocator::Arenas;
 use crate::config::ServerSettings;
 use crate::sql::Sql;
-use crate::{check, help, memory, offline, server, server_for_files};
+use crate::{backup, check, help, memory, offline, server, server_for_files};
 
 /// Sorts the letters of a word, so that words with swapped letters compare equal.
 fn sorted_letters(word: &str) -> Vec<char> {
@@ -56,8 +57,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
             words.retain(|word| *word != "help");
             return print(&offline::usage(&words));
         }
-        let (settings, _) = load(Flags::parse(flags, &ServerSettings::keys())?)?;
-        return runtime(1)?.block_on(offline::run(&words, &settings));
+        return run_admin(&words, Flags::parse(flags, &ServerSettings::keys())?);
     }
     if arguments.first().is_some_and(|first| first == "sql") {
         let sql = Sql::parse(&arguments[1..]).map_err(|error| Exit::usage(format!("{error:#}")))?;
@@ -102,6 +102,20 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         tracing::error!("{error:#}");
         error.context(Logged)
     })
+}
+
+fn run_admin(words: &[&str], mut flags: Flags) -> anyhow::Result<()> {
+    let direction = match words {
+        ["restore", ..] => Direction::Restore,
+        ["backup", ..] => match flags.take("replace").as_deref() {
+            None | Some("false") => Direction::Backup,
+            Some("" | "true") => Direction::ReplaceBackup,
+            Some(word) => bail!(Exit::Usage(format!("--replace takes no value: write {word} before the flags"))),
+        },
+        _ => return runtime(1)?.block_on(offline::run(words, &load(flags)?.0)),
+    };
+    let (place, _) = load(backup::take_flags(&mut flags)?).context("the flags --backup.… stand for --storage.…")?;
+    runtime(1)?.block_on(backup::run(direction, &words[1..], &load(flags)?.0, &place))
 }
 
 /// Marks an error that is already in the server logs, so that it is not printed a second time.

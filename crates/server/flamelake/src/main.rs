@@ -18,6 +18,7 @@ mod warm_up;
 mod single;
 mod wiring;
 mod offline;
+mod backup;
 mod sql;
 mod open_files;
 mod starting;

@@ -36,6 +36,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         // With its log on a disk, an ingester accepts pushes while the bucket is down, when it could not commit a mark.
         opens_marks: roles.has(Role::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
         storage_format: Some(settings.catalog.format_max),
+        reads_format: Some(flamelake_catalog::FORMAT_MAX),
         log_url: roles.has(Role::Ingester).then_some(log_url),
     };
     let deps = RingDeps { clock: SharedClock::clone(clock), registry: registry.clone() };

@@ -25,7 +25,13 @@ use crate::single;
 use crate::wiring::log_url;
 
 /// Each command with its arguments and its description.
-const COMMANDS: [[&str; 3]; 12] = [
+const COMMANDS: [[&str; 3]; 14] = [
+    [
+        "backup",
+        "[TENANT…]",
+        "Copy what is new to a backup, while servers run. --replace overwrites one that no longer fits",
+    ],
+    ["restore", "[TENANT…]", "Copy a backup into a storage that is not in use, and verify it"],
     ["blocks list", "TENANT", "List the live blocks: level, time range, services, profiles and bytes"],
     ["blocks inspect", "TENANT BLOCK", "Print the block.json of a block"],
     ["blocks verify", "TENANT [BLOCK]", "Read every byte of one block, or of all live blocks, and compare checksums"],
@@ -66,7 +72,8 @@ pub(crate) fn usage(words: &[&str]) -> String {
         let _ = writeln!(text, "  {:<34}{what}", format!("{command} {arguments}"));
     }
     text + "\nThese commands read the storage themselves, so no server has to run. Specify the storage with the flags of the server: --config.file\n\
-            or --storage.… (flamelake --help-all).\n"
+            or --storage.… (flamelake --help-all). For the place of a backup, write --backup.… instead of --storage.…, for example\n\
+            --backup.filesystem.dir=FOLDER, or use --backup.config.file.\n"
 }
 
 /// Splits the arguments into the words of an admin command and the flags after them.

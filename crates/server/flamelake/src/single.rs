@@ -103,6 +103,12 @@ pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow
     Ok(previous.disks.into_iter().map(|disk| disk.folder).collect())
 }
 
+/// Returns the folders outside the storage in which a single server has logs, each with whether it is on this machine.
+pub(crate) async fn recorded_disks(bucket: &Bucket) -> anyhow::Result<Vec<(PathBuf, bool)>> {
+    let (_, record) = ServerRecord::read(bucket).await?;
+    Ok(record.disks.iter().map(|disk| (disk.folder.clone(), disk.require_reachable().is_ok())).collect())
+}
+
 fn is_same(folder: &Path, canonical: &Path) -> bool {
     folder.canonicalize().is_ok_and(|folder| folder == canonical)
 }

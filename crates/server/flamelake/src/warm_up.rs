@@ -86,11 +86,13 @@ mod tests {
                 log_url: None,
                 opens_marks: false,
                 storage_format: None,
+                reads_format: None,
+                announcement: Default::default(),
                 registered_at_ms: 0,
                 read_only_since_ms: None,
                 tokens: vec![u32::from(name.as_bytes()[1])],
             };
-            MemberStatus { member: Arc::new(member), healthy: !name.ends_with("-down"), forget: false }
+            MemberStatus::new(Arc::new(member), !name.ends_with("-down"), false)
         };
         Owners::of(&Snapshot::new(names.len() as u64, names.iter().map(status).collect()))
     }

@@ -1,8 +1,6 @@
 //! `block.json`: the metadata that planners and readers need before they open the Parquet files of a block.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
-use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -11,13 +9,18 @@ use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
 use xxhash_rust::xxh3::Xxh3;
 
+pub use crate::log_range::{LogRange, LogRanges, Period};
 use crate::shard::Shard;
 use crate::summary::{NameFilter, Summary};
 
 /// The version that every release reads. Ingesters write it.
 pub const VERSION: u32 = 1;
-/// The version of blocks that can be shards, and the highest one that this code reads.
-pub const VERSION_MAX: u32 = 2;
+/// The version of blocks that can be shards.
+pub const VERSION_SHARDS: u32 = 2;
+/// The version of blocks that hold only a [`Period`] of some log range.
+pub const VERSION_PERIODS: u32 = 3;
+/// The highest version that this code reads.
+pub const VERSION_MAX: u32 = VERSION_PERIODS;
 /// Name of the metadata file in the block's folder.
 pub const META_FILE: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
@@ -106,51 +109,6 @@ pub struct PartitionMeta {
     pub tables: PartitionTables,
 }
 
-/// Which part of an ingester's log a block covers: rows with `from < seq <= to`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LogRange {
-    /// Name of the log: `<ingester>/<epoch>`.
-    pub log: String,
-    /// Exclusive start.
-    pub from: u64,
-    /// Inclusive end.
-    pub to: u64,
-}
-
-impl LogRange {
-    /// Whether the two ranges have rows in common.
-    pub fn overlaps(&self, other: &Self) -> bool {
-        self.log == other.log && self.from < other.to && other.from < self.to
-    }
-}
-
-/// The ranges of logs that a block covers. Clones share the list, because the shards of a window have the same ranges.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LogRanges(Arc<[LogRange]>);
-
-impl From<Vec<LogRange>> for LogRanges {
-    fn from(ranges: Vec<LogRange>) -> Self {
-        Self(ranges.into())
-    }
-}
-
-impl Deref for LogRanges {
-    type Target = [LogRange];
-
-    fn deref(&self) -> &[LogRange] {
-        &self.0
-    }
-}
-
-impl<'a> IntoIterator for &'a LogRanges {
-    type Item = &'a LogRange;
-    type IntoIter = std::slice::Iter<'a, LogRange>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.0.iter()
-    }
-}
-
 /// The content of `block.json`, or its [abridged](Self::abridged) form in a catalog. Unknown fields are ignored, but an unknown version is an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockMeta {
@@ -173,7 +131,7 @@ pub struct BlockMeta {
     /// The services whose rows of these ranges the block holds.
     #[serde(default, skip_serializing_if = "Shard::is_whole")]
     pub shard: Shard,
-    /// Whether the rows of its sources were divided among this block and other shards.
+    /// Whether the rows of its sources were divided among this block and others, by shard or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_split: bool,
     /// The blocks that were merged into this one.

@@ -23,7 +23,7 @@ pub struct PartitionStream<'a> {
     pub symbols: Arc<dyn SymbolSource>,
     /// For each stack, whether any sample refers to it. Has one entry per stack, and at least one entry.
     pub used_stacks: Vec<bool>,
-    /// Total number of samples in all series.
+    /// Total number of samples in all series, or a little more. It sizes buffers and row groups.
     pub samples: u64,
     /// The series, sorted by labels.
     pub series: Box<dyn Iterator<Item = SeriesRows> + 'a>,

@@ -26,7 +26,8 @@ pub use self::spool::PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
 use crate::meta::{
-    BlockMeta, LogRange, META_FILE, PartitionMeta, PartitionTables, RowRange, Ulid, VERSION, VERSION_MAX,
+    BlockMeta, LogRange, META_FILE, PartitionMeta, PartitionTables, RowRange, Ulid, VERSION, VERSION_PERIODS,
+    VERSION_SHARDS,
 };
 use crate::partition::PartitionStream;
 use crate::shard::Shard;
@@ -271,6 +272,11 @@ impl BlockWriter {
         })
     }
 
+    /// Whether no partition has been written.
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty()
+    }
+
     /// Takes the parts that are ready for upload. Each is a file name and the next [`PART_BYTES`] of that file.
     pub fn take_parts(&mut self) -> Vec<(String, Bytes)> {
         let of_table = |writer: &mut TableWriter| {
@@ -285,7 +291,7 @@ impl BlockWriter {
         self.finish_as(identity, None)
     }
 
-    /// Like [`finish`](Self::finish). With a `shard`, the block has version 2, which releases without shards refuse.
+    /// Like [`finish`](Self::finish). With a `shard`, the block has at least version 2, which releases without shards refuse.
     pub fn finish_as(self, identity: BlockIdentity, shard: Option<ShardIdentity>) -> Result<FinishedBlock, WriteError> {
         let empty_time_ns = shard.map_or(0, |shard| shard.empty_time_ns);
         let block = self.block;
@@ -300,7 +306,11 @@ impl BlockWriter {
         // A partition without profiles has no time range.
         let timed = || self.partitions.iter().filter(|partition| partition.profiles > 0);
         let meta = BlockMeta {
-            version: if shard.is_some() { VERSION_MAX } else { VERSION },
+            version: match shard {
+                _ if identity.log_ranges.iter().any(|range| !range.period.is_always()) => VERSION_PERIODS,
+                Some(_) => VERSION_SHARDS,
+                None => VERSION,
+            },
             ulid: identity.ulid,
             tenant: identity.tenant.to_string(),
             min_time_ns: timed().map(|partition| partition.min_time_ns).min().unwrap_or(empty_time_ns),

@@ -83,8 +83,7 @@ async fn measure_shards(ingesters: u64) {
     let shards: Vec<BlockMeta> = Shard::WHOLE.split(6).map(of_shard).collect();
     for day in 0..395 {
         let id = |number: u64| Ulid::from_parts(1_800_000_000_000 + day, number.into());
-        let range =
-            |at| LogRange { log: format!("ingester-{at}/{}", all.ulid), from: day * 345_600, to: (day + 1) * 345_600 };
+        let range = |at| LogRange::new(format!("ingester-{at}/{}", all.ulid), day * 345_600, (day + 1) * 345_600);
         let entry = |(number, shard): (u64, &BlockMeta)| {
             let (log_ranges, sources) =
                 (Vec::from_iter((0..ingesters).map(range)).into(), (100..112).map(id).collect());

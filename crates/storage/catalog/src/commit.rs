@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, Ulid, check_checksum, with_checksum};
+use flamelake_block::meta::{BlockMeta, Ulid, VERSION_MAX, VERSION_SHARDS, check_checksum, with_checksum};
 use serde::{Deserialize, Serialize};
 
 /// The format that every release reads.
 pub(crate) const FORMAT: u32 = 1;
-/// The format with shards and abridged entries, and the highest one that this binary reads.
-pub const FORMAT_MAX: u32 = 2;
+/// The format with shards and abridged entries.
+pub const FORMAT_SHARDS: u32 = VERSION_SHARDS;
+/// The highest format that this binary reads. A catalog has at least the format that is the version of each of its blocks.
+pub const FORMAT_MAX: u32 = VERSION_MAX;
 
 /// The changes that a writer wants to make atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +59,16 @@ pub enum RemovalReason {
 }
 
 impl Commit {
+    /// The commit that makes the blocks of one flush live, and moves the watermarks over their ranges.
+    pub(crate) fn of_flush(add: Vec<Arc<BlockMeta>>) -> Self {
+        let ranges = add.iter().flat_map(|meta| &meta.log_ranges);
+        Self {
+            covered: ranges.map(|range| (range.log.clone(), (range.from, range.to))).collect(),
+            add,
+            ..Self::default()
+        }
+    }
+
     /// Whether the commit changes nothing.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()

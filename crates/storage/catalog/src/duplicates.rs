@@ -9,9 +9,8 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TenantId, TimestampNs};
-use flamelake_object_storage::StorageError;
 
-use crate::survey::{GarbageReason, KeepReason, Survey};
+use crate::audit::{Audit, GarbageReason, KeepReason};
 use crate::{CatalogError, CatalogStore};
 
 /// The ids of profiles.
@@ -22,25 +21,22 @@ impl CatalogStore {
     pub(crate) async fn confirm_duplicates(
         &self,
         tenant: &TenantId,
-        survey: &mut Survey,
+        audit: &mut Audit,
         is_due: impl Fn(Ulid) -> bool,
     ) -> Result<(), CatalogError> {
-        for (meta, holders) in std::mem::take(&mut survey.duplicates) {
+        for (meta, holders) in std::mem::take(&mut audit.duplicates) {
             // For an incomplete block, such as one whose destruction was interrupted, only the ranges can be compared.
-            if !is_due(meta.ulid) || !survey.inventory.is_complete(&meta) {
+            if !is_due(meta.ulid) || !audit.inventory.is_complete(&meta) {
                 continue;
             }
             let reason = match Box::pin(self.is_held(tenant, &meta, &holders)).await {
                 Ok(true) => continue,
                 Ok(false) => KeepReason::PartlyHeld,
-                Err(ReadError::Storage { source, .. }) if !matches!(source, StorageError::NotFound { .. }) => {
-                    return Err(source.into());
-                }
-                Err(error) => KeepReason::NotComparable(error.to_string()),
+                Err(error) => KeepReason::NotComparable(CatalogError::unless_lasting(error)?),
             };
-            debug_assert_eq!(survey.garbage.get(&meta.ulid), Some(&GarbageReason::Duplicate));
-            survey.garbage.remove(&meta.ulid);
-            survey.kept.insert(meta.ulid, reason);
+            debug_assert_eq!(audit.garbage.get(&meta.ulid), Some(&GarbageReason::Duplicate));
+            audit.garbage.remove(&meta.ulid);
+            audit.kept.insert(meta.ulid, reason);
         }
         Ok(())
     }

@@ -1,107 +1,136 @@
-//! Reads which blocks deletes have replaced. Deletes record this in their own objects, so that it survives the loss of the catalog
-//! (docs/design/deletes.md#a-lost-catalog).
+//! Finds the blocks that hold rows of deletes (promise P10; docs/design/deletes.md#a-delete-is-final).
+//!
+//! It compares the rows of a block with the stored requests. So the answer depends neither on the catalog nor on how the block came to be.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
-use flamelake_block::shard::Shard;
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::reader::ReadError;
 use flamelake_model::TenantId;
-use futures::stream::{self, StreamExt};
-use serde::{Deserialize, Serialize};
+use flamelake_object_storage::StorageError;
+use futures::future::{join_all, try_join_all};
 
-use crate::commit::{FORMAT, FORMAT_MAX, check_format};
-use crate::ranges::{Rows, is_part_of_a_flush};
-use crate::{CatalogError, CatalogStore};
+use crate::delete_objects::{self, EMPTIED, EmptiedBlock, FENCE, Fence, REMOVED, REQUEST, REWRITTEN, Request, decode};
+use crate::ranges::Rows;
+use crate::{CatalogError, CatalogStore, DeletePredicate};
 
-/// Maximum number of objects that are read concurrently.
+/// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// Names of the objects that the compactor writes for a delete, and that a repair reads (docs/design/deletes.md#format-version-1).
-pub mod delete_objects {
-    use flamelake_model::TenantId;
-
-    /// Exists once no live block holds rows that match the delete.
-    pub const REWRITTEN: &str = "rewritten.json";
-    /// Followed by `<block>.json`. One exists for each block that held matching rows.
-    pub const REMOVED: &str = "removed-";
-    /// Followed by `<block>.json`. One exists for each block that had no rows left after the delete.
-    pub const EMPTIED: &str = "emptied-";
-
-    /// Returns the folder that has one subfolder per delete of the tenant.
-    pub fn folder(tenant: &TenantId) -> String {
-        format!("tenants/{tenant}/deletes/")
-    }
+/// A delete that has a fence.
+#[derive(Debug)]
+pub(crate) struct FencedDelete {
+    id: Ulid,
+    predicate: DeletePredicate,
+    pub(crate) fence: Fence,
+    /// Whether it has rewritten all blocks, so that its rows must never be shown again.
+    is_final: bool,
 }
 
-/// A placeholder for the result of a rewrite that left no rows, so that a repair can treat it like any other result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EmptiedBlock {
-    format: u32,
-    /// The block in which all rows matched.
-    pub block: Ulid,
-    /// The id that the result would have had.
-    pub result: Ulid,
-    /// The rows that the block held.
-    pub log_ranges: Vec<LogRange>,
-    /// The services whose rows of these ranges the block held.
-    #[serde(default, skip_serializing_if = "Shard::is_whole")]
-    pub shard: Shard,
-}
-
-impl EmptiedBlock {
-    /// Creates the record for a block whose rewrite under the id `result` left no rows.
-    pub fn new(block: &BlockMeta, result: Ulid) -> Self {
-        // The other blocks of the same flush have the same ranges, and their rows are not deleted.
-        let log_ranges = if is_part_of_a_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
-        let format = if block.shard.is_whole() { FORMAT } else { FORMAT_MAX };
-        Self { format, block: block.ulid, result, log_ranges, shard: block.shard }
-    }
-
-    fn parse(bytes: &[u8]) -> Result<Self, String> {
-        check_format(bytes)?;
-        serde_json::from_slice(bytes).map_err(|error| error.to_string())
-    }
-}
-
-/// The effects of a tenant's deletes. The blocks of a delete that is still rewriting are not included, because that delete handles
-/// whichever blocks are live.
-#[derive(Clone, Debug, Default)]
+/// The deletes of a tenant, and what they mean for the blocks that were [checked](CatalogStore::find_deleted_rows).
+#[derive(Debug, Default)]
 pub(crate) struct Erasures {
-    /// Blocks that held matching rows.
-    pub(crate) replaced: BTreeSet<Ulid>,
-    /// The blocks in `replaced` that had no rows left.
-    pub(crate) emptied: Vec<EmptiedBlock>,
-    /// The rows of blocks that were emptied by a delete, finished or not. They must not be replayed from a log, and do not count as lost.
-    pub(crate) rows: Rows,
+    pub(crate) deletes: Vec<FencedDelete>,
+    /// The rows of blocks that deletes have emptied. No block needs to hold them.
+    pub(crate) emptied: Rows,
+    /// The blocks with rows of a final delete, each with the id of that delete.
+    pub(crate) deleted: BTreeMap<Ulid, Ulid>,
+    /// For each checked block, the number of deletes that still have to rewrite it.
+    pub(crate) pending: BTreeMap<Ulid, usize>,
+    /// The blocks that could not be checked, with the reason.
+    pub(crate) unreadable: BTreeMap<Ulid, String>,
 }
 
 impl CatalogStore {
     pub(crate) async fn read_erasures(&self, tenant: &TenantId) -> Result<Erasures, CatalogError> {
-        let entries = self.inner.bucket.list(&delete_objects::folder(tenant)).await?;
-        let objects: Vec<(&str, &str)> = entries.iter().filter_map(|entry| entry.key.rsplit_once('/')).collect();
-        let rewritten = objects.iter().filter(|(_, name)| *name == delete_objects::REWRITTEN);
-        let rewritten: BTreeSet<&str> = rewritten.map(|(delete, _)| *delete).collect();
-        let (mut erasures, mut reads) = (Erasures::default(), Vec::new());
-        for (delete, name) in &objects {
-            if name.starts_with(delete_objects::EMPTIED) {
-                reads.push((format!("{delete}/{name}"), rewritten.contains(delete)));
-            } else if rewritten.contains(delete) {
-                let block = name.strip_prefix(delete_objects::REMOVED).and_then(|name| name.strip_suffix(".json"));
-                erasures.replaced.extend(block.and_then(|block| Ulid::from_string(block).ok()));
+        let folder = delete_objects::folder(tenant);
+        let entries = self.inner.bucket.list(&folder).await?;
+        let paths = entries.iter().filter_map(|entry| entry.key.strip_prefix(&folder)?.split_once('/'));
+        let objects: BTreeSet<(Ulid, &str)> = paths.filter_map(|(id, name)| Some((id.parse().ok()?, name))).collect();
+        let (mut erasures, mut fenced, mut emptied) = (Erasures::default(), Vec::new(), Vec::new());
+        for &(id, name) in &objects {
+            let is_final = objects.contains(&(id, REWRITTEN));
+            if name == FENCE {
+                fenced.push((id, is_final));
+            } else if name.starts_with(EMPTIED) {
+                emptied.push(format!("{folder}{id}/{name}"));
+            } else if is_final && let Some(block) = name.strip_prefix(REMOVED) {
+                erasures.deleted.extend(block.trim_end_matches(".json").parse().map(|block: Ulid| (block, id)));
             }
         }
-        let read = |(key, is_final): (String, bool)| async move { (self.inner.bucket.get(&key).await, key, is_final) };
-        let mut reads = stream::iter(reads).map(read).buffered(CONCURRENT_READS);
-        while let Some((bytes, key, is_final)) = reads.next().await {
-            match EmptiedBlock::parse(&bytes?) {
-                Ok(emptied) => {
-                    erasures.rows.add(Rows::new(emptied.shard, &emptied.log_ranges));
-                    erasures.emptied.extend(is_final.then_some(emptied));
-                }
-                // The block itself is still named by `removed-<block>.json`, and a repair must not depend on one small object.
-                Err(reason) => tracing::error!(%tenant, key, reason, "an object of a delete is damaged and left out"),
-            }
+        for some in fenced.chunks(CONCURRENT_READS) {
+            let read = try_join_all(some.iter().map(|&(id, is_final)| self.read_delete(&folder, id, is_final))).await?;
+            erasures.deletes.extend(read.into_iter().flatten());
+        }
+        for some in emptied.chunks(CONCURRENT_READS) {
+            let read = try_join_all(some.iter().map(|key| self.read_object(key, EmptiedBlock::parse))).await?;
+            read.iter().flatten().for_each(|block| erasures.emptied.add(Rows::new(block.shard, &block.log_ranges)));
         }
         Ok(erasures)
+    }
+
+    async fn read_delete(&self, folder: &str, id: Ulid, is_final: bool) -> Result<Option<FencedDelete>, CatalogError> {
+        let parse = |bytes: &[u8]| decode::<Request>(bytes)?.predicate().map_err(|error| error.message);
+        let predicate = self.read_object(&format!("{folder}{id}/{REQUEST}"), parse).await?;
+        let fence = self.read_object(&format!("{folder}{id}/{FENCE}"), decode).await?;
+        Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
+    }
+
+    /// Returns `None` if the object is gone or damaged. A repair must not depend on one small object, and `removed-<block>.json` still
+    /// names the blocks that were rewritten.
+    async fn read_object<T>(
+        &self,
+        key: &str,
+        parse: fn(&[u8]) -> Result<T, String>,
+    ) -> Result<Option<T>, CatalogError> {
+        match self.inner.bucket.get(key).await {
+            Ok(bytes) => {
+                let report =
+                    |reason: &String| tracing::error!(key, reason, "an object of a delete is damaged and left out");
+                Ok(parse(&bytes).inspect_err(report).ok())
+            }
+            Err(StorageError::NotFound { .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Checks the blocks that `erasures` does not know yet. Only those that a delete may match by their metadata are read.
+    pub(crate) async fn find_deleted_rows(
+        &self,
+        tenant: &TenantId,
+        erasures: &mut Erasures,
+        mut blocks: Vec<Arc<BlockMeta>>,
+    ) -> Result<(), CatalogError> {
+        blocks.retain(|meta| !erasures.deleted.contains_key(&meta.ulid) && !erasures.pending.contains_key(&meta.ulid));
+        for some in blocks.chunks(CONCURRENT_READS) {
+            let found = join_all(some.iter().map(|meta| self.matching_deletes(tenant, &erasures.deletes, meta))).await;
+            for (meta, found) in some.iter().zip(found) {
+                match found {
+                    Ok(deletes) => match deletes.iter().find(|delete| delete.is_final) {
+                        Some(delete) => drop(erasures.deleted.insert(meta.ulid, delete.id)),
+                        None => drop(erasures.pending.insert(meta.ulid, deletes.len())),
+                    },
+                    Err(error) => drop(erasures.unreadable.insert(meta.ulid, CatalogError::unless_lasting(error)?)),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn matching_deletes<'a>(
+        &self,
+        tenant: &TenantId,
+        deletes: &'a [FencedDelete],
+        meta: &BlockMeta,
+    ) -> Result<Vec<&'a FencedDelete>, ReadError> {
+        let mut deletes = Vec::from_iter(deletes);
+        deletes.retain(|delete| delete.fence.applies_to(meta) && delete.predicate.may_match(meta));
+        if deletes.is_empty() {
+            return Ok(deletes);
+        }
+        let predicates: Vec<_> = deletes.iter().map(|delete| &delete.predicate).collect();
+        let found = self.find_matches(tenant, meta.ulid, &predicates).await?;
+        Ok(deletes.into_iter().zip(found).filter_map(|(delete, found)| found.then_some(delete)).collect())
     }
 }

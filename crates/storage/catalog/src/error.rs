@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flamelake_block::reader::ReadError;
 use flamelake_model::{Coded, ErrorCode, TenantId};
 use flamelake_object_storage::StorageError;
 
@@ -35,6 +36,16 @@ pub enum CatalogError {
     /// A request to the object store failed. A commit may or may not have been stored, and it is safe to repeat it.
     #[error("object store of the catalog")]
     Storage(#[source] Arc<StorageError>),
+}
+
+impl CatalogError {
+    /// Returns the text of an error that lasts, because the block is damaged or gone. Any other error ends the caller's work.
+    pub(crate) fn unless_lasting(error: ReadError) -> Result<String, Self> {
+        match error {
+            ReadError::Storage { source, .. } if !matches!(source, StorageError::NotFound { .. }) => Err(source.into()),
+            error => Ok(error.to_string()),
+        }
+    }
 }
 
 impl From<StorageError> for CatalogError {

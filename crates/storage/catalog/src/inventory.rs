@@ -40,6 +40,12 @@ impl StoredMeta {
 }
 
 impl Inventory {
+    /// The tables of blocks that this process has written.
+    pub(crate) fn of(blocks: &[Arc<BlockMeta>]) -> Self {
+        let files = |meta: &BlockMeta| meta.files.iter().map(|file| (file.name.clone(), file.bytes)).collect();
+        Self { files: blocks.iter().map(|meta| (meta.ulid, files(meta))).collect(), ..Self::default() }
+    }
+
     pub(crate) fn blocks(&self) -> impl Iterator<Item = Ulid> + '_ {
         self.files.keys().copied()
     }
@@ -81,6 +87,16 @@ impl CatalogStore {
     /// Returns the blocks that have at least one file, whether the catalog lists them or not.
     pub async fn stored_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         Ok(self.take_inventory(tenant).await?.blocks().collect())
+    }
+
+    /// Returns the blocks of `state` of which this storage lacks a file.
+    pub async fn incomplete_blocks(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+    ) -> Result<BTreeSet<Ulid>, CatalogError> {
+        let inventory = self.take_inventory(tenant).await?;
+        Ok(state.blocks.values().filter(|meta| !inventory.is_complete(meta)).map(|meta| meta.ulid).collect())
     }
 
     pub(crate) async fn take_inventory(&self, tenant: &TenantId) -> Result<Inventory, CatalogError> {

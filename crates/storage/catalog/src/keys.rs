@@ -6,6 +6,18 @@ use flamelake_object_storage::ObjectEntry;
 /// The folder of all tenants.
 pub(crate) const TENANTS: &str = "tenants/";
 
+/// The folder of the write-ahead logs in the bucket (docs/design/log.md#format-version-1).
+pub(crate) const LOGS: &str = "log/";
+
+pub(crate) fn segment(log: &str, seq: u64) -> String {
+    format!("{LOGS}{log}/{seq:020}")
+}
+
+/// Whether the key is that of a segment or a file of a log. The first segment in a bucket is always empty.
+pub(crate) fn may_hold_rows(key: &str) -> bool {
+    key.split('/').nth(3).is_some_and(|name| name.parse() != Ok(1_u64))
+}
+
 pub(crate) fn catalog_folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/catalog/")
 }

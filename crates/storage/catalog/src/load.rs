@@ -85,10 +85,9 @@ impl CatalogStore {
                 Some(confirmed) => confirmed,
                 None => self.load_from_checkpoint(tenant, commit_ids, &mut RepairContext::default()).await?,
             };
+            self.inner.upgrade.note_stored(confirmed.state.format);
             self.inner.cache.lock().put(tenant, confirmed.clone());
-            if confirmed.state.is_format_2() {
-                self.inner.gate.skip_delay();
-            }
+
             self.inner.metrics.load_seconds.observe(clock.monotonic().saturating_sub(started).as_secs_f64());
             Ok(confirmed)
         })
@@ -186,7 +185,7 @@ impl CatalogStore {
             if !chain.damage.is_empty() && !std::mem::replace(&mut has_read_twice, true) {
                 continue;
             }
-            if !chain.damage.is_empty() || chain.seal.is_some() || repairing.is_wanted() {
+            if !chain.damage.is_empty() || chain.seal.is_some() || repairing.evidence.is_some() {
                 match self.repair_chain(tenant, chain, repairing).await? {
                     Some(unstored) => return Ok(unstored),
                     None => continue,

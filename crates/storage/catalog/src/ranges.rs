@@ -92,20 +92,10 @@ pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = 
     let mut rest = ranges.to_vec();
     for hole in holes {
         if rest.iter().any(|range| range.overlaps(hole)) {
-            rest = rest.into_iter().flat_map(|range| without(range, hole)).collect();
+            rest = rest.into_iter().flat_map(|range| range.without(hole)).collect();
         }
     }
     rest
-}
-
-/// Returns the parts of `range` that are outside `hole`.
-fn without(range: LogRange, hole: &LogRange) -> Vec<LogRange> {
-    if !range.overlaps(hole) {
-        return vec![range];
-    }
-    let before = LogRange { to: hole.from.max(range.from), ..range.clone() };
-    let after = LogRange { from: hole.to.min(range.to), ..range };
-    [before, after].into_iter().filter(|rest| rest.from < rest.to).collect()
 }
 
 /// Returns all pairs of owners whose ranges overlap. A pair can occur more than once. After sorting, the scan is nearly linear, because few
@@ -116,7 +106,9 @@ fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(
     let mut pairs = Vec::new();
     for (at, (owner, range)) in sorted.iter().enumerate() {
         let later = sorted[at + 1..].iter().take_while(|(_, next)| next.log == range.log && next.from < range.to);
-        pairs.extend(later.filter(|(other, _)| other != owner).map(|(other, _)| (*owner, *other)));
+        pairs.extend(
+            later.filter(|(other, next)| other != owner && next.overlaps(range)).map(|(other, _)| (*owner, *other)),
+        );
     }
     pairs
 }
@@ -127,7 +119,7 @@ mod tests {
 
     /// Subtracts `hole` from `range`, both given as `(from, to)` in the same log.
     fn check(range: (u64, u64), hole: (u64, u64), expected: &[(u64, u64)]) {
-        let of = |(from, to)| LogRange { log: "one/a".to_owned(), from, to };
+        let of = |(from, to)| LogRange::new("one/a", from, to);
         let rest: Vec<_> = subtract(&[of(range)], [&of(hole)]).into_iter().map(|rest| (rest.from, rest.to)).collect();
         assert_eq!(rest, expected, "{range:?} without {hole:?}");
     }

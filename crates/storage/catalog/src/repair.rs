@@ -8,24 +8,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, VERSION};
+use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
 use flamelake_block::shard::Shard;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
 use tracing::{error, warn};
 
+use crate::audit::{Audit, ChainHealth, KeepReason};
 use crate::cache::ConfirmedState;
 use crate::chain::{Chain, CommitIds, Damage};
-use crate::commit::{FORMAT_MAX, Seal};
+use crate::commit::Seal;
 use crate::ranges::Rows;
-use crate::survey::{KeepReason, Survey};
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 /// The blocks that a repair made live, and the state after it.
-type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
+pub(crate) type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
 
-/// A block that has waited this long for its commit is adopted. Adopting is always safe; waiting only avoids needless repairs.
+/// A block that has waited this long for its commit is adopted. Adopting is always safe; waiting only avoids needless commits.
 const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 
 /// The number of versions among which a repair chooses.
@@ -36,25 +36,10 @@ const VERSION_SPREAD: u128 = 1 << 20;
 pub(crate) struct RepairContext {
     /// The state that this process had before. Only its version and watermarks are reliable, because the cache may have evicted the rest.
     pub(crate) known: Option<Arc<CatalogState>>,
-    /// Set if the caller wants a repair although the chain is readable. A repair by any process clears it.
-    pub(crate) wanted: Option<RepairCause>,
+    /// Why the caller knows that commits were lost, although the chain is readable. A repair by any process clears it.
+    pub(crate) evidence: Option<String>,
     /// Blocks that this process has made live.
     pub(crate) adopted: Vec<Ulid>,
-}
-
-/// Why a readable chain is repaired.
-#[derive(Clone, Debug)]
-pub(crate) enum RepairCause {
-    /// Commits were lost. The text describes the evidence.
-    Loss(String),
-    /// Some blocks are not listed. This need not be damage: their flush may have failed before its commit.
-    Uncommitted,
-}
-
-impl RepairContext {
-    pub(crate) fn is_wanted(&self) -> bool {
-        self.wanted.is_some()
-    }
 }
 
 /// What is wrong with a catalog and its blocks.
@@ -76,16 +61,17 @@ impl CatalogStore {
     /// Compares the catalog with the blocks. Unlike a load, it writes nothing.
     pub async fn verify(&self, tenant: &TenantId) -> Result<Verification, CatalogError> {
         let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
-        let mut survey = self.survey(tenant, &state, self.take_inventory(tenant).await?, damage.is_empty()).await?;
-        self.confirm_duplicates(tenant, &mut survey, |_| true).await?;
-        if let Some(proof) = self.proof_of_loss(&state, &survey).filter(|_| damage.is_empty()) {
+        let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
+        let mut audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
+        self.confirm_duplicates(tenant, &mut audit, |_| true).await?;
+        if let Some(proof) = self.proof_of_loss(&state, &audit).filter(|_| damage.is_empty()) {
             // Commits and merges since the chain was read would look like a loss.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 damage.note(keys::catalog_folder(tenant), proof);
             }
         }
-        let adoptable = survey.adoptable.iter().map(|meta| meta.ulid).collect();
-        Ok(Verification { state, damage: damage.objects, adoptable, incomplete: survey.incomplete, kept: survey.kept })
+        let adoptable = audit.adoptable.iter().map(|meta| meta.ulid).collect();
+        Ok(Verification { state, damage: damage.objects, adoptable, incomplete: audit.incomplete, kept: audit.kept })
     }
 
     /// Returns the complete blocks that `state` does not list and whose rows are in no live block. Either their flush has not committed
@@ -99,33 +85,24 @@ impl CatalogStore {
         if folders.iter().filter_map(|name| Ulid::from_string(name).ok()).all(|block| state.lists(block)) {
             return Ok(Vec::new());
         }
-        Ok(self.survey(tenant, state, self.take_inventory(tenant).await?, true).await?.adoptable)
-    }
-
-    /// Makes every adoptable block live without waiting for its commit. Returns these blocks and the new state.
-    pub async fn rebuild(&self, tenant: &TenantId) -> Result<RepairOutcome, CatalogError> {
-        let (mut adopted, state) = self.repair_with_cause(tenant, None).await?;
-        if !self.survey(tenant, &state, self.take_inventory(tenant).await?, true).await?.changes_state() {
-            return Ok((adopted, state));
-        }
-        let (more, state) = self.repair_with_cause(tenant, Some(RepairCause::Uncommitted)).await?;
-        adopted.extend(more);
-        Ok((adopted, state))
+        let audit = self.audit(tenant, state, self.take_inventory(tenant).await?, ChainHealth::Behind).await?;
+        Ok(audit.adoptable.into_iter().filter(|meta| !state.lists(meta.ulid)).collect())
     }
 
     /// Repairs a catalog that the caller knows to have lost commits. Returns the blocks that became live, and the new state.
     pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<RepairOutcome, CatalogError> {
-        self.repair_with_cause(tenant, Some(RepairCause::Loss(evidence))).await
+        self.repair_if_damaged(tenant, Some(evidence)).await
     }
 
-    /// Returns a boxed future, so that its code is not compiled again into each caller.
-    pub(crate) fn repair_with_cause<'a>(
+    /// Reads the whole chain, and repairs it if it is damaged or if there is `evidence` of lost commits. The future is boxed, so that its
+    /// code is not compiled again into each caller.
+    pub(crate) fn repair_if_damaged<'a>(
         &'a self,
         tenant: &'a TenantId,
-        wanted: Option<RepairCause>,
+        evidence: Option<String>,
     ) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
-            let mut repairing = RepairContext { wanted, ..RepairContext::default() };
+            let mut repairing = RepairContext { evidence, ..RepairContext::default() };
             let confirmed = self.load_from_checkpoint(tenant, &mut CommitIds::new(), &mut repairing).await?;
             self.inner.cache.lock().put(tenant, confirmed.clone());
             confirmed.unstored.map_or(Ok((repairing.adopted, confirmed.state)), Err)
@@ -149,28 +126,34 @@ impl CatalogStore {
             let reason = format!("it ends at version {}, and this process has read version {known}", state.version);
             chain.damage.note(folder, reason);
         } else if state.version == 0 {
-            let survey = self.survey(tenant, state, self.take_inventory(tenant).await?, true).await?;
-            if let Some(proof) = self.proof_of_loss(state, &survey) {
+            let audit = self.audit(tenant, state, self.take_inventory(tenant).await?, ChainHealth::Intact).await?;
+            if let Some(proof) = self.proof_of_loss(state, &audit) {
                 chain.damage.note(folder, proof);
             }
         }
         Ok(())
     }
 
-    fn proof_of_loss(&self, state: &CatalogState, survey: &Survey) -> Option<String> {
+    fn proof_of_loss(&self, state: &CatalogState, audit: &Audit) -> Option<String> {
         if state.version > 0 {
-            return survey.proof_of_loss(state);
+            return audit.proof_of_loss(state);
         }
         // Without a catalog, any block is evidence of a loss, except for the first flush of a new tenant.
-        let is_old = survey.inventory.blocks().any(|block| self.is_commit_overdue(block, Duration::ZERO));
-        let is_damaged = survey.proof_of_loss(state).is_some() || (is_old && survey.changes_state());
-        is_damaged.then(|| format!("it is absent, and {} blocks exist", survey.inventory.blocks().count()))
+        let is_old = audit.inventory.blocks().any(|block| self.is_commit_overdue(block, Duration::ZERO));
+        let is_damaged = audit.proof_of_loss(state).is_some() || (is_old && audit.changes_state());
+        is_damaged.then(|| format!("it is absent, and {} blocks exist", audit.inventory.blocks().count()))
     }
 
     /// Whether the block's commit should have arrived by now, judged by the time in its id or by how long it was seen unlisted.
     pub(crate) fn is_commit_overdue(&self, block: Ulid, seen_for: Duration) -> bool {
         let within = COMMIT_WITHIN.min(self.inner.config.orphan_grace);
         seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.ms_before(within))
+    }
+
+    /// Whether the time in the block's id is so near that its writer may still be at work.
+    pub(crate) fn is_recent(&self, block: Ulid) -> bool {
+        let apart = Duration::from_millis(block.timestamp_ms().abs_diff(self.now_ms().unsigned_abs()));
+        apart < COMMIT_WITHIN.min(self.inner.config.orphan_grace)
     }
 
     /// Seals the chain and stores the repaired state. Returns `None` if the caller should read the catalog again, whichever process stored
@@ -193,16 +176,14 @@ impl CatalogStore {
         if matches!(sealed, Ok(PutOutcome::AlreadyExists)) || self.is_stale(listed_at) {
             return Ok(None);
         }
-        let survey = self.survey(tenant, &state, self.take_inventory(tenant).await?, damage.is_empty()).await?;
+        let health = if damage.is_empty() { ChainHealth::Behind } else { ChainHealth::Damaged };
+        let audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
         if damage.is_empty()
-            && let Some(proof) = survey.proof_of_loss(&state).or(match repairing.wanted.clone() {
-                Some(RepairCause::Loss(evidence)) => Some(evidence),
-                Some(RepairCause::Uncommitted) | None => None,
-            })
+            && let Some(proof) = audit.proof_of_loss(&state).or(repairing.evidence.clone())
         {
             damage.note(keys::catalog_folder(tenant), proof);
         }
-        self.apply_survey(&mut state, &survey, &damage, &known);
+        self.apply_audit(&mut state, &audit, &damage, &known);
         (state.version, state.id) = (seal.unwrap_or(own_seal).continues_at, Some(self.new_id()));
         let stored = match sealed {
             Ok(_) => {
@@ -211,12 +192,12 @@ impl CatalogStore {
             }
             Err(error) => Err(error),
         };
-        repairing.wanted = None;
+        repairing.evidence = None;
         if matches!(stored, Ok(PutOutcome::AlreadyExists)) {
             return Ok(None);
         }
-        self.report_repair(tenant, &state, &survey, &damage);
-        repairing.adopted.extend(survey.adoptable.iter().map(|meta| meta.ulid));
+        self.report_repair(tenant, &state, &audit, &damage);
+        repairing.adopted.extend(audit.adoptable.iter().map(|meta| meta.ulid));
         let Err(error) = stored else { return Ok(None) };
         warn!(%tenant, error = &error as &dyn std::error::Error, "the repaired catalog could not be stored");
         // Whichever repair is stored later must have a higher version than this one.
@@ -232,24 +213,22 @@ impl CatalogStore {
         now_us.max(version.saturating_add(1)).saturating_add(offset)
     }
 
-    fn apply_survey(&self, state: &mut CatalogState, survey: &Survey, damage: &Damage, known: &CatalogState) {
+    pub(crate) fn apply_audit(&self, state: &mut CatalogState, audit: &Audit, damage: &Damage, known: &CatalogState) {
         // The commit that raised the format may be lost.
-        if known.is_format_2() || survey.adoptable.iter().any(|meta| meta.version > VERSION) {
-            state.raise_format(FORMAT_MAX);
-        }
-        for block in &survey.displaced {
+        state.raise_format(audit.adoptable.iter().map(|meta| meta.version).fold(known.format, u32::max));
+        for block in &audit.displaced {
             // Do not add it to `removed`. As an unlisted block, it is destroyed only with proof.
             state.blocks.remove(block);
         }
-        for meta in &survey.adoptable {
+        for meta in &audit.adoptable {
             state.removed.remove(&meta.ulid);
             state.reasons.remove(&meta.ulid);
             state.insert(meta);
         }
         let before = state.covered.clone();
         let held = state.blocks.values().flat_map(|meta| &meta.log_ranges);
-        let ends = held.chain(survey.erased.ranges()).map(|range| (&range.log, &range.to));
-        for (log, to) in ends.chain(&known.covered) {
+        let ends = held.chain(audit.erased.ranges()).map(|range| (&range.log, &range.to));
+        for (log, to) in ends.chain(&known.covered).chain(audit.fences.iter().map(|(log, to)| (log, to))) {
             let covered = state.covered.entry(log.clone()).or_default();
             *covered = (*to).max(*covered);
         }
@@ -257,22 +236,22 @@ impl CatalogStore {
             // Without the start of the chain, lost rows cannot be told apart from expired ones.
             state.lost.clear();
         } else {
-            let skipped = before.into_iter().map(|(log, from)| LogRange { to: state.watermark(&log), log, from });
+            let skipped = before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.watermark(&log)));
             let whole: Vec<LogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
             let mut lost = Rows::new(Shard::WHOLE, &whole);
-            lost.add(survey.left_out.clone());
-            let lost = lost.without_blocks(state.blocks.values().map(Arc::as_ref)).without(&survey.erased);
+            lost.add(audit.left_out.clone());
+            let lost = lost.without_blocks(state.blocks.values().map(Arc::as_ref)).without(&audit.erased);
             // Several shards can lack the same range.
             let mut seen = HashSet::new();
             state.lost = lost.ranges().filter(|range| seen.insert(*range)).cloned().collect();
         }
-        let stored: BTreeSet<Ulid> = survey.inventory.blocks().collect();
+        let stored: BTreeSet<Ulid> = audit.inventory.blocks().collect();
         state.unexplained.retain(|block| stored.contains(block) && !state.blocks.contains_key(block));
         if !damage.is_empty() {
             // Lost commits may have opened or closed marks.
             state.marks = [self.mark_of_any_log()].into();
-            state.unexplained.extend(survey.blocks_without_meta());
+            state.unexplained.extend(audit.blocks_without_meta());
             // A lost commit may have raised the floor. Capping it at the newest block limits the effect of a wrong clock.
             let floor_ms = u64::try_from(self.ms_before(self.inner.config.orphan_grace)).unwrap_or(0);
             let newest = stored.last().copied().unwrap_or(Ulid::nil());
@@ -280,19 +259,21 @@ impl CatalogStore {
         }
     }
 
-    fn report_repair(&self, tenant: &TenantId, state: &CatalogState, survey: &Survey, damage: &Damage) {
+    pub(crate) fn report_adoption(&self, tenant: &TenantId, block: Ulid) {
+        self.inner.metrics.rescued_blocks.inc();
+        warn!(%tenant, %block, "an unlisted block is made live: no live block holds its rows");
+    }
+
+    fn report_repair(&self, tenant: &TenantId, state: &CatalogState, audit: &Audit, damage: &Damage) {
         for (key, reason) in &damage.objects {
             self.inner.metrics.damaged_objects.inc();
             error!(%tenant, key, reason, "the catalog is damaged, and is repaired from the blocks");
         }
-        for meta in &survey.adoptable {
-            self.inner.metrics.rescued_blocks.inc();
-            warn!(%tenant, block = %meta.ulid, "an unlisted block is made live: no live block holds its rows");
-        }
-        for block in &survey.displaced {
+        audit.adoptable.iter().for_each(|meta| self.report_adoption(tenant, meta.ulid));
+        for block in &audit.displaced {
             warn!(%tenant, %block, "a block is no longer live: other blocks or a delete have replaced it");
         }
-        for LogRange { log, from, to } in &state.lost {
+        for LogRange { log, from, to, .. } in &state.lost {
             error!(%tenant, log, from, to, "no block is left that holds these rows of a log");
         }
     }

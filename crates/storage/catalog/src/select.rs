@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 
-use crate::erasures::{EmptiedBlock, Erasures};
-use crate::ranges::{Rows, any_overlap, is_part_of_a_flush, sharing_rows};
+use crate::erasures::Erasures;
+use crate::ranges::{Rows, is_part_of_a_flush, sharing_rows};
 
 /// A block that is compared with the others.
 #[derive(Clone, Debug)]
@@ -24,7 +24,8 @@ pub(crate) struct Candidate {
 /// The candidates, their rivals, and which of them are selected. Two blocks are rivals if they hold some of the same rows. All indexes
 /// refer to `candidates`.
 #[derive(Debug)]
-pub(crate) struct Selection {
+pub(crate) struct Selection<'a> {
+    erasures: &'a Erasures,
     pub(crate) candidates: Vec<Candidate>,
     rivals: Vec<BTreeSet<usize>>,
     choices: Vec<Choice>,
@@ -39,13 +40,15 @@ enum Choice {
     Erased,
 }
 
-impl Selection {
+impl<'a> Selection<'a> {
     /// With `trusts_live`, live blocks are never rivals of each other, because an undamaged chain has already ruled that out.
-    pub(crate) fn new(candidates: Vec<Candidate>, erasures: &Erasures, trusts_live: bool) -> Self {
+    pub(crate) fn new(candidates: Vec<Candidate>, erasures: &'a Erasures, trusts_live: bool) -> Self {
         let rivals = find_rivals(&candidates, trusts_live);
-        let mut selection = Self { choices: vec![Choice::Open; candidates.len()], candidates, rivals };
+        let mut selection = Self { choices: vec![Choice::Open; candidates.len()], candidates, rivals, erasures };
         for at in 0..selection.candidates.len() {
-            if selection.holds_deleted_rows(at, erasures) {
+            let Candidate { meta, is_live, .. } = &selection.candidates[at];
+            let is_emptied = || !meta.log_ranges.is_empty() && selection.rows_not_held_by(at, &[]).is_empty();
+            if erasures.deleted.contains_key(&meta.ulid) || (!is_live && is_emptied()) {
                 selection.choices[at] = Choice::Erased;
             } else if !selection.candidates[at].is_eligible {
                 selection.choices[at] = Choice::Excluded;
@@ -73,39 +76,19 @@ impl Selection {
         self.rows_not_held_by(at, &[Choice::Selected])
     }
 
-    /// Returns the rows of a candidate that are not held by any rival with one of the given choices.
+    /// Returns the rows of a candidate that are still needed, and that no rival with one of the given choices holds.
     fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> Rows {
         let rivals = self.rivals(at).filter(|rival| choices.contains(&self.choices[*rival]));
-        Rows::of(&self.candidates[at].meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta))
-    }
-
-    /// Whether a delete replaced the candidate, or rewrote the same rows into a newer block.
-    ///
-    /// A block of a smaller shard than the rewritten one comes from a split that raced with the delete. If the split won, the block may
-    /// hold no deleted row, and is the only home of its rows. So it gives way only if the catalog suggests that the delete won.
-    fn holds_deleted_rows(&self, at: usize, erasures: &Erasures) -> bool {
-        let Candidate { meta, is_live, .. } = &self.candidates[at];
-        let is_later_rewrite = |Candidate { meta: rival, is_live: has_won, .. }: &Candidate| {
-            matches!(rival.sources[..], [source] if erasures.replaced.contains(&source))
-                && !rival.is_split
-                && rival.ulid > meta.ulid
-                && !meta.sources.contains(&rival.ulid)
-                && (meta.shard.contains(rival.shard) || (*has_won && !is_live))
-        };
-        let is_emptied = |emptied: &EmptiedBlock| {
-            emptied.result > meta.ulid
-                && (meta.shard.contains(emptied.shard) || (emptied.shard.contains(meta.shard) && !is_live))
-                && any_overlap(&emptied.log_ranges, &meta.log_ranges)
-                && !is_part_of_a_flush(meta)
-        };
-        erasures.replaced.contains(&meta.ulid)
-            || self.rivals(at).any(|rival| is_later_rewrite(&self.candidates[rival]))
-            || erasures.emptied.iter().any(is_emptied)
+        let meta = &self.candidates[at].meta;
+        let rows = Rows::of(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
+        // The emptied block may be the last one of this flush, which has the same ranges and other services.
+        if is_part_of_a_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 
     fn decide(&mut self, trusts_live: bool) {
-        let order = Order::of(&self.candidates);
-        let has_shards = self.candidates.iter().any(|candidate| !candidate.meta.shard.is_whole());
+        let order = Order::of(&self.candidates, self.erasures);
+        let has_parts =
+            self.candidates.iter().any(|candidate| candidate.meta.is_split || !candidate.meta.shard.is_whole());
         self.select_needed(&order, (0..order.by_rank.len()).collect(), &mut Vec::new());
         for &at in &order.by_rank {
             if self.choices[at] != Choice::Open {
@@ -114,8 +97,8 @@ impl Selection {
             let mut decided = Vec::new();
             let affected = self.select(at, &order, &mut decided);
             self.select_needed(&order, affected, &mut decided);
-            // A shard of an unfinished split looks as good as any other block, but excludes sources whose other shards do not exist.
-            let is_in_doubt = has_shards && !(trusts_live && self.candidates[at].is_live);
+            // A part of an unfinished split looks as good as any other block, but excludes sources whose other parts do not exist.
+            let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
                 decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
                 self.choices[at] = Choice::Excluded;
@@ -162,10 +145,14 @@ struct Order {
 }
 
 impl Order {
-    /// Live blocks first, then the latest id, because the result of a merge or delete has a later id than the blocks that it replaces.
-    fn of(candidates: &[Candidate]) -> Self {
+    /// Live blocks first, then those with which running deletes have come furthest. Then the latest id, because the result of a merge has
+    /// a later id than its sources.
+    fn of(candidates: &[Candidate], erasures: &Erasures) -> Self {
         let mut by_rank: Vec<usize> = (0..candidates.len()).collect();
-        by_rank.sort_by_key(|at| (!candidates[*at].is_live, Reverse(candidates[*at].meta.ulid)));
+        by_rank.sort_by_key(|at| {
+            let Candidate { meta, is_live, .. } = &candidates[*at];
+            (!is_live, erasures.pending.get(&meta.ulid).copied().unwrap_or(0), Reverse(meta.ulid))
+        });
         let mut ranks = vec![0; candidates.len()];
         by_rank.iter().enumerate().for_each(|(rank, at)| ranks[*at] = rank);
         Self { by_rank, ranks }

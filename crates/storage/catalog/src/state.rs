@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, LogRange, LogRanges, Ulid, with_checksum};
 use serde::{Deserialize, Serialize};
 
-use crate::commit::{Commit, FORMAT, FORMAT_MAX, RemovalReason, StoredCommit, check_format};
+use crate::commit::{Commit, FORMAT, FORMAT_SHARDS, RemovalReason, StoredCommit, check_format};
 use crate::entry::entry_of;
 use crate::marks::OpenMark;
 use crate::ranges::subtract;
@@ -17,7 +17,7 @@ const RANGES_COMPARED: usize = 64;
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
-    /// 1, or 2 if its entries are abridged and its blocks can be shards. It never decreases.
+    /// From 2, its entries are abridged and its blocks can be shards. From 3, they can be cut by time. It never decreases.
     pub format: u32,
     /// Increases by one with each commit, and jumps at a repair.
     pub version: u64,
@@ -99,7 +99,7 @@ pub enum InvalidCommit {
 impl CatalogState {
     /// Whether all members can read blocks of version 2, so that the compactor writes them.
     pub fn is_format_2(&self) -> bool {
-        self.format >= FORMAT_MAX
+        self.format >= FORMAT_SHARDS
     }
 
     /// Moves the state to `format`, unless it is there already.
@@ -162,6 +162,25 @@ impl CatalogState {
         Ok(())
     }
 
+    /// Whether the block comes from a flush whose commit would be valid now.
+    pub fn accepts_flush(&self, meta: &BlockMeta) -> bool {
+        let continues = |range: &LogRange| range.from == self.watermark(&range.log);
+        meta.sources.is_empty()
+            && meta.ulid > self.floor
+            && !self.lists(meta.ulid)
+            && meta.log_ranges.iter().all(continues)
+    }
+
+    /// How far blocks cover each log: its watermark, or the end of its rows in any live block if the watermark has been dropped.
+    pub fn log_ends(&self) -> BTreeMap<String, u64> {
+        let mut logs = self.covered.clone();
+        for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
+            let through = logs.entry(range.log.clone()).or_default();
+            *through = range.to.max(*through);
+        }
+        logs
+    }
+
     /// Advances to the next version. Fails unless the commit is valid and has the next version number.
     pub(crate) fn apply(&mut self, stored: &StoredCommit) -> Result<(), String> {
         if stored.version != self.version + 1 {
@@ -182,7 +201,7 @@ impl CatalogState {
         for (log, (from, to)) in &mut stored.commit.covered {
             let at = self.position(log);
             if *from > at {
-                self.lost.push(LogRange { log: log.clone(), from: at, to: *from });
+                self.lost.push(LogRange::new(log.clone(), at, *from));
             }
             *to = at.max(*to);
         }

@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::cache::Cache;
-use crate::gate::Gate;
 use crate::grace::Countdowns;
 use crate::metrics::Metrics;
 use crate::roster_cache::RosterCache;
+use crate::upgrade::{FormatUpgrade, Members};
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
 /// Reads and writes the catalogs of all tenants in a bucket. It is cheap to clone, and clones share one cache.
@@ -33,7 +33,7 @@ pub(crate) struct Inner {
     pub(crate) cache: Mutex<Cache>,
     pub(crate) countdowns: Mutex<Countdowns>,
     pub(crate) rosters: Mutex<RosterCache>,
-    pub(crate) gate: Gate,
+    pub(crate) upgrade: FormatUpgrade,
 }
 
 impl CatalogStore {
@@ -42,21 +42,36 @@ impl CatalogStore {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
         let store_time = StoreTime::new(Arc::clone(&clock));
-        let (rosters, gate, countdowns) = (Mutex::new(RosterCache::new(&config)), Gate::default(), Mutex::default());
-        Self { inner: Arc::new(Inner { bucket, clock, store_time, config, metrics, cache, countdowns, rosters, gate }) }
+        let (rosters, upgrade, countdowns) =
+            (Mutex::new(RosterCache::new(&config)), FormatUpgrade::default(), Mutex::default());
+        Self {
+            inner: Arc::new(Inner { bucket, clock, store_time, config, metrics, cache, countdowns, rosters, upgrade }),
+        }
     }
 
-    /// Lets this store move catalogs to format 2. `common_format` returns the highest format that all members of the cluster read.
+    /// Lets this store move catalogs to later formats. `common_format` returns the highest one that all members of the cluster read, or
+    /// `None` while some members may be unknown. `announce` gets the format of a catalog if it is the highest so far.
     #[must_use]
-    pub fn with_members(self, common_format: impl Fn() -> u32 + Send + Sync + 'static) -> Self {
-        self.inner.gate.set_members(Box::new(common_format));
+    pub fn with_members(
+        self,
+        common_format: impl Fn() -> Option<u32> + Send + Sync + 'static,
+        announce: impl Fn(u32) + Send + Sync + 'static,
+    ) -> Self {
+        self.inner
+            .upgrade
+            .set_members(Members { common_format: Box::new(common_format), announce: Box::new(announce) });
         self
     }
 
-    /// Whether catalogs may be [moved](Self::upgrade) to format 2 now. `catalog.upgrade-delay` counts from the first call that finds
-    /// all members ready, so call it regularly.
-    pub fn is_gate_open(&self) -> bool {
-        self.inner.gate.check(&self.inner.config, &self.inner.clock)
+    /// The format to which catalogs may be moved now. `catalog.upgrade-delay` counts from the first call that finds all members ready, so
+    /// call it regularly.
+    pub fn allowed_format(&self) -> u32 {
+        self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
+    }
+
+    /// Records that a process has used this storage before, although it may have left nothing but a log on a disk.
+    pub fn note_earlier_log(&self) {
+        self.inner.upgrade.note_whether_new(false);
     }
 
     /// Returns the cached state without sending a request. It may be outdated.
@@ -67,8 +82,9 @@ impl CatalogStore {
     /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;
-        if names.is_empty() {
-            self.inner.gate.skip_delay();
+        if names.is_empty() && !self.inner.upgrade.knows_whether_new() {
+            let logs = self.inner.bucket.list(keys::LOGS).await?;
+            self.inner.upgrade.note_whether_new(!logs.iter().any(|entry| keys::may_hold_rows(&entry.key)));
         }
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
@@ -78,8 +94,8 @@ impl CatalogStore {
         self.next_block_id_after(state, &[])
     }
 
-    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `sources`. Its id is later than theirs, which is how a repair
-    /// recognises what a delete has replaced.
+    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `sources`. Its id is later than theirs, so that a repair
+    /// prefers it.
     pub fn next_block_id_after(&self, state: &CatalogState, sources: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
         let after = sources.iter().copied().fold(state.floor, Ulid::max);

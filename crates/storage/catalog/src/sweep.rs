@@ -4,17 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{META_FILE, Ulid};
+use flamelake_block::meta::{BlockMeta, META_FILE, Ulid};
 use flamelake_model::{Coded, ErrorCode, TenantId};
 use tracing::{info, warn};
 
-use crate::chain::CommitIds;
+use crate::audit::{Audit, GarbageReason};
 use crate::commit::Commit;
 use crate::inventory::Inventory;
 use crate::keys::{self, CatalogListing};
-use crate::load::ListingPolicy;
-use crate::repair::RepairCause;
-use crate::survey::{GarbageReason, Survey};
 use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, GraceCondition, GraceProgress, RemovalReason};
 
 /// Number of checkpoints that are kept regardless of their age.
@@ -23,7 +20,7 @@ const CHECKPOINTS_KEPT: usize = 2;
 const BLOCKS_PER_BATCH: usize = 100;
 
 /// What one sweep did.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SweepReport {
     /// Unlisted blocks that were destroyed.
     pub orphans: usize,
@@ -33,6 +30,8 @@ pub struct SweepReport {
     pub commits: usize,
     /// Blocks that are neither live nor garbage, and wait for an operator.
     pub kept: usize,
+    /// Unlisted blocks whose rows can become live once a delete has rewritten them, each with the id of that delete.
+    pub to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
 }
 
 impl CatalogStore {
@@ -77,30 +76,59 @@ impl CatalogStore {
         Ok(expired.iter().filter(|block| !state.blocks.contains_key(block)).count())
     }
 
+    /// Commits the results of a merge or rewrite in the place of its sources. If another commit has replaced a source, the results are
+    /// destroyed at once, because they may hold rows that the other commit has deleted.
+    pub async fn replace(
+        &self,
+        tenant: &TenantId,
+        sources: &[Ulid],
+        results: Vec<Arc<BlockMeta>>,
+        reason: RemovalReason,
+    ) -> Result<CommitOutcome, CatalogError> {
+        let commit =
+            Commit { add: results.clone(), remove: sources.to_vec(), reason: Some(reason), ..Commit::default() };
+        let outcome = self.commit(tenant, commit).await?;
+        // A source that is not listed proves nothing: the catalog may have lost this very commit.
+        if let CommitOutcome::Invalid { state, .. } = &outcome
+            && sources.iter().all(|block| state.lists(*block))
+            && !results.iter().any(|meta| state.lists(meta.ulid))
+        {
+            let blocks: Vec<_> =
+                results.iter().map(|meta| (meta.ulid, garbage_name(GarbageReason::Duplicate))).collect();
+            self.destroy(tenant, &Inventory::of(&results), &blocks).await?;
+        }
+        Ok(outcome)
+    }
+
     async fn sweep_blocks(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
-        let (mut state, mut survey) = self.survey_newest(tenant).await?;
-        let waits = self.observe_unlisted(tenant, &state, &survey).await?;
+        let (mut state, mut audit) = self.audit_newest(tenant).await?;
+        let waits = self.observe_unlisted(tenant, &state, &audit).await?;
         let seen_for = |block: Ulid| waits.get(&block).copied().unwrap_or_default().elapsed();
-        let is_overdue = survey.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
-        if survey.proof_of_loss(&state).is_some() || is_overdue {
-            self.repair_with_cause(tenant, Some(RepairCause::Uncommitted)).await?;
-            (state, survey) = self.survey_newest(tenant).await?;
+        let is_overdue = audit.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
+        if audit.proof_of_loss(&state).is_some() || is_overdue {
+            self.rebuild(tenant).await?;
+            (state, audit) = self.audit_newest(tenant).await?;
         }
         let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
-        self.confirm_duplicates(tenant, &mut survey, has_waited).await?;
-        for (block, reason) in survey.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
+        self.confirm_duplicates(tenant, &mut audit, has_waited).await?;
+        for (block, reason) in audit.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
             warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/runbooks/compactor.md#flamelakeblockskept");
         }
         // The rows of garbage blocks may be only in adoptable blocks, which must become live first.
         let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
-            !survey.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
+            !audit.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
         };
         let orphans: BTreeMap<Ulid, GarbageReason> =
-            survey.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
-        let forget = self.removed_long_ago(&state, &survey, &waits);
+            audit.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
+        let forget = self.removed_long_ago(&state, &audit, &waits);
         let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.reason_of(*block)))).collect();
-        self.destroy(tenant, &survey.inventory, &removed).await?;
-        let mut report = SweepReport { removed: forget.len(), kept: survey.kept.len(), ..SweepReport::default() };
+        self.destroy(tenant, &audit.inventory, &removed).await?;
+        let mut report = SweepReport {
+            removed: forget.len(),
+            kept: audit.kept.len(),
+            to_rewrite: audit.to_rewrite,
+            ..SweepReport::default()
+        };
         // Commit the floor before destroying orphans, so that a late commit cannot make one of them live.
         let floor = orphans.keys().last().map(|last| state.floor.max(*last));
         if let CommitOutcome::Committed(newest) =
@@ -108,37 +136,23 @@ impl CatalogStore {
         {
             let unlisted = orphans.iter().filter(|(block, _)| !newest.lists(**block));
             let unlisted: Vec<_> = unlisted.map(|(block, garbage)| (*block, garbage_name(*garbage))).collect();
-            self.destroy(tenant, &survey.inventory, &unlisted).await?;
+            self.destroy(tenant, &audit.inventory, &unlisted).await?;
             report.orphans = unlisted.len();
         }
         Ok(report)
-    }
-
-    /// Surveys the newest state. The state is checked against a listing, so that nothing is destroyed on the basis of a chain that the
-    /// bucket has lost. It is loaded again after the files are listed, so that a block committed meanwhile does not look unlisted.
-    async fn survey_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Survey), CatalogError> {
-        let before = self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?;
-        if let Some(error) = before.unstored {
-            return Err(error);
-        }
-        let mut inventory = self.take_inventory(tenant).await?;
-        let state = self.load(tenant).await?;
-        inventory.catch_up(&before.state, &state);
-        let survey = self.survey(tenant, &state, inventory, true).await?;
-        Ok((state, survey))
     }
 
     async fn observe_unlisted(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        survey: &Survey,
+        audit: &Audit,
     ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
-        let unlisted = survey.inventory.blocks().filter(|block| !state.lists(*block));
+        let unlisted = audit.inventory.blocks().filter(|block| !state.lists(*block));
         // These blocks were removed while a clock was ahead, so their removal time is useless. Measure their wait instead.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
-        let seen = unlisted.chain(postdated).chain(survey.kept.keys().copied()).map(|block| (block, false)).collect();
+        let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
         self.observe(tenant, GraceCondition::Unlisted, seen, self.inner.config.orphan_grace).await
     }
 
@@ -146,14 +160,14 @@ impl CatalogStore {
     fn removed_long_ago(
         &self,
         state: &CatalogState,
-        survey: &Survey,
+        audit: &Audit,
         waits: &BTreeMap<Ulid, GraceProgress>,
     ) -> Vec<Ulid> {
         let delay = self.inner.config.delete_delay;
         let before_ms = self.ms_before(delay);
         let has_waited = |block: &Ulid| waits.get(block).is_some_and(|wait| wait.elapsed() >= delay);
         let is_needed =
-            |block: &Ulid| survey.kept.contains_key(block) || survey.adoptable.iter().any(|meta| meta.ulid == *block);
+            |block: &Ulid| audit.kept.contains_key(block) || audit.adoptable.iter().any(|meta| meta.ulid == *block);
         let due = state.removed.iter().filter(|(block, at_ms)| **at_ms <= before_ms || has_waited(block));
         due.map(|(block, _)| *block).filter(|block| !is_needed(block)).collect()
     }

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_block::meta::VERSION;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
 use futures::future::BoxFuture;
 
 use crate::cache::ConfirmedState;
 use crate::chain::CommitIds;
-use crate::commit::{Commit, FORMAT, FORMAT_MAX, StoredCommit};
+use crate::commit::{Commit, FORMAT, FORMAT_SHARDS, StoredCommit};
 use crate::entry::entry_of;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
@@ -80,19 +79,18 @@ impl CatalogStore {
         })
     }
 
-    /// Moves a tenant's catalog to format 2 for good. Call it only while [the gate is open](Self::is_gate_open).
+    /// Moves a tenant's catalog to format 2 for good. Call it only while that format is [allowed](Self::allowed_format).
     pub async fn upgrade(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
         Ok(Arc::clone(outcome.state()))
     }
 
-    /// Whether a commit on this state is written in format 2.
-    fn needs_format_2(&self, state: &CatalogState, commit: &Commit) -> bool {
-        state.is_format_2()
-            || commit.upgrades
-            // The catalog had format 2 when the block was written, and was lost since.
-            || commit.add.iter().any(|meta| meta.version > VERSION)
-            || (state.version == 0 && self.inner.gate.is_open_at_once(&self.inner.config))
+    /// The format in which a commit on this state is written.
+    fn format_of(&self, state: &CatalogState, commit: &Commit) -> u32 {
+        let begins_with_shards =
+            state.version == 0 && self.inner.upgrade.format_at_once(&self.inner.config) >= FORMAT_SHARDS;
+        let wanted = if commit.upgrades || begins_with_shards { FORMAT_SHARDS } else { FORMAT };
+        commit.add.iter().map(|meta| meta.version).fold(wanted.max(state.format), u32::max)
     }
 
     async fn commit_until_resolved(&self, tenant: &TenantId, commit: Commit) -> Result<CommitOutcome, CatalogError> {
@@ -116,8 +114,8 @@ impl CatalogStore {
                 return Err(error);
             }
             (stored.version, stored.after) = (confirmed.state.version + 1, confirmed.state.id);
-            if stored.format < FORMAT_MAX && self.needs_format_2(&confirmed.state, &stored.commit) {
-                stored.format = FORMAT_MAX;
+            stored.format = stored.format.max(self.format_of(&confirmed.state, &stored.commit));
+            if stored.format >= FORMAT_SHARDS {
                 stored.commit.add.iter_mut().for_each(|meta| *meta = entry_of(meta));
             }
             has_put = true;
@@ -157,6 +155,7 @@ impl CatalogStore {
         let mut state = CatalogState::clone(&confirmed.state);
         state.apply(stored).map_err(|reason| CatalogError::Broken { key, reason })?;
         let state = Arc::new(state);
+        self.inner.upgrade.note_stored(state.format);
         self.inner.cache.lock().put(tenant, ConfirmedState { state: Arc::clone(&state), ..confirmed.clone() });
         // After an upgrade, readers should not have to fetch the large checkpoint of format 1.
         if stored.commit.upgrades || self.is_checkpoint_due(&state) {

@@ -51,7 +51,7 @@ async fn flusher(catalog: CatalogStore, mut random: StdRng) {
         if from >= to {
             continue;
         }
-        let range = LogRange { log: LOG.to_owned(), from, to };
+        let range = LogRange::new(LOG, from, to);
         let covered = BTreeMap::from([(LOG.to_owned(), (from, to))]);
         let commit = Commit { add: vec![block(catalog.next_block_id(&state), &[range])], covered, ..Commit::default() };
         for _ in 0..random.random_range(1..3) {

@@ -84,7 +84,7 @@ impl Installation {
             max_time_ns: 1,
             bytes: 1,
             level: u32::from(!sources.is_empty()),
-            log_ranges: vec![LogRange { log: LOG.to_owned(), from, to }].into(),
+            log_ranges: vec![LogRange::new(LOG, from, to)].into(),
             sources: sources.to_vec(),
             files: vec![table],
             ..BlockMeta::default()

@@ -36,8 +36,8 @@ pub struct FileLogStore {
 #[derive(Debug)]
 struct Shared {
     root: PathBuf,
-    /// The folder's lock, held until the store and all its logs are dropped.
-    _lock: File,
+    /// The folder's lock, held until the store and all its logs are dropped. `None` if the store only reads.
+    lock: Option<File>,
     file_bytes: u64,
     clock: SharedClock,
     metrics: JournalMetrics,
@@ -53,6 +53,14 @@ impl FileLogStore {
         metrics: JournalMetrics,
     ) -> Result<Self, JournalError> {
         Self::open_with_faults(root, file_bytes, clock, metrics, FileFaults::default())
+    }
+
+    /// Opens a folder without its lock, only to read segments while their owner may be running. A segment that is being written can look
+    /// damaged once.
+    pub fn open_to_read(root: &Path, clock: SharedClock, metrics: JournalMetrics) -> Self {
+        let shared =
+            Shared { root: root.to_owned(), lock: None, file_bytes: 0, clock, metrics, faults: FileFaults::default() };
+        Self { shared: Arc::new(shared) }
     }
 
     /// Like [`open`](Self::open), with injected disk faults.
@@ -76,7 +84,7 @@ impl FileLogStore {
             Err(TryLockError::WouldBlock) => return Err(JournalError::Locked { path }),
             Err(TryLockError::Error(error)) => return Err(JournalError::io("lock", &path, error)),
         }
-        let shared = Shared { root: root.to_owned(), _lock: lock, file_bytes, clock, metrics, faults };
+        let shared = Shared { root: root.to_owned(), lock: Some(lock), file_bytes, clock, metrics, faults };
         Ok(Self { shared: Arc::new(shared) })
     }
 }

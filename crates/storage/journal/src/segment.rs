@@ -158,7 +158,7 @@ impl Segment {
     }
 
     /// Whether `bytes` start with a valid tombstone.
-    pub(crate) fn is_tombstone(bytes: &[u8]) -> bool {
+    pub fn is_tombstone(bytes: &[u8]) -> bool {
         check(bytes).is_ok_and(|header| header.tombstone)
     }
 }

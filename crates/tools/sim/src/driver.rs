@@ -22,6 +22,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::clock::ProcessClock;
+use crate::delete::Delete;
 use crate::endpoints::{Front, ShutdownMode};
 use crate::layout::Layout;
 use crate::ledger::{DATA_LOSS_PREFIX, Ledger};
@@ -33,7 +34,7 @@ use crate::process::Process;
 use crate::release::Release;
 use crate::report::Report;
 use crate::step::{EtcdFault, ProcessKind, Step, Weather};
-use crate::world::{EPOCH_NS, Event, ProcessId, World, panic_text};
+use crate::world::{Event, ProcessId, World, panic_text};
 
 /// After all faults are repaired, queries must succeed within this time.
 const HEALED_WITHIN: Duration = Duration::from_secs(240);
@@ -68,7 +69,9 @@ thread_local! {
 
 fn simulate(seed: u64, plant: PlantedBug, traced: bool) -> Report {
     watch_panics();
-    collect_logs();
+    if traced {
+        collect_logs();
+    }
     let world = World::new(seed, plant, traced);
     CURRENT.set(Some("world".to_owned()));
     let mut driver = Driver::new(Arc::clone(&world), seed);
@@ -200,6 +203,9 @@ impl Driver {
         }
         let (took, stand_in_answers) = (self.world.now(), self.world.stand_in_answers());
         let written = self.world.objects.lock().written;
+        if written.repairs > 0 && !self.ledger.lock().has_mistake {
+            self.world.fail("a catalog was repaired although nothing had damaged it".to_owned());
+        }
         let (failures, trace, hash, lines) = self.world.finish();
         PANICS.take();
         let ledger = self.ledger.lock();
@@ -280,6 +286,7 @@ impl Driver {
                 }
             }
             Step::Flush { front } => self.flush(&front),
+            Step::Delete { compactor, delete } => self.delete(&compactor, delete),
             Step::Kill { name, back_after } => self.kill(&name, back_after),
             Step::Stop { name, leaves, back_after } => self.stop(&name, leaves, back_after),
             Step::Freeze { name, time, suspended } => {
@@ -481,9 +488,8 @@ impl Driver {
         let mut names = Vec::new();
         let mut encoded = Vec::new();
         for (number, service) in frames {
-            let name = format!("{tenant}-{number}");
-            encoded.push(frame(&name, *number, &Layout(self.world.seed()).service(service, *number)));
-            self.ledger.lock().record_push(tenant, &name);
+            let name = self.ledger.lock().record_push(&self.world, tenant, *number, service);
+            encoded.push(frame(Layout(self.world.seed()), &name, *number, service));
             names.push(name);
         }
         let (world, ledger) = (Arc::clone(&self.world), Arc::clone(&self.ledger));
@@ -507,14 +513,14 @@ impl Driver {
     fn query(&self, process: ProcessId, front: Front, tenant: &'static str, final_check: Option<PendingQueries>) {
         let (world, ledger) = (Arc::clone(&self.world), Arc::clone(&self.ledger));
         let seen = self.final_check.phase > 0 || world.stand_in_answers() == 0;
-        let required_frames = ledger.lock().required_frames(tenant, seen);
+        let expected = ledger.lock().expected(&world, tenant, seen);
         let who = self.processes[process].name.clone();
-        self.world.trace(&who, || format!("asks for {tenant}: at least {} frames", required_frames.len()));
+        self.world.trace(&who, || format!("asks for {tenant}: at least {} frames", expected.present.len()));
         self.processes[process].spawn(async move {
             match front.query(tenant).await {
                 Ok(answer) => {
                     world.trace(&who, || format!("is answered for {tenant}"));
-                    let wrong = ledger.lock().check_answer(tenant, &required_frames, &answer);
+                    let wrong = ledger.lock().check_answer(tenant, &expected, &answer);
                     let (missing, wrong): (Vec<_>, Vec<_>) =
                         wrong.into_iter().partition(|wrong| wrong.starts_with(DATA_LOSS_PREFIX));
                     wrong.into_iter().for_each(|wrong| world.fail(wrong));
@@ -550,6 +556,18 @@ impl Driver {
             let outcome: Result<(), _> = flushed.into_iter().collect();
             world.trace(&who, || format!("flush of all: {}", outcome_name(&outcome)));
         });
+        self.world.wake(process);
+    }
+
+    fn delete(&self, name: &str, delete: Delete) {
+        let Some(process) = self.alive(name) else { return };
+        let Some(compactor) = self.processes[process].endpoints.compactor() else { return };
+        self.world.trace(name, || format!("is asked for {delete:?}"));
+        let tenant = TenantId::parse(delete.tenant).expect("a literal that is a tenant");
+        let request = delete.request(Layout(self.world.seed()));
+        self.ledger.lock().record_delete(delete);
+        // The ledger reads the progress from the object store.
+        self.processes[process].spawn(async move { drop(compactor.create_delete(&tenant, &request).await) });
         self.world.wake(process);
     }
 
@@ -607,7 +625,7 @@ impl Driver {
             } else if self.world.now()
                 > self.final_check.began
                     + HEALED_WITHIN
-                    + if self.final_check.phase == SWEEPING { SWEPT_WITHIN } else { Duration::ZERO }
+                    + if self.final_check.phase >= 2 { SWEPT_WITHIN } else { Duration::ZERO }
             {
                 let error = error.unwrap_or_else(|| "no answer came".to_owned());
                 self.world.fail(format!(
@@ -621,14 +639,18 @@ impl Driver {
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
         let names = self.kinds.values().filter(|kind| **kind == ProcessKind::Front).count();
-        self.final_check.open = Arc::new(Mutex::new((names * TENANTS.len(), None)));
+        // A round that begins before the last receipt does not count, because deleted frames could come back after it.
+        let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
+        let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
+        let is_slow = self.final_check.phase == 1 || why.is_some();
+        self.final_check.open = Arc::new(Mutex::new((names * TENANTS.len() + usize::from(why.is_some()), why)));
         self.final_check.has_queried = true;
         for (process, front) in fronts {
             for tenant in TENANTS {
                 self.query(process, front.clone(), tenant, Some(Arc::clone(&self.final_check.open)));
             }
         }
-        let pause = if self.final_check.phase == 1 { Duration::from_secs(20) } else { CHECK_INTERVAL };
+        let pause = if is_slow { Duration::from_secs(20) } else { CHECK_INTERVAL };
         self.world.schedule(pause, Event::Step(Step::FinalCheck(number + 1)));
     }
 
@@ -662,9 +684,11 @@ impl Driver {
 }
 
 /// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies the frame in query results.
-fn frame(name: &str, number: u32, service: &str) -> Bytes {
-    let frame = FrameBuilder::cpu(service).folded(&format!("main;{name} 1")).id_from(u128::from(number));
+fn frame(layout: Layout, name: &str, number: u32, service: &str) -> Bytes {
+    let frame = FrameBuilder::cpu(&layout.service(service, number))
+        .folded(&format!("main;{name} 1"))
+        .id_from(u128::from(number));
     let mut bytes = Vec::new();
-    frame.time_ns(EPOCH_NS + i64::from(number) * 1_000_000).build().encode(&mut bytes);
+    frame.time_ns(layout.time_ns(number)).build().encode(&mut bytes);
     bytes.into()
 }

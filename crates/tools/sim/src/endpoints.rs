@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use flamelake_api::roles::{AdminTargets, IngesterApi, IngesterAppendApi};
+use flamelake_compactor::Compactor;
 use flamelake_ring::RingHandle;
 use flamelake_runtime::clock::SharedClock;
 use http::{Request, StatusCode};
@@ -27,6 +28,7 @@ pub(crate) struct Endpoints(Arc<Mutex<Inner>>);
 struct Inner {
     service: Service,
     front: Option<Front>,
+    compactor: Option<Arc<Compactor>>,
 }
 
 impl Endpoints {
@@ -44,6 +46,14 @@ impl Endpoints {
 
     pub(crate) fn front(&self) -> Option<Front> {
         self.0.lock().front.clone()
+    }
+
+    pub(crate) fn set_compactor(&self, compactor: Arc<Compactor>) {
+        self.0.lock().compactor = Some(compactor);
+    }
+
+    pub(crate) fn compactor(&self) -> Option<Arc<Compactor>> {
+        self.0.lock().compactor.clone()
     }
 
     /// Drops the endpoints of a killed process, so that they do not outlive its runtime.

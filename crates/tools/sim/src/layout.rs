@@ -7,7 +7,7 @@ use flamelake_compactor::{CompactorConfig, Ownership, Seat};
 use flamelake_model::TenantId;
 
 use crate::release::Release;
-use crate::world::World;
+use crate::world::{EPOCH_NS, World};
 
 /// The name of the compactor that only some runs have.
 pub(crate) const SECOND_COMPACTOR: &str = "c1";
@@ -23,7 +23,18 @@ impl Layout {
     }
 
     pub(crate) fn has_two_compactors(self) -> bool {
-        self.0 % 5 < 2
+        self.0 % 5 < 2 || self.0 % 10 == 3
+    }
+
+    /// In most runs with two compactors, one is slower, so that it works on with a list that the other has changed.
+    pub(crate) fn extra_latency(self, name: &str) -> Duration {
+        Duration::from_millis(if name == SECOND_COMPACTOR { self.0 / 5 % 4 * 60 } else { 0 })
+    }
+
+    /// The time of a frame. In some runs, the frames are in several windows, whenever they are pushed.
+    pub(crate) fn time_ns(self, frame: u32) -> i64 {
+        let step_ms = if self.0 % 11 < 4 { 2000 } else { 1 };
+        EPOCH_NS + i64::from(frame) * step_ms * 1_000_000
     }
 
     /// The name under which a frame of a service is pushed.
@@ -49,10 +60,16 @@ impl Layout {
 pub(crate) fn common_format(
     world: &Arc<World>,
     release: Release,
-    members: impl Fn() -> u32 + Send + Sync + 'static,
-) -> impl Fn() -> u32 + Send + Sync + 'static {
+    members: impl Fn() -> Option<u32> + Send + Sync + 'static,
+) -> impl Fn() -> Option<u32> + Send + Sync + 'static {
     let world = Arc::clone(world);
-    move || if release == Release::Current && Layout(world.seed()).allows_format_2(world.now()) { members() } else { 1 }
+    move || {
+        if release == Release::Current && Layout(world.seed()).allows_format_2(world.now()) {
+            members()
+        } else {
+            Some(1)
+        }
+    }
 }
 
 /// The duties of a compactor. Of two, either each owns one tenant and they share the merges, or both do everything and race.

@@ -1,13 +1,18 @@
-//! Records what was pushed and checks query results against it. This verifies the guarantees P1 to P4, and P9.
+//! Records what was pushed and checks query results against it. This verifies the guarantees P1 to P4, P9 and P10.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
+use crate::delete::Delete;
+use crate::world::World;
+
 /// The state of every pushed frame, by tenant and frame name.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     frames: BTreeMap<String, BTreeMap<String, FrameState>>,
+    /// Each delete, with the frames that it must remove.
+    deletes: Vec<(Delete, Vec<String>)>,
     /// True after an operator's mistake. From then on, answers may lack rows for a while, but all rows must come back.
     pub(crate) has_mistake: bool,
     pub(crate) acknowledged: u64,
@@ -18,6 +23,10 @@ pub(crate) struct Ledger {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct FrameState {
+    number: u32,
+    service: &'static str,
+    /// A delete matches the frame, and had no fence when it was pushed.
+    may_be_deleted: bool,
     /// At least one push of the frame was acknowledged.
     acknowledged: bool,
     /// At least one answer contained the frame.
@@ -27,12 +36,40 @@ struct FrameState {
 /// The prefix of a violation that fails the run only if it persists until the end.
 pub(crate) const DATA_LOSS_PREFIX: &str = "P9";
 
-/// The frames that an answer must contain: those that were acknowledged, or were in an answer, before the query began.
-pub(crate) type RequiredFrames = BTreeSet<String>;
+/// What is known about an answer when its query begins.
+pub(crate) struct Expected {
+    /// The frames that were acknowledged, or were in an answer.
+    pub(crate) present: BTreeSet<String>,
+    /// The frames of deletes that have rewritten all blocks.
+    absent: BTreeSet<String>,
+}
 
 impl Ledger {
-    pub(crate) fn record_push(&mut self, tenant: &str, frame: &str) {
-        self.frames.entry(tenant.to_owned()).or_default().entry(frame.to_owned()).or_default();
+    /// Returns the name of the frame.
+    pub(crate) fn record_push(&mut self, world: &World, tenant: &str, number: u32, service: &'static str) -> String {
+        let mut matching = self.deletes.iter().filter(|(delete, _)| delete.matches(tenant, number, service));
+        let may_be_deleted = matching.any(|(delete, _)| !delete.has_stored(world, "fence.json"));
+        let (name, state) =
+            (format!("{tenant}-{number}"), FrameState { number, service, may_be_deleted, ..FrameState::default() });
+        self.frames.entry(tenant.to_owned()).or_default().insert(name.clone(), state);
+        name
+    }
+
+    pub(crate) fn record_delete(&mut self, delete: Delete) {
+        let mut acknowledged = Vec::new();
+        for (name, state) in self.frames.get_mut(delete.tenant).into_iter().flatten() {
+            if delete.matches(delete.tenant, state.number, state.service) {
+                state.may_be_deleted = true;
+                acknowledged.extend(state.acknowledged.then(|| name.clone()));
+            }
+        }
+        self.deletes.push((delete, acknowledged));
+    }
+
+    /// Returns a delete that was stored and has no receipt.
+    pub(crate) fn unfinished_delete(&self, world: &World) -> Option<Delete> {
+        let mut stored = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "request.json"));
+        stored.find(|(delete, _)| !delete.has_stored(world, "receipt.json")).map(|(delete, _)| delete.clone())
     }
 
     pub(crate) fn record_outcome(&mut self, tenant: &str, frame: &str, acknowledged: bool) {
@@ -46,36 +83,41 @@ impl Ledger {
         }
     }
 
-    /// Returns the frames that a query starting now must find. With `include_seen`, this includes unacknowledged frames of earlier answers.
+    /// Returns what a query starting now must find. With `include_seen`, this includes unacknowledged frames of earlier answers.
     ///
     /// Such a frame can disappear for a while. A stand-in serves every durable segment of another ingester's log. If that ingester is still
     /// alive, it may not know yet that the segment is durable, and serves it only after acknowledging it.
-    pub(crate) fn required_frames(&self, tenant: &str, include_seen: bool) -> RequiredFrames {
+    pub(crate) fn expected(&self, world: &World, tenant: &str, include_seen: bool) -> Expected {
         let frames = self.frames.get(tenant).into_iter().flatten();
         let is_owed = |state: &FrameState| state.acknowledged || (include_seen && state.seen);
-        frames.filter(|(_, state)| is_owed(state)).map(|(name, _)| name.clone()).collect()
+        let present = frames.filter(|(_, state)| is_owed(state)).map(|(name, _)| name.clone()).collect();
+        let rewritten = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "rewritten.json"));
+        Expected { present, absent: rewritten.flat_map(|(_, frames)| frames.clone()).collect() }
     }
 
     /// Checks an answer and returns a description of each violated guarantee.
-    pub(crate) fn check_answer(
-        &mut self,
-        tenant: &str,
-        required_frames: &RequiredFrames,
-        answer: &[u8],
-    ) -> Vec<String> {
+    pub(crate) fn check_answer(&mut self, tenant: &str, expected: &Expected, answer: &[u8]) -> Vec<String> {
         self.answered += 1;
         let found = match self_values(answer) {
             Ok(found) => found,
             Err(reason) => return vec![format!("an answer to {tenant} cannot be read: {reason}")],
         };
         let mut wrong = Vec::new();
-        for name in required_frames.iter().filter(|name| !found.contains_key(*name)) {
+        for name in expected.present.iter().filter(|name| !found.contains_key(*name)) {
             let state = self.frames.get(tenant).and_then(|frames| frames.get(name)).copied().unwrap_or_default();
+            if state.may_be_deleted {
+                continue;
+            }
             let was = if state.acknowledged { "was acknowledged" } else { "was seen" };
             wrong.push(format!(
                 "{}: {name} of {tenant} {was} and is missing",
                 if self.has_mistake { DATA_LOSS_PREFIX } else { "P1" }
             ));
+        }
+        for name in expected.absent.iter().filter(|name| found.contains_key(*name)) {
+            // Until a process notices that commits are lost, queries read an older version of the catalog.
+            let prefix = if self.has_mistake { "P9, P10" } else { "P10" };
+            wrong.push(format!("{prefix}: {name} of {tenant} was deleted and is back"));
         }
         for (name, count) in &found {
             match self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(name)) {

@@ -18,6 +18,7 @@ mod release;
 mod layout;
 mod report;
 mod life;
+mod delete;
 mod ledger;
 mod plant;
 mod plan;

@@ -67,10 +67,11 @@ struct Storage {
 
 impl ProcessContext {
     /// `members` returns the highest format that all members read.
-    fn storage(&self, members: impl Fn() -> u32 + Send + Sync + 'static) -> Storage {
+    fn storage(&self, members: impl Fn() -> Option<u32> + Send + Sync + 'static) -> Storage {
         let registry = Registry::new();
         let (world, name) = (Arc::clone(&self.world), self.name.clone());
-        let store = Arc::new(SimStore { world, process: self.process, name });
+        let extra_latency = Layout(world.seed()).extra_latency(&name);
+        let store = Arc::new(SimStore { world, process: self.process, name, extra_latency });
         let retry = RetryPolicy {
             attempts_max: 3,
             backoff: Duration::from_millis(40),
@@ -87,7 +88,7 @@ impl ProcessContext {
             ..CatalogConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
-        let catalog = Arc::new(catalog.with_members(common_format(&self.world, self.release, members)));
+        let catalog = Arc::new(catalog.with_members(common_format(&self.world, self.release, members), drop));
         Storage { bucket, catalog, registry }
     }
 
@@ -117,6 +118,7 @@ impl ProcessContext {
             log_url: roles.contains(&Role::Ingester).then(|| "bucket".to_owned()),
             opens_marks: roles.contains(&Role::Ingester) && self.release == Release::Current,
             storage_format: (self.release == Release::Current).then_some(FORMAT_MAX),
+            reads_format: (self.release == Release::Current).then_some(FORMAT_MAX),
         };
         let remote = SimRemote {
             world: Arc::clone(&self.world),
@@ -141,8 +143,7 @@ impl ProcessContext {
         let cluster = self.cluster(&[Role::Ingester]).await?;
         life.ring(&cluster);
         let members = Arc::downgrade(&cluster.members());
-        let Storage { bucket, catalog, registry } =
-            self.storage(move || members.upgrade().map_or(1, |members| members.storage_format()));
+        let Storage { bucket, catalog, registry } = self.storage(move || members.upgrade()?.storage_format());
         let journal =
             JournalConfig { url: "bucket".to_owned(), tombstone_keep: TOMBSTONE_KEEP, ..JournalConfig::default() };
         let logs = open_log_store(&journal, &bucket, Arc::clone(&self.clock), &registry).map_err(text)?;
@@ -174,7 +175,7 @@ impl ProcessContext {
         let mut life = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
         life.ring(&cluster);
-        let Storage { bucket, catalog, registry } = self.storage(|| 1);
+        let Storage { bucket, catalog, registry } = self.storage(|| None);
         let routes = RouteDeps {
             members: cluster.members(),
             clock: Arc::clone(&self.clock),
@@ -210,7 +211,7 @@ impl ProcessContext {
         // Its duties are fixed, so it only reads the ring, to find the ingesters and the releases of the members.
         let cluster = self.cluster(&[Role::Compactor]).await?;
         let (ring, layout) = (cluster.handle(), Layout(self.world.seed()));
-        let Storage { bucket, catalog, registry } = self.storage(move || ring.snapshot().storage_format());
+        let Storage { bucket, catalog, registry } = self.storage(move || Some(ring.snapshot().storage_format()));
         let config = CompactorConfig {
             cleanup_interval: Duration::from_secs(20),
             compaction_interval: Duration::from_secs(15),
@@ -229,7 +230,8 @@ impl ProcessContext {
             clock,
             registry,
         };
-        let compactor = Compactor::new(layout.compactor_config(config), deps).map_err(text)?;
+        let compactor = Arc::new(Compactor::new(layout.compactor_config(config), deps).map_err(text)?);
+        self.endpoints.set_compactor(Arc::clone(&compactor));
         let token = CancellationToken::new();
         tokio::select! {
             biased;

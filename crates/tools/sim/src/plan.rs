@@ -6,6 +6,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
+use crate::delete::Delete;
 use crate::layout::{Layout, SECOND_COMPACTOR};
 use crate::mistake::Mistake;
 use crate::step::{EtcdFault, ProcessKind, Step, Weather};
@@ -17,6 +18,8 @@ const SERVICES: [&str; 3] = ["api", "web", "db"];
 
 /// The fraction of runs with operators' mistakes. In the other runs no row may ever be missing, so every answer is checked in full.
 const MISTAKES_CHANCE: f64 = 0.35;
+/// The fraction of runs with deletes.
+const DELETES_CHANCE: f64 = 0.4;
 const DAY_MS: i64 = 86_400_000;
 
 /// The timed steps of a run, and the members of its cluster.
@@ -67,10 +70,26 @@ pub(crate) fn draw(rng: &mut StdRng, layout: Layout) -> Plan {
         steps.push((at, fault));
     }
     steps.push((Duration::from_secs_f64(length), Step::Heal));
+    if rng.random_bool(DELETES_CHANCE) {
+        add_deletes(rng, &mut steps, layout, length);
+    }
     if rng.random_bool(MISTAKES_CHANCE) {
         add_mistakes(rng, &mut steps, &names, length);
     }
     Plan { steps, names }
+}
+
+/// Adds deletes of one tenant. Most of them are sent at nearly the same time, and to different compactors.
+fn add_deletes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, layout: Layout, length: f64) {
+    let (tenant, together) = (TENANTS.choose(rng).copied().unwrap_or("red"), seconds(rng, 20.0, length - 2.0));
+    for number in 0..rng.random_range(1..=3) {
+        let at = if rng.random_bool(0.75) { together + seconds(rng, 0.0, 2.0) } else { seconds(rng, 5.0, length) };
+        let compactor = if layout.has_two_compactors() && number % 2 == 0 { SECOND_COMPACTOR } else { "c0" };
+        let service = SERVICES.choose(rng).copied().filter(|_| rng.random_bool(0.85)).unwrap_or_default();
+        let frames = if rng.random_bool(0.6) { 0..=100 } else { rng.random_range(0..25)..=rng.random_range(25..60) };
+        let delete = Delete { number, tenant, service, frames };
+        steps.push((at, Step::Delete { compactor: compactor.to_owned(), delete }));
+    }
 }
 
 fn draw_mistake(rng: &mut StdRng, names: &[String]) -> Mistake {

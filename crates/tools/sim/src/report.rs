@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_catalog::{FORMAT_MAX, StoredCommit};
+use flamelake_catalog::{RemovalReason, StoredCommit};
 
 /// The result of one simulation run.
 #[derive(Clone, Debug)]
@@ -46,13 +46,23 @@ pub struct Written {
     pub splits: u64,
     /// The splits whose sources were shards already, because the tenant has grown.
     pub further_splits: u64,
+    /// Commits of deletes.
+    pub rewrites: u64,
+    /// Seals, with which repairs begin.
+    pub repairs: u64,
 }
 
 impl Written {
     pub(crate) fn count(&mut self, key: &str, bytes: &[u8]) {
-        let is_commit = key.contains("/catalog/0");
-        let Some(stored) = is_commit.then(|| StoredCommit::parse(bytes).ok()).flatten() else { return };
-        self.has_format_2 |= stored.format == FORMAT_MAX;
+        if !key.contains("/catalog/0") {
+            return;
+        }
+        let Ok(stored) = StoredCommit::parse(bytes) else {
+            self.repairs += 1;
+            return;
+        };
+        self.rewrites += u64::from(stored.commit.reason == Some(RemovalReason::Deleted));
+        self.has_format_2 |= stored.format >= 2;
         self.upgrades += u64::from(stored.commit.is_empty());
         if let Some(first) = stored.commit.add.first().filter(|meta| meta.is_split) {
             self.splits += 1;

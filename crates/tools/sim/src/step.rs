@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::delete::Delete;
 use crate::mistake::Mistake;
 
 /// The kind of a simulated process.
@@ -29,6 +30,10 @@ pub(crate) enum Step {
     /// An operator flushes all ingesters.
     Flush {
         front: String,
+    },
+    Delete {
+        compactor: String,
+        delete: Delete,
     },
     Kill {
         name: String,

@@ -52,9 +52,10 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "mcp" => &["analysis", "api", "client", "config", "model", "runtime"],
         "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "runtime", "telemetry"],
         // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
+        "backup" => &["block", "catalog", "ingester", "journal", "model", "object-storage"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "analysis", "api", "auth", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo", "distributor",
+            "analysis", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo", "distributor",
             "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
             "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web",
         ],

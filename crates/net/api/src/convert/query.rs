@@ -137,11 +137,6 @@ fn check_step(step_ms: i64) -> Result<(), StatusError> {
     if step_ms < 1 { Err(StatusError::invalid_argument("step_ms must be at least 1")) } else { Ok(()) }
 }
 
-/// Whether a member refused a query because its release does not know that kind. Released members send exactly this text.
-pub fn is_unknown_query(error: &StatusError) -> bool {
-    error.message.contains(&missing("question").message)
-}
-
 fn missing(what: &str) -> StatusError {
     StatusError::invalid_argument(format!("the question has no {what}"))
 }

@@ -110,6 +110,11 @@ pub trait AppendTargets: Send + Sync {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<Member<dyn IngesterAppendApi>>;
+    /// The number of ingesters on which all distributors agree for a profile of this time, of a service or else of the whole tenant.
+    /// `needed` is what this distributor's own traffic calls for.
+    fn agree_on_shards(&self, _tenant: &TenantId, _service: Option<&str>, needed: usize, _time_ns: i64) -> usize {
+        needed
+    }
     /// Returns once some ingester accepts pushes, or after a few seconds without one.
     async fn until_writable(&self) {}
 }
@@ -143,6 +148,10 @@ pub trait QueryTargets: Send + Sync {
     }
     /// Checks whether an ingester is reachable, however busy it is. Returns within about a second.
     async fn is_reachable(&self, _name: &str) -> bool {
+        true
+    }
+    /// Whether every ingester and store-gateway that a query can reach states a release that answers [`PartialQuery::Coverage`].
+    fn all_know_coverage(&self) -> bool {
         true
     }
     /// Returns true if other ingesters would recover this ingester's rows after its loss. A query then waits for the recovery.

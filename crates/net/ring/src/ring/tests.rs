@@ -29,6 +29,7 @@ pub(crate) fn instance(id: &str, log_url: Option<&str>) -> Instance {
         log_url: log_url.map(str::to_owned),
         opens_marks: false,
         storage_format: None,
+        reads_format: None,
     }
 }
 

@@ -1,12 +1,10 @@
 //! Sets the fence of a delete: the position in each write-ahead log up to which the delete applies.
 
-use std::collections::BTreeMap;
-
-use flamelake_catalog::CatalogState;
+use flamelake_catalog::delete_objects::Fence;
 use flamelake_model::TenantId;
 use futures::future::join_all;
 
-use super::objects::{Fence, Folder};
+use super::objects::Folder;
 use crate::Compactor;
 use crate::error::DeleteError;
 
@@ -23,16 +21,6 @@ impl Compactor {
         }
         // Rebuild the catalog first. If it lacked some stored blocks, the fence would miss their rows.
         let (_, state) = self.deps.catalog.rebuild(tenant).await?;
-        folder.put_or_get(&Fence::new(self.now_ms(), state.version, logs(&state))).await
+        folder.put_or_get(&Fence::new(self.now_ms(), state.version, state.log_ends())).await
     }
-}
-
-/// The covered position of each log: its watermark, or the end of its rows in any live block if that is higher or the log has no watermark.
-fn logs(state: &CatalogState) -> BTreeMap<String, u64> {
-    let mut logs = state.covered.clone();
-    for range in state.blocks.values().flat_map(|meta| &meta.log_ranges) {
-        let through = logs.entry(range.log.clone()).or_default();
-        *through = range.to.max(*through);
-    }
-    logs
 }

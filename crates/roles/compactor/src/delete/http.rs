@@ -15,9 +15,9 @@ use http::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::objects::{DeleteState, DeleteStatus};
+use super::request::DeleteRequest;
 use crate::Compactor;
 use crate::error::DeleteError;
-use crate::predicate::DeleteRequest;
 
 /// Maximum size of a request body.
 const BODY_BYTES_MAX: usize = 64 << 10;

@@ -4,45 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, check_checksum, with_checksum};
-use flamelake_catalog::delete_objects::{self, EMPTIED, REMOVED};
-use flamelake_catalog::{CatalogState, EmptiedBlock};
-use flamelake_model::{StatusError, TenantId, TimestampMs};
+use flamelake_block::meta::{BlockMeta, Ulid, with_checksum};
+use flamelake_catalog::delete_objects::{self, EMPTIED, EmptiedBlock, FORMAT, Fence, REMOVED, Request, decode};
+use flamelake_catalog::{CatalogState, DeletePredicate};
+use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StorageError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::DeleteError;
-use crate::predicate::{DeletePredicate, DeleteRequest};
-
-/// The format that this code writes and reads.
-const FORMAT: u32 = 1;
 
 /// An object that has a fixed name in the delete's folder.
 pub(super) trait Stored: Serialize + DeserializeOwned {
     const NAME: &'static str;
-}
-
-/// The accepted request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Request {
-    format: u32,
-    pub(super) id: Ulid,
-    pub(super) at_ms: i64,
-    selector: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    profile_type: Option<String>,
-    start_ms: i64,
-    end_ms: i64,
-}
-
-/// Separates older rows from later ones. Rows at or below the fence existed when the delete began.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Fence {
-    pub(super) format: u32,
-    pub(super) at_ms: i64,
-    pub(super) version: u64,
-    pub(super) logs: BTreeMap<String, u64>,
 }
 
 /// Records that no live block contains a matching row any more.
@@ -55,10 +29,13 @@ pub(super) struct Rewritten {
 }
 
 /// What the rewrite of one block removed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RemovedRows {
     pub(super) format: u32,
     pub(super) block: Ulid,
+    /// The blocks from which this one was made.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    sources: Vec<Ulid>,
     pub(super) profiles: u64,
     pub(super) samples: u64,
     pub(super) bytes: u64,
@@ -136,11 +113,11 @@ pub struct DeleteStatus {
 }
 
 impl Stored for Request {
-    const NAME: &'static str = "request.json";
+    const NAME: &'static str = delete_objects::REQUEST;
 }
 
 impl Stored for Fence {
-    const NAME: &'static str = "fence.json";
+    const NAME: &'static str = delete_objects::FENCE;
 }
 
 impl Stored for Rewritten {
@@ -148,45 +125,7 @@ impl Stored for Rewritten {
 }
 
 impl Stored for Receipt {
-    const NAME: &'static str = "receipt.json";
-}
-
-impl Request {
-    pub(super) fn new(id: Ulid, at_ms: i64, request: &DeleteRequest) -> Self {
-        let range = request.predicate.range;
-        let (selector, profile_type) = (request.selector.clone(), request.profile_type.clone());
-        Self { format: FORMAT, id, at_ms, selector, profile_type, start_ms: range.start().0, end_ms: range.end().0 }
-    }
-
-    /// The predicate for the rows to delete.
-    pub(super) fn predicate(&self) -> Result<DeletePredicate, StatusError> {
-        let (start, end) = (Some(TimestampMs(self.start_ms)), Some(TimestampMs(self.end_ms)));
-        Ok(DeleteRequest::parse(&self.selector, self.profile_type.as_deref(), start, end)?.predicate)
-    }
-}
-
-impl Fence {
-    pub(super) fn new(at_ms: i64, version: u64, logs: BTreeMap<String, u64>) -> Self {
-        Self { format: FORMAT, at_ms, version, logs }
-    }
-
-    /// Whether a block with these log ranges may contain rows from before the fence. A block without ranges may.
-    pub(super) fn holds(&self, ranges: &[LogRange]) -> bool {
-        // An older version may have merged blocks across the fence. Such a block counts as entirely before it, because every older row must
-        // be deleted.
-        let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
-        ranges.is_empty() || ranges.iter().any(starts_before)
-    }
-
-    /// Whether a block with these log ranges contains only rows from before the fence.
-    fn holds_all(&self, ranges: &[LogRange]) -> bool {
-        ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
-    }
-
-    /// The live blocks that contain rows from before the fence.
-    pub(super) fn blocks_below<'a>(&'a self, state: &'a CatalogState) -> impl Iterator<Item = &'a Arc<BlockMeta>> {
-        state.blocks.values().filter(|meta| self.holds(&meta.log_ranges))
-    }
+    const NAME: &'static str = delete_objects::RECEIPT;
 }
 
 impl Rewritten {
@@ -203,8 +142,8 @@ impl Rewritten {
 }
 
 impl RemovedRows {
-    pub(super) fn new(block: Ulid, profiles: u64, samples: u64, bytes: u64) -> Self {
-        Self { format: FORMAT, block, profiles, samples, bytes }
+    pub(super) fn new(block: &BlockMeta, profiles: u64, samples: u64, bytes: u64) -> Self {
+        Self { format: FORMAT, block: block.ulid, sources: block.sources.clone(), profiles, samples, bytes }
     }
 }
 
@@ -264,6 +203,12 @@ impl Folder {
         self.get().await
     }
 
+    pub(super) async fn predicate(&self) -> Result<Option<(Request, DeletePredicate)>, DeleteError> {
+        let Some(request) = self.request().await? else { return Ok(None) };
+        let predicate = request.predicate().map_err(|error| self.damaged(Request::NAME, &error.message))?;
+        Ok(Some((request, predicate)))
+    }
+
     pub(super) async fn fence(&self) -> Result<Option<Fence>, DeleteError> {
         self.get().await
     }
@@ -311,15 +256,7 @@ impl Folder {
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
-    /// Deletes the records of a block's rewrite that was not committed.
-    pub(super) async fn delete_rewrite_records(&self, block: Ulid) -> Result<(), DeleteError> {
-        for name in [EMPTIED, REMOVED] {
-            let key = format!("{}{name}{block}.json", self.prefix);
-            self.bucket.delete(&key).await.map_err(|source| DeleteError::Storage { key, source })?;
-        }
-        Ok(())
-    }
-
+    /// What the delete has removed from each block.
     pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, DeleteError> {
         let prefix = format!("{}{REMOVED}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.
@@ -329,6 +266,9 @@ impl Folder {
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
+        // If a block had matches, the rewrites of its sources have lost a race with a merge or another delete, and removed nothing.
+        let lost: BTreeSet<Ulid> = all.iter().flat_map(|removed| removed.sources.clone()).collect();
+        all.retain(|removed| !lost.contains(&removed.block));
         Ok(all)
     }
 
@@ -363,20 +303,4 @@ impl Folder {
 
 fn encode(object: &impl Serialize) -> Bytes {
     with_checksum(&serde_json::to_vec(object).expect("strings and numbers only")).into()
-}
-
-/// Verifies and decodes a stored object. It never panics, whatever the input.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    #[derive(Deserialize)]
-    struct Format {
-        format: u32,
-    }
-    if check_checksum(bytes) != Some(true) {
-        return Err("its checksum differs".to_owned());
-    }
-    let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    if format != FORMAT {
-        return Err(format!("format is {format}, this binary reads {FORMAT}"));
-    }
-    serde_json::from_slice(bytes).map_err(|error| error.to_string())
 }

@@ -1,11 +1,12 @@
 //! The last step of a delete: waits until the files and logs that held the deleted rows are gone, then writes the receipt.
 
 use flamelake_catalog::CatalogState;
+use flamelake_catalog::delete_objects::Request;
 use flamelake_model::TenantId;
 use futures::future::join_all;
 use tracing::info;
 
-use super::objects::{Folder, Receipt, Request, Rewritten};
+use super::objects::{Folder, Receipt, Rewritten};
 use crate::Compactor;
 use crate::error::DeleteError;
 

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_block::reader::{BlockReader, Needs};
-use flamelake_catalog::{CatalogState, Commit, CommitOutcome, EmptiedBlock, NamedServices, RemovalReason};
-use flamelake_model::{TenantId, TimestampNs, label_name};
+use flamelake_catalog::delete_objects::{EmptiedBlock, Fence};
+use flamelake_catalog::{CatalogState, CommitOutcome, DeletePredicate, RemovalReason};
+use flamelake_model::TenantId;
 use tracing::info;
 
-use super::objects::{Fence, Folder, RemovedRows, Rewritten};
+use super::objects::{Folder, RemovedRows, Rewritten};
 use crate::Compactor;
 use crate::error::{DeleteError, MergeError};
 use crate::merge::{MergeJob, MergeOutput, merge};
-use crate::predicate::DeletePredicate;
+use crate::plan::{Job, Task};
 
 /// Maximum number of passes. If concurrent commits keep changing the blocks, the next round continues the work.
 const PASSES_MAX: usize = 100;
@@ -28,7 +28,9 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
         let state = self
-            .rewrite_until_clean(tenant, folder, predicate, |state| fence.blocks_below(state).cloned().collect())
+            .rewrite_until_clean(tenant, folder, predicate, |state| {
+                state.blocks.values().filter(|meta| fence.holds(&meta.log_ranges)).cloned().collect()
+            })
             .await?;
         let waiting = self.non_live_blocks(tenant, &state).await?;
         info!(%tenant, delete = %folder.id, version = state.version, "no live block holds a match of the delete");
@@ -46,17 +48,18 @@ impl Compactor {
         // Blocks are immutable, so a block without a match never needs to be checked again.
         let mut clean = BTreeSet::new();
         for _ in 0..PASSES_MAX {
-            let state = self.deps.catalog.load(tenant).await?;
+            let mut state = self.deps.catalog.load(tenant).await?;
             let mut found = false;
             for meta in select(&state) {
-                if clean.contains(&meta.ulid) || !may_hold(&meta, predicate) {
+                // Another compactor may have replaced the block. The next pass sees its result.
+                if clean.contains(&meta.ulid) || !predicate.may_match(&meta) || !state.blocks.contains_key(&meta.ulid) {
                     continue;
                 }
                 match self.holds_match(tenant, meta.ulid, predicate).await {
                     Ok(false) => drop(clean.insert(meta.ulid)),
                     Ok(true) => {
                         found = true;
-                        self.rewrite_block(tenant, folder, &state, &meta, predicate).await?;
+                        state = self.rewrite_block(tenant, folder, &state, &meta, predicate).await?;
                     }
                     // The block may have been removed and swept since the state was loaded.
                     Err(error) if error.missing_block().is_some() => {
@@ -81,45 +84,39 @@ impl Compactor {
         block: Ulid,
         predicate: &DeletePredicate,
     ) -> Result<bool, MergeError> {
-        let failed = |source| MergeError::Read { block, source };
-        let mut reader = BlockReader::open(self.deps.bucket.clone(), tenant, block).await.map_err(failed)?;
-        let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
-        let needs = Needs { profiles: true, ..Needs::default() };
-        for run in reader.runs_to_read_ahead(&parts, needs).map_err(failed)? {
-            let _ahead = reader.read_ahead(run, needs).await.map_err(failed)?;
-            for &part in run {
-                let entries = reader.series(part).await.map_err(failed)?;
-                let series: Vec<u32> = (0..)
-                    .zip(entries.iter())
-                    .filter(|(_, one)| predicate.matches_series(&one.labels))
-                    .map(|(at, _)| at)
-                    .collect();
-                let mut found = false;
-                let (from, to) = (predicate.range.start_ns(), predicate.range.end_ns());
-                reader.profiles(part, &series, from, to, &mut |_, _| found = true).await.map_err(failed)?;
-                if found {
-                    return Ok(true);
-                }
-                reader.forget(part);
-            }
-        }
-        Ok(false)
+        let found = self.deps.catalog.find_matches(tenant, block, &[predicate]).await;
+        Ok(found.map_err(|source| MergeError::Read { block, source })?[0])
     }
 
-    async fn rewrite_block(
+    /// Writes an unlisted block again without the rows of a delete, so that a repair can make its other rows live.
+    pub(crate) async fn rewrite_unlisted(
+        &self,
+        tenant: &TenantId,
+        source: &BlockMeta,
+        delete: Ulid,
+    ) -> Result<(), DeleteError> {
+        let folder = Folder::new(&self.deps.bucket, tenant, delete);
+        let (_, predicate) = folder.predicate().await?.ok_or_else(|| folder.damaged("request.json", "it is gone"))?;
+        let state = self.deps.catalog.load(tenant).await?;
+        let (_, removed) = self.write_rest(tenant, &folder, &state, source, &predicate).await?;
+        info!(%tenant, %delete, block = %source.ulid, profiles = removed.profiles, "unlisted block rewritten");
+        Ok(())
+    }
+
+    /// Uploads a block with the rows that do not match, or records that all of them match.
+    async fn write_rest(
         &self,
         tenant: &TenantId,
         folder: &Folder,
         state: &CatalogState,
-        source: &Arc<BlockMeta>,
+        source: &BlockMeta,
         predicate: &DeletePredicate,
-    ) -> Result<(), DeleteError> {
+    ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), DeleteError> {
         let ulid = self.deps.catalog.next_block_id_after(state, &[source.ulid]);
         let job = MergeJob {
             ulids: &[ulid],
-            level: source.level,
+            task: &Task::from(Job { level: source.level, blocks: vec![source.ulid] }),
             is_format_2: state.is_format_2(),
-            sources: &[source.ulid],
             rows_bytes_max: self.config.rows_bytes_max(),
             predicate: Some(predicate),
         };
@@ -129,35 +126,34 @@ impl Compactor {
             None => folder.put_emptied(&EmptiedBlock::new(source, ulid)).await.map(|()| None)?,
         };
         let bytes = source.bytes.saturating_sub(rest.as_ref().map_or(0, |meta| meta.bytes));
-        folder
-            .put_removed(&RemovedRows::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes))
-            .await?;
-        let add = Vec::from_iter(rest);
-        let commit =
-            Commit { add, remove: vec![source.ulid], reason: Some(RemovalReason::Deleted), ..Commit::default() };
-        match self.deps.catalog.commit(tenant, commit).await? {
+        Ok((rest, RemovedRows::new(source, counts.deleted_profiles, counts.deleted_samples, bytes)))
+    }
+
+    /// Replaces a live block, unless another commit is first. Returns the newest state.
+    async fn rewrite_block(
+        &self,
+        tenant: &TenantId,
+        folder: &Folder,
+        state: &CatalogState,
+        source: &BlockMeta,
+        predicate: &DeletePredicate,
+    ) -> Result<Arc<CatalogState>, DeleteError> {
+        let (rest, removed) = self.write_rest(tenant, folder, state, source, predicate).await?;
+        folder.put_removed(&removed).await?;
+        let outcome =
+            self.deps.catalog.replace(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted).await?;
+        let RemovedRows { block, profiles, samples, bytes, .. } = removed;
+        match outcome {
             CommitOutcome::Committed(_) => {
-                let RemovedRows { profiles, samples, .. } =
-                    RemovedRows::new(source.ulid, counts.deleted_profiles, counts.deleted_samples, bytes);
                 for (kind, count) in [("profile", profiles), ("sample", samples)] {
                     self.metrics.deleted_rows_total.with_label_values(&[kind]).inc_by(count);
                 }
-                info!(%tenant, delete = %folder.id, block = %source.ulid, profiles, samples, bytes, "block rewritten");
+                info!(%tenant, delete = %folder.id, %block, profiles, samples, bytes, "block rewritten");
             }
-            // Another process has rewritten the block and recorded the same counts.
-            CommitOutcome::AlreadyDone(state) if !was_merged(&state, source.ulid) => {}
-            CommitOutcome::AlreadyDone(state)
-            | CommitOutcome::Invalid { state, .. }
-            | CommitOutcome::Rebuild { state, .. } => {
-                self.metrics.lost_races_total.inc();
-                // If a merge that started before the delete has consumed the block, its result is rewritten instead, so drop this record.
-                // If another process has rewritten the block, the record is correct.
-                if was_merged(&state, source.ulid) {
-                    folder.delete_rewrite_records(source.ulid).await?;
-                }
-            }
+            CommitOutcome::AlreadyDone(_) => {}
+            CommitOutcome::Invalid { .. } | CommitOutcome::Rebuild { .. } => self.metrics.lost_races_total.inc(),
         }
-        Ok(())
+        Ok(Arc::clone(outcome.state()))
     }
 
     /// The blocks that have files in the bucket but are not live.
@@ -170,23 +166,4 @@ impl Compactor {
         blocks.retain(|block| !state.blocks.contains_key(block));
         Ok(blocks)
     }
-}
-
-/// Whether a merge or a split has replaced the block.
-fn was_merged(state: &CatalogState, block: Ulid) -> bool {
-    state.reasons.get(&block) == Some(&RemovalReason::Merged)
-        || state.blocks.values().any(|meta| (meta.sources.len() > 1 || meta.is_split) && meta.sources.contains(&block))
-}
-
-/// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type cannot exclude a block, because the
-/// entry does not list the types of empty profiles.
-fn may_hold(meta: &BlockMeta, predicate: &DeletePredicate) -> bool {
-    if meta.summary.is_some() {
-        return predicate.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
-            && NamedServices::of(&predicate.selector).may_be_in(meta);
-    }
-    meta.partitions.iter().any(|part| {
-        predicate.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
-            && predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name)
-    })
 }

@@ -1,11 +1,12 @@
 //! Tests of parsing delete requests, the predicate, the fence and the stored objects.
 
 use flamelake_block::meta::{LogRange, with_checksum};
+use flamelake_catalog::delete_objects::{Fence, decode};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
 use flamelake_testkit::fuzz;
 
 use super::http::parse;
-use super::objects::{Fence, Receipt, Request, Rewritten, decode};
+use super::objects::{Receipt, Rewritten};
 use super::*;
 
 #[test]
@@ -42,7 +43,7 @@ fn a_row_goes_by_labels_and_type() {
 #[test]
 fn a_fence_parts_blocks() {
     let fence = Fence::new(0, 1, [("a/1".to_owned(), 10)].into());
-    let range = |log: &str, from, to| LogRange { log: log.to_owned(), from, to };
+    let range = |log: &str, from, to| LogRange::new(log, from, to);
     assert!(fence.holds(&[range("a/1", 5, 10)]));
     assert!(!fence.holds(&[range("a/1", 10, 12)]));
     assert!(!fence.holds(&[range("b/1", 0, 12)]));

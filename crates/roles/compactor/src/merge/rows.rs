@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use flamelake_block::meta::Period;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesRows};
@@ -48,9 +49,14 @@ impl<'a> RowsMerger<'a> {
         Self { readers, inputs, bytes_max }
     }
 
-    /// Reads all rows of a slice, with the series in the given order. The profiles of a series are unordered, because the writer sorts
+    /// Reads the rows of a slice in `period`, with the series in the given order. The profiles of a series are unordered, because the writer sorts
     /// them.
-    pub(super) async fn rows(&self, slice: &Slice, counts: &mut Counts) -> Result<Vec<SeriesRows>, MergeError> {
+    pub(super) async fn rows(
+        &self,
+        slice: &Slice,
+        period: Period,
+        counts: &mut Counts,
+    ) -> Result<Vec<SeriesRows>, MergeError> {
         let mut builders: Vec<SeriesBuilder<'_>> =
             slice.series.iter().map(|one| SeriesBuilder::new(one, &slice.repeated, self.bytes_max)).collect();
         for (at, input) in self.inputs.iter().enumerate() {
@@ -60,7 +66,14 @@ impl<'a> RowsMerger<'a> {
                 .enumerate()
                 .flat_map(|(to, one)| one.from.iter().filter(|(input, _)| *input == at).map(move |from| (from.1, to)))
                 .collect();
-            self.read(input, &wanted, (slice.from, slice.to), &mut builders, counts).await?;
+            self.read(
+                input,
+                &wanted,
+                (TimestampNs(period.first_ns), TimestampNs(period.last_ns)),
+                &mut builders,
+                counts,
+            )
+            .await?;
         }
         if builders.iter().any(|one| one.is_too_large) {
             let block = self.readers.first().map(|reader| reader.meta().ulid).unwrap_or_default();

@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use flamelake_block::meta::Period;
 use flamelake_block::reader::BlockReader;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{ProfileId, TimestampNs};
@@ -17,10 +18,7 @@ const PIECES_MAX: u64 = 1024;
 #[derive(Debug)]
 pub(super) struct Slice {
     pub(super) series: Vec<MergedSeries>,
-    /// The inclusive start of the slice's time range.
-    pub(super) from: TimestampNs,
-    /// The inclusive end of the slice's time range.
-    pub(super) to: TimestampNs,
+    pub(super) period: Period,
     /// The profiles that an earlier source also has, possibly in another slice, as pairs of reader index and id. Empty if the slice holds
     /// whole series.
     pub(super) repeated: HashSet<(usize, ProfileId)>,
@@ -55,7 +53,7 @@ pub(super) async fn slices(
 }
 
 fn whole_series(series: Vec<MergedSeries>) -> Slice {
-    Slice { series, from: TimestampNs(i64::MIN), to: TimestampNs(i64::MAX), repeated: HashSet::new() }
+    Slice { series, period: Period::ALWAYS, repeated: HashSet::new() }
 }
 
 /// Groups adjacent series for as long as their rows fit into `bytes_max`. Each group has at least one series.
@@ -98,14 +96,8 @@ async fn split_by_time(
     }
     let repeated = repeated(&entries);
     let starts = starts(&mut entries, bytes_max.max(series.bytes.div_ceil(PIECES_MAX)));
-    let ends = starts.iter().skip(1).map(|next| next - 1).chain([i64::MAX]);
-    let piece = |(start, end): (&i64, i64)| Slice {
-        series: vec![series.clone()],
-        from: TimestampNs(*start),
-        to: TimestampNs(end),
-        repeated: repeated.clone(),
-    };
-    Ok(starts.iter().zip(ends).map(piece).collect())
+    let piece = |period| Slice { series: vec![series.clone()], period, repeated: repeated.clone() };
+    Ok(Period::divide(&starts[1..]).into_iter().map(piece).collect())
 }
 
 /// Finds the profiles that an earlier source also has. The entries must be grouped by source. Duplicates within one source are kept,

@@ -9,29 +9,10 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::shard::Shard;
 use flamelake_catalog::is_part_of_a_flush;
 
-use super::{Job, PlanLimits, groups};
+use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns};
 
 /// One job writes at most 2 to the power of this many blocks. More would be so small that requests cost more than a second pass.
 const SPLIT_BITS_MAX: u8 = 4;
-/// A merged block of a whole day rests if it has more than `1 / RESTING_SHARE` of the bytes of a job.
-const RESTING_SHARE: u64 = 16;
-
-/// A job, with the number of its results and its place among the compactors.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Task {
-    /// The sources, which all belong to one shard. A split can have a single one.
-    pub job: Job,
-    /// The job writes 2 to the power of this many blocks, one for each part of its shard.
-    pub split_bits: u8,
-    /// Modulo the number of compactors, this says which of them runs the job.
-    pub lane: usize,
-}
-
-impl From<Job> for Task {
-    fn from(job: Job) -> Self {
-        Self { job, split_bits: 0, lane: 0 }
-    }
-}
 
 /// The blocks whose newest rows are in one window, by shard and in the order of their oldest rows.
 struct Window<'a> {
@@ -54,7 +35,8 @@ pub fn plan_shards<'a>(
     let is_free = |block: &&BlockMeta| !set_aside.contains(&block.ulid) && !is_part_of_a_flush(block);
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(is_free).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
-    let (mut tasks, mut busy_days) = (Vec::new(), BTreeSet::new());
+    let (by_day, days_to_cut) = cuts::take_across_days(&mut blocks, limits, now_ns);
+    let (mut tasks, mut busy_days) = (cuts::take_across_windows(&mut blocks, limits, now_ns), BTreeSet::new());
     for window in windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns) {
         let own = window.tasks(limits, compactors, now_ns);
         if !own.is_empty() {
@@ -63,8 +45,10 @@ pub fn plan_shards<'a>(
         }
         tasks.extend(own);
     }
-    // A day waits for its short windows. Otherwise each of them would have the day written again.
-    for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !busy_days.contains(&day.number)) {
+    tasks.extend(by_day);
+    // A day waits for its short windows and for its rows in other blocks. Otherwise each of them would have the day written again.
+    let is_busy = |day: &i64| busy_days.contains(day) || days_to_cut.iter().any(|days| days.contains(day));
+    for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !is_busy(&day.number)) {
         tasks.extend(day.tasks(limits, compactors, now_ns));
     }
     tasks
@@ -78,16 +62,10 @@ pub(crate) fn next_change_ns<'a>(
 ) -> i64 {
     let changes = |block: &BlockMeta| {
         let completion = |window_ns| limits.completion_ns(block.max_time_ns.div_euclid(window_ns), window_ns);
-        limits.windows_ns.map(completion).into_iter().chain(rest_ends_ns(block, limits))
+        let first_day = limits.completion_ns(block.min_time_ns.div_euclid(limits.windows_ns[1]), limits.windows_ns[1]);
+        limits.windows_ns.map(completion).into_iter().chain(rest_ends_ns(block, limits)).chain([first_day])
     };
     blocks.into_iter().flat_map(changes).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
-}
-
-/// Until when a large block of a day is left alone, so that a trickle of late profiles does not have it written again in every round.
-fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
-    let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
-    let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;
-    rests.then(|| written_ns.saturating_add(limits.windows_ns[0]))
 }
 
 fn windows<'a>(
@@ -113,7 +91,7 @@ impl Window<'_> {
         for (shard, blocks) in &self.shards {
             // Consecutive shards and windows go to different compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
-            let task = |blocks, split_bits, lane| Task { job: Job { level: self.level, blocks }, split_bits, lane };
+            let task = |blocks, split_bits, lane| Task { split_bits, lane, ..Job { level: self.level, blocks }.into() };
             if shard.bits() < bits {
                 let split_bits = (bits - shard.bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -122,7 +100,15 @@ impl Window<'_> {
                     tasks.extend(self.splits(&own, limits).into_iter().map(|group| task(group, split_bits, seat)));
                 }
             } else if !shard.ancestors().any(|larger| self.shards.contains_key(&larger)) {
-                tasks.extend(self.merges(blocks, limits, now_ns).into_iter().map(|group| task(group, 0, lane)));
+                if limits.may_cut && self.is_complete && cuts::bytes_of(blocks) > limits.bytes_max {
+                    tasks.extend(
+                        cuts::separate(blocks, self.level, limits, now_ns)
+                            .into_iter()
+                            .map(|task| Task { lane, ..task }),
+                    );
+                } else {
+                    tasks.extend(self.merges(blocks, limits, now_ns).into_iter().map(|group| task(group, 0, lane)));
+                }
             }
         }
         tasks

@@ -7,6 +7,7 @@ use super::*;
 const HOUR: i64 = 3_600_000_000_000;
 
 const LIMITS: PlanLimits = PlanLimits {
+    may_cut: false,
     windows_ns: [2 * HOUR, 24 * HOUR],
     grace_ns: HOUR / 2,
     blocks_max: 4,

@@ -267,3 +267,31 @@ async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_o
         assert_eq!(stored.len(), usize::from(!deletes_all), "{when}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_blocks_that_are_restored_alone_give_back_only_what_was_not_deleted() {
+    let (blocks, expected, _) = blocks(&mut seeded_rng("old_blocks_that_are_restored"), 4).await;
+    let (world, mut old) = (World::new(1 << 30), Vec::new());
+    for block in blocks {
+        world.add(block, 0).await;
+    }
+    for entry in world.bucket.list("tenants/t/blocks/").await.unwrap() {
+        old.push((world.bucket.get(&entry.key).await.unwrap(), entry.key));
+    }
+    // No object of the delete names the old blocks.
+    world.merge_all().await;
+    world.sweep_after(LONG).await;
+    finish(&world, world.compactor.create_delete(&world.tenant, &request()).await.unwrap().id).await;
+    for entry in world.bucket.list("tenants/t/blocks/").await.unwrap() {
+        world.bucket.delete(&entry.key).await.unwrap();
+    }
+    world.lose_catalog().await;
+    for (bytes, key) in old {
+        world.bucket.put(&key, bytes).await.unwrap();
+    }
+    for _ in 0..3 {
+        world.compactor.clean_all().await;
+    }
+    assert_eq!(world.answers().await, expected);
+    crate::shards::expect_no_garbage(&world).await;
+}

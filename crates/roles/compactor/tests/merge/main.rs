@@ -2,6 +2,7 @@
 //! a merge stops.
 #![allow(missing_docs)]
 
+mod cuts;
 mod deletes;
 mod marks;
 mod rounds;

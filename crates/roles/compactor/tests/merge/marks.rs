@@ -35,3 +35,13 @@ async fn lost_marks_count_until_every_ingester_has_answered() {
     world.compactor.clean_all().await;
     assert_eq!(world.state().await.marked_ingesters(), Some([].into()));
 }
+
+#[tokio::test]
+async fn a_watermark_goes_when_nothing_else_of_its_ingester_is_left() {
+    let world = World::new(1 << 30);
+    let covered = ["one/A", "gone/A", "recovering/A"].map(|log| (log.to_owned(), (0, 5))).into();
+    world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
+    world.bucket.put("log/recovering/A/00000000000000000005", "rows".into()).await.unwrap();
+    world.compactor.clean_all().await;
+    assert_eq!(world.state().await.covered.keys().collect::<Vec<_>>(), ["one/A", "recovering/A"]);
+}

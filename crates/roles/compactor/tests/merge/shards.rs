@@ -21,13 +21,13 @@ const MINUTE: Duration = Duration::from_secs(60);
 const SERVICES: [&str; 20] =
     ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p", "q", "r", "s", "t"];
 
-fn blocks(seed: &str, count: usize) -> Vec<Vec<Rows>> {
+pub(crate) fn blocks(seed: &str, count: usize) -> Vec<Vec<Rows>> {
     let mut rng = seeded_rng(seed);
     (0..count).map(|_| block_of_many(&SERVICES, &mut rng)).collect()
 }
 
 /// A tenant whose blocks were written in format 1, and whose catalog was moved afterwards.
-async fn world_of(blocks: &[Vec<Rows>]) -> World {
+pub(crate) async fn world_of(blocks: &[Vec<Rows>]) -> World {
     let world = World::new(1 << 30);
     for block in blocks {
         world.add(block.clone(), 0).await;
@@ -44,7 +44,7 @@ fn compactor(world: &World, ownership: impl Ownership + 'static) -> Compactor {
 }
 
 fn split(state: &CatalogState, split_bits: u8) -> Task {
-    Task { job: Job { level: 1, blocks: state.blocks.keys().copied().collect() }, split_bits, lane: 0 }
+    Task { split_bits, ..Job { level: 1, blocks: state.blocks.keys().copied().collect() }.into() }
 }
 
 fn shards(state: &CatalogState) -> Vec<Shard> {
@@ -54,7 +54,7 @@ fn shards(state: &CatalogState) -> Vec<Shard> {
 }
 
 /// Sweeps until nothing is left to wait for, and checks that exactly the live blocks have files.
-async fn expect_no_garbage(world: &World) {
+pub(crate) async fn expect_no_garbage(world: &World) {
     for _ in 0..3 {
         world.sweep_after(LONG).await;
     }

@@ -45,7 +45,7 @@ pub(crate) struct World {
     pub(crate) compactor: Arc<Compactor>,
     pub(crate) ingester: Arc<FakeIngester>,
     /// The compactor's own catalog store, which remembers how long it has seen each block.
-    catalog: Arc<CatalogStore>,
+    pub(crate) catalog: Arc<CatalogStore>,
     /// Holds the metrics of the bucket's requests.
     registry: Registry,
     clock: OffsetClock,
@@ -177,7 +177,8 @@ impl World {
     /// Like [`another_compactor`](Self::another_compactor), in a cluster whose members all read the format that `format` holds.
     pub(crate) fn compactor_among(&self, format: &Arc<AtomicU32>) -> Compactor {
         let format = Arc::clone(format);
-        let catalog = catalog(&self.bucket, &self.clock).with_members(move || format.load(Ordering::Relaxed));
+        let catalog =
+            catalog(&self.bucket, &self.clock).with_members(move || Some(format.load(Ordering::Relaxed)), drop);
         self.compactor_on(catalog, CompactorConfig::default(), Arc::new(OwnsAll), Arc::new(Arc::new(Limits::default())))
     }
 
@@ -257,7 +258,7 @@ impl World {
             ulid: self.catalog.next_block_id(&*self.state().await),
             tenant: self.tenant.clone(),
             level,
-            log_ranges: vec![LogRange { log: "one/01ARZ3NDEKTSV4RRFFQ69G5FAV".to_owned(), from, to: from + 10 }],
+            log_ranges: vec![LogRange::new("one/01ARZ3NDEKTSV4RRFFQ69G5FAV", from, from + 10)],
             sources: Vec::new(),
         };
         let block = write_block(identity, rows.iter().map(partition)).unwrap();
@@ -278,7 +279,7 @@ impl World {
         let catalog = catalog(&self.bucket, &self.clock);
         catalog.load(&self.tenant).await.unwrap();
         let meta = self.upload(&rows, level, self.logged.fetch_add(10, Ordering::Relaxed)).await;
-        let LogRange { log, from, to } = meta.log_ranges[0].clone();
+        let LogRange { log, from, to, .. } = meta.log_ranges[0].clone();
         let commit =
             Commit { add: vec![Arc::new(meta)], covered: BTreeMap::from([(log, (from, to))]), ..Commit::default() };
         let outcome = catalog.commit(&self.tenant, commit).await.unwrap();

@@ -1,5 +1,6 @@
 //! What an ingester remembers about its open marks in one tenant's catalog. `marks` reads and writes them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flamelake_catalog::OpenMark;
@@ -23,4 +24,8 @@ pub(crate) struct MarkState {
     pub(crate) pushed_at: Option<Duration>,
     /// When to compare the marks with the head. `None` if the catalog has no marks that this process may close.
     pub(crate) review_at: Option<Duration>,
+    /// The marks of other ingesters, as the catalog last showed them.
+    pub(crate) of_others: BTreeSet<OpenMark>,
+    /// When this process last found that the tenant's pushes had moved to or from another ingester.
+    pub(crate) moved_at: Option<Duration>,
 }

@@ -29,17 +29,23 @@ impl ServerRecord {
 
     /// Returns the newest record with its number, or an empty record and 0 if no record exists. Also deletes the oldest records.
     pub(super) async fn newest(bucket: &Bucket) -> anyhow::Result<(u64, Self)> {
+        let (numbers, record) = Self::read(bucket).await?;
+        let old: Vec<String> = numbers.iter().rev().skip(RECORDS_KEPT).map(|number| key(*number)).collect();
+        bucket.delete_all(&old).await?;
+        Ok((numbers.last().copied().unwrap_or(0), record))
+    }
+
+    /// Returns the numbers of all records, and the newest record.
+    pub(super) async fn read(bucket: &Bucket) -> anyhow::Result<(Vec<u64>, Self)> {
         let entries = bucket.list(FOLDER).await?;
         let number_of = |key: &str| key.strip_prefix(FOLDER)?.strip_suffix(".server")?.parse::<u64>().ok();
         let numbers: Vec<u64> = entries.iter().filter_map(|entry| number_of(&entry.key)).collect();
-        let Some(&number) = numbers.last() else { return Ok((0, Self::default())) };
-        let old: Vec<String> = numbers.iter().rev().skip(RECORDS_KEPT).map(|number| key(*number)).collect();
-        bucket.delete_all(&old).await?;
+        let Some(&number) = numbers.last() else { return Ok((numbers, Self::default())) };
         let damaged =
             || format!("{} is damaged: make sure that no other server runs, and delete this object", key(number));
         let record: Self = serde_json::from_slice(&bucket.get(&key(number)).await?).with_context(damaged)?;
         ensure!(record.format == FORMAT, "{} has format {}: upgrade this binary", key(number), record.format);
-        Ok((number, record))
+        Ok((numbers, record))
     }
 
     pub(super) async fn exists(bucket: &Bucket, number: u64) -> Result<bool, StorageError> {

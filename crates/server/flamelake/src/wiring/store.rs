@@ -49,11 +49,12 @@ async fn open(deps: &Deps<'_>) -> anyhow::Result<(Store, Option<Debuginfod>)> {
     let config = deps.settings.catalog.clone();
     let catalog = CatalogStore::new(bucket.clone(), Arc::clone(deps.clock), config, deps.registry);
     let catalog = match (deps.cluster.is_alone(), deps.cluster.members()) {
-        (true, _) => catalog.with_members(|| FORMAT_MAX),
+        (true, _) => catalog.with_members(|| Some(FORMAT_MAX), drop),
         (false, members) => {
             // The members lead to the local ingester, and so back to this catalog.
-            let members = Arc::downgrade(&members);
-            catalog.with_members(move || members.upgrade().map_or(1, |members| members.storage_format()))
+            let (asked, told) = (Arc::downgrade(&members), Arc::downgrade(&members));
+            let announce = move |format| told.upgrade().iter().for_each(|members| members.announce_format(format));
+            catalog.with_members(move || asked.upgrade()?.storage_format(), announce)
         }
     };
     let symbolizer = &deps.settings.symbolizer;

@@ -23,7 +23,7 @@ fn block(text: &str) -> Arc<BlockMeta> {
     let meta = serde_json::json!({
         "version": 1, "ulid": id(number(own)), "tenant": "t", "min_time_ns": 0, "max_time_ns": 1, "bytes": 1,
         "level": u32::from(!sources.is_empty()), "sources": sources, "partitions": [], "files": [],
-        "log_ranges": [LogRange { log: LOG.to_owned(), from: number(from), to: number(to) }],
+        "log_ranges": [LogRange::new(LOG, number(from), number(to))],
     });
     Arc::new(serde_json::from_value(meta).unwrap())
 }
@@ -81,14 +81,27 @@ fn without_a_base_all_is_rescued_that_is_no_copy() {
     check(&[], &["1: 0-5", "4: 5-12 of 2+3", "5: 0-9 of 1+2"], &[1, 4]);
 }
 
+/// The blocks with these numbers hold rows of a final delete.
+fn deleted_from(blocks: &[u64]) -> Erasures {
+    Erasures { deleted: blocks.iter().map(|block| (id(*block), Ulid::nil())).collect(), ..Erasures::default() }
+}
+
+#[test]
+fn the_later_id_of_a_lost_race_counts_for_nothing() {
+    let unlisted = ["2: 0-5 of 1", "3: 0-5 of 2", "4: 0-5 of 1"];
+    check_after(&deleted_from(&[1, 2, 4]), &["3: 0-5 of 2"], &unlisted[2..], &[3]);
+    check_after(&deleted_from(&[1, 2, 4]), &[], &unlisted, &[3]);
+    check_after(&Erasures { pending: [(id(2), 1), (id(4), 1)].into(), ..Erasures::default() }, &[], &unlisted, &[3]);
+}
+
 #[test]
 fn nothing_is_selected_that_a_delete_has_replaced() {
-    let replaced = Erasures { replaced: [id(3)].into(), ..Erasures::default() };
+    let replaced = deleted_from(&[1, 3]);
     let before = ["1: 0-5", "2: 5-9", "3: 0-9 of 1+2"];
     check_after(&replaced, &[], &[&before[..], &["4: 0-9 of 3"]].concat(), &[4]);
     // An older catalog was restored.
     check_after(&replaced, &before[..2], &["4: 0-9 of 3"], &[4]);
-    let emptied = Erasures { emptied: vec![crate::EmptiedBlock::new(&block(before[2]), id(4))], ..replaced };
+    let emptied = Erasures { emptied: Rows::of(&block(before[2])), ..replaced };
     check_after(&emptied, &[], &[&before[..], &["5: 9-11"]].concat(), &[5]);
 }
 
@@ -150,12 +163,12 @@ fn an_unfinished_split_gives_way() {
 
 #[test]
 fn a_split_that_raced_with_a_delete_is_not_its_rewrite() {
-    let replaced = Erasures { replaced: [id(1)].into(), ..Erasures::default() };
+    let replaced = deleted_from(&[1, 3]);
     // The delete won, although the shards have later ids.
     let rewritten = [block("2: 0-5 of 1")];
     assert_eq!(select(&rewritten, &[shard(1, 0, "3: 0-5 of 1"), shard(1, 1, "4: 0-5 of 1")], &replaced), rewritten);
     // The split won, and only one of its shards had matching rows. The first rewrite left its record behind.
-    let replaced = Erasures { replaced: [id(1), id(2)].into(), ..Erasures::default() };
+    let replaced = deleted_from(&[1, 2]);
     let again = Arc::new(BlockMeta { is_split: false, ..BlockMeta::clone(&shard(1, 0, "5: 0-5 of 2")) });
     let kept = [shard(1, 1, "3: 0-5 of 1"), again];
     let others = [block("1: 0-5"), shard(1, 0, "2: 0-5 of 1"), block("4: 0-5 of 1")];
@@ -165,8 +178,7 @@ fn a_split_that_raced_with_a_delete_is_not_its_rewrite() {
 #[test]
 fn an_emptied_shard_erases_its_sources_and_not_its_neighbour() {
     let (gone, neighbour) = (shard(1, 0, "2: 0-5 of 1"), shard(1, 1, "3: 0-5 of 1"));
-    let emptied = vec![EmptiedBlock::new(&gone, id(4))];
-    let erasures = Erasures { replaced: [id(2)].into(), emptied, ..Erasures::default() };
+    let erasures = Erasures { emptied: Rows::of(&gone), ..deleted_from(&[1, 2]) };
     assert_eq!(select(&[], &[block("1: 0-5"), gone, Arc::clone(&neighbour)], &erasures), [neighbour]);
 }
 

@@ -304,10 +304,12 @@ impl Reader {
     fn damage(&self, offset: usize, reason: String) -> JournalError {
         self.shared.metrics.damaged_records.inc();
         let path = self.open.as_ref().map(|open| open.path.clone()).unwrap_or_default();
-        let place = match folder::preserve_damaged(&self.shared.root, &self.id, &path) {
-            Ok(kept) => format!("{} (kept as {})", path.display(), kept.display()),
-            Err(error) => format!("{} (no copy was kept: {error})", path.display()),
-        };
+        let place =
+            match self.shared.lock.as_ref().map(|_| folder::preserve_damaged(&self.shared.root, &self.id, &path)) {
+                None => path.display().to_string(),
+                Some(Ok(kept)) => format!("{} (kept as {})", path.display(), kept.display()),
+                Some(Err(error)) => format!("{} (no copy was kept: {error})", path.display()),
+            };
         JournalError::Damaged { place, offset: offset as u64, reason }
     }
 }

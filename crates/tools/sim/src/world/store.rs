@@ -55,6 +55,16 @@ impl Objects {
         keys
     }
 
+    /// Whether the delete whose request contains `tag` has the object `name`.
+    pub(crate) fn has_delete_object(&self, tenant: &str, tag: &str, name: &str) -> bool {
+        self.below(&format!("tenants/{tenant}/deletes/")).any(|(key, object)| {
+            key.strip_suffix("request.json").is_some_and(|folder| {
+                String::from_utf8_lossy(&object.bytes).contains(tag)
+                    && self.objects.contains_key(&format!("{folder}{name}"))
+            })
+        })
+    }
+
     /// Deletes an object, or truncates it to its first bytes if `cuts` is set.
     pub(crate) fn lose(&mut self, key: &str, cuts: bool) {
         match self.objects.get_mut(key) {
@@ -75,6 +85,8 @@ pub(crate) struct SimStore {
     pub(crate) world: Arc<World>,
     pub(crate) process: ProcessId,
     pub(crate) name: String,
+    /// Added to each request of a slow process.
+    pub(crate) extra_latency: Duration,
 }
 
 /// How the object store treats one request. The names of the variants appear in the trace.
@@ -133,7 +145,7 @@ impl SimStore {
         let (is_create, is_write) = (operation == "create", matches!(operation, "create" | "put" | "delete"));
         let fault = self.pick_fault(is_create, is_write);
         let (world, key) = (Arc::clone(&self.world), key.to_owned());
-        let mut there = world.latency(2, 60);
+        let mut there = world.latency(2, 60) + self.extra_latency;
         let mut back = Some(world.latency(1, 30));
         if fault == RequestFault::Late {
             there = Duration::from_millis(world.draw(|rng| rng.random_range(LATE_MS)));
@@ -246,7 +258,7 @@ impl ObjectStore for SimStore {
 
     /// Deletes all keys in one request. If the request fails, some of the objects may remain.
     fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        let store = Self { world: Arc::clone(&self.world), process: self.process, name: self.name.clone() };
+        let store = Self { world: Arc::clone(&self.world), name: self.name.clone(), ..*self };
         let deleted = async move {
             let locations: Vec<Path> = locations.try_collect().await?;
             let Some(first) = locations.first().cloned() else { return Ok::<_, Error>(stream::iter(Vec::new())) };
@@ -269,7 +281,7 @@ impl ObjectStore for SimStore {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let store = Self { world: Arc::clone(&self.world), process: self.process, name: self.name.clone() };
+        let store = Self { world: Arc::clone(&self.world), name: self.name.clone(), ..*self };
         let folder = folder_of(prefix);
         let listing = async move {
             let below = folder.clone();

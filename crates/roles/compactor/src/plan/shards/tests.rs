@@ -6,8 +6,14 @@ use proptest::prelude::*;
 use super::*;
 
 const HOUR: i64 = 3_600_000_000_000;
-const LIMITS: PlanLimits =
-    PlanLimits { windows_ns: [2 * HOUR, 24 * HOUR], grace_ns: 0, blocks_max: 4, bytes_max: 1 << 30, services_max: 64 };
+const LIMITS: PlanLimits = PlanLimits {
+    windows_ns: [2 * HOUR, 24 * HOUR],
+    grace_ns: 0,
+    blocks_max: 4,
+    bytes_max: 1 << 30,
+    services_max: 64,
+    may_cut: true,
+};
 
 #[derive(Default)]
 struct Store {
@@ -46,7 +52,7 @@ impl Store {
         plan_shards(self.live.values(), &BTreeSet::new(), &LIMITS, 3, hour * HOUR)
     }
 
-    fn run(&mut self, Task { job, split_bits, lane }: Task) {
+    fn run(&mut self, Task { job, split_bits, lane, .. }: Task) {
         self.jobs_by_seat[lane % 3] += 1;
         // The `unwrap` fails if two tasks share a block.
         let sources: Vec<BlockMeta> = job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();

@@ -1,0 +1,128 @@
+//! The blocks that a merge writes: which rows each of them gets, and which rows its `block.json` claims.
+//!
+//! Together they claim exactly what the sources did, also where there are no rows. Otherwise a repair could not tell an empty part from a
+//! missing one. So an empty shard gets a block, and an empty period goes to its neighbour.
+
+use bytes::Bytes;
+use flamelake_block::meta::{BlockMeta, LogRange, Period, Ulid, VERSION};
+use flamelake_block::partition::PartitionRows;
+use flamelake_block::reader::BlockReader;
+use flamelake_block::shard::Shard;
+use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, ShardIdentity};
+use flamelake_model::TenantId;
+use flamelake_runtime::spawn_blocking;
+
+use crate::error::MergeError;
+use crate::plan::Task;
+
+/// The results of one merge. They differ either in their shards or in their periods.
+pub(super) struct Results {
+    parts: Vec<Part>,
+    is_version_2: bool,
+}
+
+struct Part {
+    ulid: Ulid,
+    level: u32,
+    shard: Shard,
+    period: Period,
+    writer: BlockWriter,
+}
+
+impl Results {
+    pub(super) fn new(
+        sources: &[BlockReader],
+        task: &Task,
+        ulids: &[Ulid],
+        is_format_2: bool,
+    ) -> Result<Self, MergeError> {
+        let shard = sources.first().map_or(Shard::WHOLE, |reader| reader.meta().shard);
+        let periods = Period::divide(&task.cuts);
+        let places: Vec<_> =
+            shard.split(task.split_bits).flat_map(|shard| periods.iter().map(move |period| (shard, *period))).collect();
+        if places.len() != ulids.len() || sources.iter().any(|reader| reader.meta().shard != shard) {
+            return Err(MergeError::MixedShards);
+        }
+        // A block of version 2 stays one, even if its catalog was lost and has begun again in format 1.
+        let is_version_2 =
+            is_format_2 || places.len() > 1 || sources.iter().any(|reader| reader.meta().version > VERSION);
+        let mut parts = Vec::new();
+        for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
+            let writer = BlockWriter::new(ulid)?.with_rollups()?;
+            let writer = if is_version_2 { writer.with_long_rollups() } else { writer };
+            let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
+            parts.push(Part { ulid, level, shard, period, writer });
+        }
+        Ok(Self { parts, is_version_2 })
+    }
+
+    /// Returns the positions of the results that get rows of a service from this period, each with its part of the period.
+    pub(super) fn targets(&self, service: &str, period: Period) -> Result<Vec<(usize, Period)>, MergeError> {
+        let own = Shard::of_service(service);
+        let parts = self.parts.iter().enumerate().filter(|(_, part)| part.shard.contains(own));
+        let targets: Vec<_> = parts.filter_map(|(at, part)| Some((at, part.period.intersect(period)?))).collect();
+        if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
+    }
+
+    /// Adds a partition to a result, and returns the parts of its files that are ready for upload.
+    pub(super) async fn write(&mut self, at: usize, rows: PartitionRows) -> Result<Vec<(String, Bytes)>, MergeError> {
+        let mut parts = std::mem::take(&mut self.parts);
+        let write = move || parts[at].writer.write_partition(rows).map(|()| parts);
+        self.parts = spawn_blocking(write).await.map_err(|_| MergeError::WriterDied)??;
+        Ok(self.parts[at].writer.take_parts())
+    }
+
+    pub(super) async fn finish(
+        mut self,
+        tenant: &TenantId,
+        sources: &[BlockReader],
+    ) -> Result<Vec<FinishedBlock>, MergeError> {
+        self.join_empty_periods();
+        let periods: Vec<Period> = self.parts.iter().map(|part| part.period).collect();
+        let empty_time_ns = sources.iter().map(|reader| reader.meta().max_time_ns).max().unwrap_or_default();
+        let mut blocks = Vec::new();
+        for Part { ulid, level, shard, period, writer } in self.parts {
+            let mut identity =
+                BlockIdentity { ulid, tenant: tenant.clone(), level, log_ranges: Vec::new(), sources: Vec::new() };
+            for source in sources {
+                if let Some(ranges) = claimed_ranges(source.meta(), period, &periods) {
+                    identity.sources.push(source.meta().ulid);
+                    identity.log_ranges.extend(ranges);
+                }
+            }
+            identity.log_ranges = LogRange::join(identity.log_ranges);
+            let shard =
+                self.is_version_2.then_some(ShardIdentity { shard, is_split: periods.len() > 1, empty_time_ns });
+            blocks.push(
+                spawn_blocking(move || writer.finish_as(identity, shard))
+                    .await
+                    .map_err(|_| MergeError::WriterDied)??,
+            );
+        }
+        Ok(blocks)
+    }
+
+    fn join_empty_periods(&mut self) {
+        self.parts.dedup_by(|later, earlier| {
+            let joins = later.shard == earlier.shard && (later.writer.is_empty() || earlier.writer.is_empty());
+            if joins {
+                let period = Period { last_ns: later.period.last_ns, ..earlier.period };
+                if earlier.writer.is_empty() {
+                    std::mem::swap(earlier, later);
+                }
+                earlier.period = period;
+            }
+            joins
+        });
+    }
+}
+
+/// Returns what the result for `own` claims of a source, if anything. A source whose rows are all in one of the `periods` is not cut,
+/// which keeps the lists short.
+fn claimed_ranges(source: &BlockMeta, own: Period, periods: &[Period]) -> Option<Vec<LogRange>> {
+    let has_all_rows = |period: &&Period| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
+    match periods.iter().find(has_all_rows) {
+        Some(period) => (*period == own).then(|| source.log_ranges.to_vec()),
+        None => Some(source.log_ranges.iter().filter_map(|range| range.during(own)).collect()),
+    }
+}

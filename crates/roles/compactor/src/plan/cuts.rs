@@ -1,0 +1,148 @@
+//! Plans where blocks are cut by time (docs/design/shards.md#rows-belong-to-their-own-time).
+//!
+//! The copies of a repeated push have the same service and time. So they meet in a merge if, in the end, no two blocks of a shard overlap
+//! in time. All lists of blocks are in the order of their oldest rows.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use flamelake_block::meta::BlockMeta;
+
+use super::{Job, PlanLimits, RESTING_SHARE, Task, groups, rest_ends_ns};
+
+/// One job writes at most one block more than this, like a split.
+const CUTS_MAX: u64 = 15;
+/// A short window is cut into at most this many parts. Each part repeats the symbols, so shorter ones hardly get smaller.
+const PARTS_PER_WINDOW_MAX: i64 = 128;
+
+/// Takes the blocks with rows of several days, once their first day is complete. Returns their tasks, and the days that get rows.
+pub(super) fn take_across_days(
+    blocks: &mut Vec<&BlockMeta>,
+    limits: &PlanLimits,
+    now_ns: i64,
+) -> (Vec<Task>, Vec<RangeInclusive<i64>>) {
+    let day_ns = limits.windows_ns[1];
+    let is_complete = |day: &i64| now_ns >= limits.completion_ns(*day, day_ns);
+    let is_due = |days: RangeInclusive<i64>| limits.may_cut && days.start() < days.end() && is_complete(days.start());
+    let due: Vec<_> = blocks.extract_if(.., |block| is_due(windows_of(block, day_ns))).collect();
+    let (mut tasks, mut taken) = (Vec::new(), BTreeSet::new());
+    for block in &due {
+        let days = windows_of(block, day_ns);
+        let mut task = Task { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
+        // A small first day is merged by the same job, so that the cut costs only one more block.
+        let position = |day: i64| blocks.partition_point(|other| other.min_time_ns.div_euclid(day_ns) < day);
+        let first_day = &blocks[position(*days.start())..position(days.start() + 1)];
+        let is_free = |other: &&BlockMeta| other.shard == block.shard && !taken.contains(&other.ulid);
+        if first_day.iter().all(is_free)
+            && bytes_of(first_day) <= limits.bytes_max / RESTING_SHARE
+            && let [group] = &groups(&[first_day, &[*block]].concat(), limits)[..]
+            && group.contains(&block.ulid)
+        {
+            task.job.blocks.clone_from(group);
+            taken.extend(group.iter().copied());
+        }
+        tasks.push(task);
+    }
+    blocks.retain(|block| !taken.contains(&block.ulid));
+    (tasks, due.iter().map(|block| windows_of(block, day_ns)).collect())
+}
+
+/// Takes the blocks of open days that overlap a block of another ingester in an earlier short window, and returns their tasks. Without the cut,
+/// the two would meet only in the merge of the day.
+pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
+    let [window_ns, day_ns] = limits.windows_ns;
+    let is_open = |block: &BlockMeta| now_ns < limits.completion_ns(block.min_time_ns.div_euclid(day_ns), day_ns);
+    let mut open: Vec<_> =
+        blocks.iter().copied().filter(|block| limits.may_cut && block.level < 2 && is_open(block)).collect();
+    open.sort_by_key(|block| block.max_time_ns);
+    let mut tasks = Vec::new();
+    for block in &open {
+        let window_of = |other: &BlockMeta| other.max_time_ns.div_euclid(window_ns);
+        let overlapping = &open[open.partition_point(|other| other.max_time_ns < block.min_time_ns)..];
+        let earlier = overlapping.iter().take_while(|other| window_of(other) < window_of(block));
+        let rivals =
+            earlier.filter(|other| other.shard.overlaps(block.shard) && have_several_ingesters(&[block, other]));
+        let cuts: BTreeSet<i64> = rivals.map(|other| (window_of(other) + 1) * window_ns).collect();
+        if !cuts.is_empty() {
+            tasks.push(cut(block, 1, cuts.into_iter().take(CUTS_MAX as usize).collect()));
+        }
+    }
+    let taken: BTreeSet<_> = tasks.iter().map(|task| task.job.blocks[0]).collect();
+    blocks.retain(|block| !taken.contains(&block.ulid));
+    tasks
+}
+
+/// Plans for a shard whose complete window is too large for one job. Blocks that overlap are cut until they fit together, and then merged.
+/// Neighbours are joined only after that.
+pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
+    let merges = |blocks: &[&BlockMeta]| {
+        let groups = groups(blocks, limits).into_iter().filter(|group| group.len() > 1);
+        groups.map(|blocks| Task::from(Job { level, blocks })).collect::<Vec<_>>()
+    };
+    let is_resting = |block: &&BlockMeta| rest_ends_ns(block, limits).is_some_and(|end_ns| end_ns > now_ns);
+    let (mut tasks, mut overlapping, mut end_ns) = (Vec::new(), BTreeSet::new(), i64::MIN);
+    let chains = blocks.chunk_by(|block, next| {
+        end_ns = end_ns.max(block.max_time_ns);
+        next.min_time_ns <= end_ns
+    });
+    // An ingester stores a repetition only if it is very late, so the blocks of one ingester can wait for the day.
+    for chain in chains.filter(|chain| chain.len() > 1 && (level == 2 || have_several_ingesters(chain))) {
+        overlapping.extend(chain.iter().map(|block| block.ulid));
+        if !chain.iter().any(is_resting) {
+            let cuts = cut_to_fit(chain, level, limits);
+            tasks.extend(if cuts.is_empty() { merges(chain) } else { cuts });
+        }
+    }
+    if !tasks.is_empty() {
+        return tasks;
+    }
+    // A merge across a block that stays would overlap it.
+    let stays =
+        |block: &&BlockMeta| overlapping.contains(&block.ulid) || is_resting(block) || block.bytes >= limits.bytes_max;
+    blocks.split(stays).flat_map(merges).collect()
+}
+
+/// Cuts overlapping blocks at the same times, into parts of about half a job. The step is a power of two, so that the cuts of a later plan
+/// agree with those that have been made.
+fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<Task> {
+    if bytes_of(chain) <= limits.bytes_max {
+        return Vec::new();
+    }
+    let span_ns = chain.iter().map(|block| block.max_time_ns.abs_diff(chain[0].min_time_ns)).max().unwrap_or(0);
+    let parts = bytes_of(chain).div_ceil((limits.bytes_max / 2).max(1));
+    let step_min = (limits.windows_ns[0] / PARTS_PER_WINDOW_MAX).unsigned_abs().next_power_of_two();
+    let step_ns = 1 << (span_ns / parts).max(step_min).ilog2();
+    chain
+        .iter()
+        .map(|block| cut(block, level, multiples(block, step_ns)))
+        .filter(|task| !task.cuts.is_empty())
+        .collect()
+}
+
+fn cut(block: &BlockMeta, level: u32, cuts: Vec<i64>) -> Task {
+    Task { cuts, lane: block.ulid.random() as usize, ..Job { level, blocks: vec![block.ulid] }.into() }
+}
+
+/// The multiples of a step that lie between rows of the block. If there are too many, later jobs make the remaining cuts.
+fn multiples(block: &BlockMeta, step_ns: i64) -> Vec<i64> {
+    let (first, last) = windows_of(block, step_ns).into_inner();
+    let every = last.abs_diff(first).div_ceil(CUTS_MAX).max(1) as usize;
+    (first..last).step_by(every).map(|number| (number + 1) * step_ns).collect()
+}
+
+fn windows_of(block: &BlockMeta, window_ns: i64) -> RangeInclusive<i64> {
+    block.min_time_ns.div_euclid(window_ns)..=block.max_time_ns.div_euclid(window_ns)
+}
+
+/// Whether the rows come from more than one ingester. An ingester keeps the ids of its profiles over a restart.
+fn have_several_ingesters(blocks: &[&BlockMeta]) -> bool {
+    let mut ingesters = blocks.iter().flat_map(|block| &block.log_ranges).map(|range| range.log.split('/').next());
+    ingesters.next().is_some_and(|first| ingesters.any(|other| other != first))
+}
+
+pub(super) fn bytes_of(blocks: &[&BlockMeta]) -> u64 {
+    blocks.iter().map(|block| block.bytes).fold(0, u64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,138 @@
+//! Encodes generations of a head as blocks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flamelake_block::meta::LogRange;
+use flamelake_block::partition::{PartitionStream, unmarked_stacks};
+use flamelake_block::writer::{BlockIdentity, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
+use flamelake_catalog::{CatalogState, CatalogStore};
+use flamelake_model::rows::SeriesRows;
+use flamelake_model::{Labels, TenantId};
+use flamelake_symbols::SymbolSource;
+
+use crate::head::generation::{Generation, PartitionHead};
+use crate::head::rows::Chunk;
+
+/// Encodes the rows above the watermarks of `state`, as one block unless there are very many services. This is CPU-bound.
+pub(crate) fn encode_blocks(
+    catalog: &CatalogStore,
+    tenant: &TenantId,
+    state: &CatalogState,
+    generations: &[Arc<Generation>],
+) -> Result<Vec<FinishedBlock>, WriteError> {
+    let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
+        let (ulid, log_ranges) = (catalog.next_block_id(state), log_ranges(generations, state));
+        let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
+        write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
+    };
+    partitions(generations, state).chunks(PARTITIONS_MAX).map(write_one).collect()
+}
+
+/// The log ranges of the generations that blocks do not cover yet. Adjacent generations of one log become one range.
+pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogRange> {
+    let mut by_log: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    for generation in generations {
+        let range = by_log.entry(&generation.log).or_insert((generation.from, generation.to));
+        *range = (range.0.min(generation.from), range.1.max(generation.to));
+    }
+    by_log.into_iter().map(|(log, (from, to))| LogRange::new(log, from.max(state.watermark(log)), to)).collect()
+}
+
+/// The rows of a partition above the watermark of their log. A peer or a repair can move the watermark into the middle of a generation.
+#[derive(Clone, Copy)]
+struct UncoveredRows<'a> {
+    head: &'a PartitionHead,
+    above: u64,
+}
+
+/// Groups the uncovered rows of all generations into the partitions of the block, by service and symbol table.
+fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<UncoveredRows<'a>>> {
+    let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<UncoveredRows<'a>>> = BTreeMap::new();
+    for generation in generations {
+        let above = state.watermark(&generation.log);
+        for (key, head) in generation.partitions.iter().filter(|(_, head)| head.has_rows_above(above)) {
+            by_service.entry(key).or_default().push(UncoveredRows { head, above });
+        }
+    }
+    by_service.into_values().flat_map(|heads| group_by_symbols(&heads)).collect()
+}
+
+/// Groups rows by symbol table. Rows can share a partition only if their stack ids refer to the same table.
+fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a>>> {
+    let mut groups: Vec<Vec<UncoveredRows<'a>>> = Vec::new();
+    for rows in heads {
+        match groups.iter_mut().find(|group| Arc::ptr_eq(&group[0].head.symbols, &rows.head.symbols)) {
+            Some(group) => group.push(*rows),
+            None => groups.push(vec![*rows]),
+        }
+    }
+    groups
+}
+
+/// Streams a partition to the block writer. Series are copied one at a time, because a copy of all of them would be as large as the head.
+fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
+    let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
+    let (mut used_stacks, mut samples) = (unmarked_stacks(&*symbols), 0);
+    let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
+    let (mut stacks, mut values) = (Vec::new(), Vec::new());
+    for UncoveredRows { head, above } in heads {
+        for (series, chunk) in
+            head.series.iter().flat_map(|series| series.chunks.iter().map(move |chunk| (series, chunk)))
+        {
+            // The profiles of a chunk are in log order, so a binary search finds the first uncovered one.
+            let first = chunk.seqs.partition_point(|seq| seq <= above);
+            if first == chunk.profiles.len() {
+                continue;
+            }
+            stacks.clear();
+            values.clear();
+            (first..chunk.profiles.len()).for_each(|profile| chunk.unpack(profile, &mut stacks, &mut values));
+            stacks.iter().for_each(|stack| used_stacks[*stack as usize] = true);
+            samples += stacks.len() as u64;
+            by_labels.entry(&series.labels).or_default().push((chunk, first));
+        }
+    }
+    PartitionStream {
+        service_name: heads[0].head.service_name.to_string(),
+        symbols,
+        used_stacks,
+        samples,
+        series: Box::new(by_labels.into_iter().map(|(labels, chunks)| series_rows(labels, &chunks))),
+    }
+}
+
+/// Copies the profiles of a series, sorted by time and id. Each chunk comes with the index of its first uncovered profile.
+fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
+    let mut order: Vec<(&Chunk, usize)> =
+        chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
+    order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
+    // A repetition that came after `ingester.dedup-window` is in a later segment. Equal rows of one segment are parts of one profile.
+    order.dedup_by(|(chunk, at), (first, first_at)| {
+        chunk.profiles[*at].id == first.profiles[*first_at].id && chunk.seqs[*at] != first.seqs[*first_at]
+    });
+    let mut rows = SeriesRows { labels: labels.clone(), ..SeriesRows::default() };
+    let has_spans = chunks.iter().any(|(chunk, _)| !chunk.spans.is_empty());
+    let has_traces = chunks.iter().any(|(chunk, _)| !chunk.traces.is_empty());
+    for (chunk, at) in order {
+        copy_profile(&mut rows, chunk, at, has_spans, has_traces);
+    }
+    rows
+}
+
+fn copy_profile(rows: &mut SeriesRows, chunk: &Chunk, at: usize, has_spans: bool, has_traces: bool) {
+    let mut row = chunk.profiles[at];
+    let samples = row.samples_start as usize..row.samples_end as usize;
+    row.samples_start = rows.stacks.len() as u32;
+    row.samples_end = row.samples_start + samples.len() as u32;
+    rows.profiles.push(row);
+    chunk.unpack(at, &mut rows.stacks, &mut rows.values);
+    if has_spans {
+        rows.spans.extend_from_slice(chunk.spans.get(samples.clone()).unwrap_or_default());
+        rows.spans.resize(rows.stacks.len(), 0);
+    }
+    if has_traces {
+        rows.traces.extend_from_slice(chunk.traces.get(samples).unwrap_or_default());
+        rows.traces.resize(rows.stacks.len(), [0; 16]);
+    }
+}

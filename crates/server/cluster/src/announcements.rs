@@ -1,0 +1,76 @@
+//! Keeps this process's announcement in the ring up to date, and reads those of the others.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use flamelake_ring::{Announcement, RingHandle, RingKey, Snapshot};
+use flamelake_runtime::clock::SharedClock;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tracing::debug;
+
+use crate::registration::Registration;
+use crate::spreads::Spreads;
+
+/// Minimum time between two writes, because every member reads each of them.
+const PAUSE: Duration = Duration::from_secs(1);
+const SECOND_NS: i64 = 1_000_000_000;
+
+/// What the roles of this process have to tell the other members.
+#[derive(Debug, Default)]
+pub(crate) struct Announcements {
+    stored_format: AtomicU32,
+    spreads: Mutex<Spreads>,
+    changed: Notify,
+}
+
+impl Announcements {
+    pub(crate) fn stored_format(&self) -> u32 {
+        self.stored_format.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn raise_format(&self, format: u32) {
+        self.stored_format.fetch_max(format, Ordering::Release);
+        self.changed.notify_one();
+    }
+
+    /// Returns the agreed number of ingesters for a profile, and has it raised if this distributor needs more.
+    pub(crate) fn shards(&self, RingKey(key): RingKey, needed: u32, time_ns: i64, now_ns: i64) -> u32 {
+        let mut spreads = self.spreads.lock();
+        if spreads.require(key, needed, now_ns / SECOND_NS) {
+            self.changed.notify_one();
+        }
+        spreads.shards(key, time_ns / SECOND_NS, now_ns / SECOND_NS)
+    }
+
+    /// Reads the announcements of a snapshot, and returns this process's own. Only a distributor `routes`, and so needs spreads.
+    pub(crate) fn exchange(&self, snapshot: &Snapshot, routes: bool, now_ns: i64) -> Announcement {
+        let members = snapshot.members().iter().filter(|_| routes);
+        let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();
+        let spreads = self.spreads.lock().exchange(&in_ring, now_ns / SECOND_NS);
+        Announcement { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
+    }
+
+    /// Runs for as long as the process is a member.
+    pub(crate) async fn keep(&self, ring: &RingHandle, registration: &Registration, routes: bool, clock: &SharedClock) {
+        let mut published = Announcement::default();
+        loop {
+            let snapshot = ring.snapshot();
+            let own = self.exchange(&snapshot, routes, clock.unix_nanos());
+            if own == published {
+                tokio::select! {
+                    biased;
+                    () = self.changed.notified() => {}
+                    _ = ring.until(|newest| !std::ptr::eq(newest, &*snapshot)) => {}
+                }
+                continue;
+            }
+            match registration.publish(&own).await {
+                Ok(()) => published = own,
+                Err(error) => debug!(%error, "the announcement is published later"),
+            }
+            clock.sleep(PAUSE).await;
+        }
+    }
+}

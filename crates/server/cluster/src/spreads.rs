@@ -1,0 +1,110 @@
+//! Agrees with the other distributors over how many ingesters each tenant and service is spread (docs/design/pushes.md#routing).
+//!
+//! The number for a profile is the highest that any distributor has stated for the profile's own time. A statement begins in the future,
+//! and is never withdrawn. So a repetition gets the number that the first copy got, through any distributor, also while it changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_ring::Spread;
+
+/// A statement begins this many seconds after it is made, so that all distributors have it by then.
+const LEAD_S: i64 = 5;
+/// A statement lasts for one to two of these periods, and ends with one, so that many are renewed by one write.
+const PERIOD_S: i64 = 3600;
+/// A profile that is further from the present is routed like a current one. Otherwise an import would never be spread.
+const OWN_TIME_WITHIN_S: i64 = 600;
+/// Maximum number of statements of one distributor, which then take about 600 kB of its record.
+const STATED_MAX: usize = 8192;
+
+/// The statements that one distributor knows and makes. All times are in Unix seconds.
+#[derive(Debug, Default)]
+pub(crate) struct Spreads {
+    /// All that the ring has shown. Routing follows only these.
+    known: BTreeSet<Spread>,
+    own: BTreeSet<Spread>,
+    /// The numbers that this distributor has yet to state, by key.
+    wanted: BTreeMap<u32, u32>,
+}
+
+impl Spreads {
+    /// The number of ingesters for a profile of this time.
+    pub(crate) fn shards(&self, key: u32, time_s: i64, now_s: i64) -> u32 {
+        let at = if (time_s - now_s).abs() <= OWN_TIME_WITHIN_S { time_s } else { now_s };
+        let in_force = of_key(&self.known, key).filter(|spread| (spread.from_s..spread.until_s).contains(&at));
+        in_force.map(|spread| spread.shards).fold(1, u32::max)
+    }
+
+    /// Notes what the traffic of this distributor needs. Returns whether that takes a new statement.
+    pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
+        let suffices = |spread: &Spread| {
+            spread.shards >= shards
+                && spread.from_s < now_s + OWN_TIME_WITHIN_S
+                && spread.until_s > now_s + PERIOD_S / 2
+        };
+        let is_new = shards > 1 && !of_key(&self.known, key).chain(of_key(&self.own, key)).any(suffices);
+        if is_new {
+            self.wanted.insert(key, shards);
+        }
+        is_new
+    }
+
+    /// Learns the statements that are `in_ring`, and returns those that this distributor's record should have.
+    pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<Spread>, now_s: i64) -> Vec<Spread> {
+        self.known.extend(in_ring);
+        for spreads in [&mut self.known, &mut self.own] {
+            spreads.retain(|spread| spread.until_s + OWN_TIME_WITHIN_S > now_s);
+        }
+        let (from_s, until_s) = (now_s + LEAD_S, (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S);
+        let new =
+            std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| Spread { key, shards, from_s, until_s });
+        // The statements of a distributor that has left are taken over, so that those which start later know them too.
+        let room = STATED_MAX.saturating_sub(self.own.len());
+        self.own.extend(self.known.difference(in_ring).copied().chain(new).take(room));
+        self.own.iter().copied().collect()
+    }
+}
+
+fn of_key(spreads: &BTreeSet<Spread>, key: u32) -> impl Iterator<Item = &Spread> {
+    spreads.range(Spread { key, ..Spread::default() }..).take_while(move |spread| spread.key == key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lets each distributor state what it wants, and then read the ring.
+    fn settle(distributors: &mut [Spreads], now_s: i64) {
+        for _ in 0..3 {
+            let ring = distributors.iter().flat_map(|one| one.own.clone()).collect();
+            distributors.iter_mut().for_each(|one| drop(one.exchange(&ring, now_s)));
+        }
+    }
+
+    #[test]
+    fn a_repetition_is_routed_like_its_first_copy_while_the_number_rises_and_falls() {
+        let (mut both, mut first_copies, mut statements) = ([Spreads::default(), Spreads::default()], Vec::new(), 0);
+        for now_s in (0..6 * PERIOD_S).step_by(10) {
+            let needed = [1, 2, 8, 2, 8, 2].get(now_s as usize / 2000).copied().unwrap_or(1);
+            statements += u32::from(both[0].require(7, needed, now_s));
+            first_copies.push((now_s, both[0].shards(7, now_s, now_s)));
+            settle(&mut both, now_s);
+            for (time_s, shards) in first_copies.iter().rev().take(60) {
+                assert_eq!(both[1].shards(7, *time_s, now_s), *shards, "the profile of {time_s} at {now_s}");
+            }
+        }
+        first_copies.dedup_by_key(|(_, shards)| *shards);
+        assert_eq!((first_copies, statements), (vec![(0, 1), (2010, 2), (4010, 8), (4 * PERIOD_S, 1)], 3));
+    }
+
+    #[test]
+    fn a_statement_outlives_the_restart_of_every_distributor() {
+        let mut both = [Spreads::default(), Spreads::default()];
+        both[0].require(7, 4, 0);
+        for restarted in [1, 0, 1] {
+            both[restarted] = Spreads::default();
+            settle(&mut both, 0);
+        }
+        assert_eq!(both.each_ref().map(|one| (one.shards(7, 60, 60), one.shards(8, 60, 60))), [(4, 1); 2]);
+        assert_eq!(both[0].shards(7, -9999, 60), 4, "an import");
+    }
+}

@@ -1,0 +1,167 @@
+//! Which rows of the write-ahead logs a block holds: ranges of segments, each with the times of its rows
+//! (docs/design/shards.md#rows-belong-to-their-own-time).
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// The times from `first_ns` to `last_ns`, both inclusive, in Unix nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Period {
+    /// The earliest time.
+    pub first_ns: i64,
+    /// The latest time.
+    pub last_ns: i64,
+}
+
+impl Default for Period {
+    fn default() -> Self {
+        Self::ALWAYS
+    }
+}
+
+impl Period {
+    /// All times.
+    pub const ALWAYS: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
+
+    /// Divides all times into periods. Each of the ascending `cuts` begins a new one.
+    pub fn divide(cuts: &[i64]) -> Vec<Self> {
+        let lasts = cuts.iter().map(|cut| cut.saturating_sub(1)).chain([i64::MAX]);
+        [i64::MIN].iter().chain(cuts).zip(lasts).map(|(&first_ns, last_ns)| Self { first_ns, last_ns }).collect()
+    }
+
+    /// Whether it has all times.
+    pub fn is_always(&self) -> bool {
+        *self == Self::ALWAYS
+    }
+
+    /// Returns the times that both periods have, if there are any.
+    pub fn intersect(self, other: Self) -> Option<Self> {
+        let (first_ns, last_ns) = (self.first_ns.max(other.first_ns), self.last_ns.min(other.last_ns));
+        (first_ns <= last_ns).then_some(Self { first_ns, last_ns })
+    }
+}
+
+/// Which part of an ingester's log a block covers: rows with `from < seq <= to` whose time is in `period`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LogRange {
+    /// Name of the log: `<ingester>/<epoch>`.
+    pub log: String,
+    /// Exclusive start.
+    pub from: u64,
+    /// Inclusive end.
+    pub to: u64,
+    /// Only blocks of version 3 limit the times.
+    #[serde(default, skip_serializing_if = "Period::is_always")]
+    pub period: Period,
+}
+
+impl LogRange {
+    /// The rows of these segments, whatever their times.
+    pub fn new(log: impl Into<String>, from: u64, to: u64) -> Self {
+        Self { log: log.into(), from, to, period: Period::ALWAYS }
+    }
+
+    /// Whether the two ranges have rows in common.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.log == other.log
+            && self.from < other.to
+            && other.from < self.to
+            && self.period.intersect(other.period).is_some()
+    }
+
+    /// Returns the part of the range that is in `period`.
+    pub fn during(&self, period: Period) -> Option<Self> {
+        Some(Self { period: self.period.intersect(period)?, ..self.clone() })
+    }
+
+    /// Returns the parts of the range that are outside `hole`.
+    pub fn without(self, hole: &Self) -> Vec<Self> {
+        if !self.overlaps(hole) {
+            return vec![self];
+        }
+        let common = Self { from: hole.from.max(self.from), to: hole.to.min(self.to), ..self.clone() };
+        let earlier = hole.period.first_ns.checked_sub(1).map(|last_ns| Period { last_ns, ..Period::ALWAYS });
+        let later = hole.period.last_ns.checked_add(1).map(|first_ns| Period { first_ns, ..Period::ALWAYS });
+        let other_times = earlier.into_iter().chain(later).filter_map(|period| common.during(period));
+        let other_segments = [Self { to: common.from, ..self.clone() }, Self { from: common.to, ..self }];
+        other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
+    }
+
+    /// Joins the ranges that touch, first in time and then in their logs.
+    pub fn join(mut ranges: Vec<Self>) -> Vec<Self> {
+        ranges.sort_by(|a, b| (&a.log, a.from, a.to, a.period).cmp(&(&b.log, b.from, b.to, b.period)));
+        ranges.dedup_by(|next, last| {
+            let touches = (&last.log, last.from, last.to) == (&next.log, next.from, next.to)
+                && next.period.first_ns <= last.period.last_ns.saturating_add(1);
+            if touches {
+                last.period.last_ns = last.period.last_ns.max(next.period.last_ns);
+            }
+            touches
+        });
+        ranges.sort_by(|a, b| (&a.log, a.period, a.from).cmp(&(&b.log, b.period, b.from)));
+        ranges.dedup_by(|next, last| {
+            let touches = (&last.log, last.period) == (&next.log, next.period) && next.from <= last.to;
+            if touches {
+                last.to = last.to.max(next.to);
+            }
+            touches
+        });
+        ranges
+    }
+}
+
+/// The ranges of logs that a block covers. Clones share the list, because the shards of a window have the same ranges.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LogRanges(Arc<[LogRange]>);
+
+impl From<Vec<LogRange>> for LogRanges {
+    fn from(ranges: Vec<LogRange>) -> Self {
+        Self(ranges.into())
+    }
+}
+
+impl Deref for LogRanges {
+    type Target = [LogRange];
+
+    fn deref(&self) -> &[LogRange] {
+        &self.0
+    }
+}
+
+impl<'a> IntoIterator for &'a LogRanges {
+    type Item = &'a LogRange;
+    type IntoIter = std::slice::Iter<'a, LogRange>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn touching_ranges_of_a_log_become_one() {
+        let range = LogRange::new;
+        let ranges = vec![range("b", 5, 9), range("a", 10, 20), range("a", 0, 4), range("a", 4, 7), range("b", 5, 9)];
+        assert_eq!(LogRange::join(ranges), [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]);
+    }
+
+    #[test]
+    fn a_hole_and_the_rest_hold_each_row_once() {
+        let whole = LogRange::new("a", 0, 6);
+        for period in Period::divide(&[2, 4]) {
+            let hole = LogRange { period, ..LogRange::new("a", 1, 3) };
+            let parts = [whole.clone().without(&hole), vec![hole]].concat();
+            for (seq, time) in (0..6).flat_map(|seq| (0..6).map(move |time| (seq, time))) {
+                let row =
+                    LogRange { period: Period { first_ns: time, last_ns: time }, ..LogRange::new("a", seq, seq + 1) };
+                assert_eq!(parts.iter().filter(|part| part.overlaps(&row)).count(), 1, "{row:?}");
+            }
+            assert_eq!(LogRange::join(parts), std::slice::from_ref(&whole));
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Makes unlisted blocks live. The block of an interrupted flush gets the commit that its writer would have made, so a healthy cluster
+//! needs no repair.
+
+use std::sync::Arc;
+
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_model::TenantId;
+use futures::future::BoxFuture;
+
+use crate::audit::{Audit, ChainHealth};
+use crate::chain::CommitIds;
+use crate::load::ListingPolicy;
+use crate::repair::RepairOutcome;
+use crate::{CatalogError, CatalogState, CatalogStore, Commit, CommitOutcome};
+
+/// Maximum number of audits of a catalog that looks different each time.
+const AUDITS_MAX: u32 = 8;
+
+impl CatalogStore {
+    /// Makes every adoptable block live without waiting for its commit. Returns these blocks and the new state.
+    pub fn rebuild<'a>(&'a self, tenant: &'a TenantId) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
+        Box::pin(async move {
+            let (mut adopted, _) = self.repair_if_damaged(tenant, None).await?;
+            let mut suspicion = None;
+            for _ in 0..AUDITS_MAX {
+                let (state, audit) = self.audit_newest(tenant).await?;
+                match audit.proof_of_loss(&state) {
+                    None => adopted.extend(self.commit_flushes(tenant, audit.adoptable).await?),
+                    Some(proof) if suspicion.as_ref() == Some(&proof) => {
+                        adopted.extend(self.repair(tenant, proof).await?.0)
+                    }
+                    // An audit reads deletes and logs after the state, so commits in between look like a loss. A real one lasts.
+                    proof => {
+                        suspicion = proof;
+                        continue;
+                    }
+                }
+                return Ok((adopted, self.load(tenant).await?));
+            }
+            Err(CatalogError::Contention { tenant: tenant.clone(), attempts: AUDITS_MAX })
+        })
+    }
+
+    /// Audits the newest state. The state is checked against a listing, so that nothing is destroyed on the basis of a chain that the
+    /// bucket has lost. It is loaded again after the files are listed, so that a block committed meanwhile does not look unlisted.
+    pub(crate) async fn audit_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Audit), CatalogError> {
+        let before = self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?;
+        if let Some(error) = before.unstored {
+            return Err(error);
+        }
+        let mut inventory = self.take_inventory(tenant).await?;
+        let state = self.load(tenant).await?;
+        inventory.catch_up(&before.state, &state);
+        let audit = self.audit(tenant, &state, inventory, ChainHealth::Intact).await?;
+        Ok((state, audit))
+    }
+
+    /// Returns the blocks whose commit was still missing and valid.
+    async fn commit_flushes(
+        &self,
+        tenant: &TenantId,
+        mut blocks: Vec<Arc<BlockMeta>>,
+    ) -> Result<Vec<Ulid>, CatalogError> {
+        let mut adopted = Vec::new();
+        while let Some(ranges) = blocks.first().map(|meta| meta.log_ranges.clone()) {
+            let add: Vec<_> = blocks.extract_if(.., |meta| meta.log_ranges == ranges).collect();
+            let ids: Vec<Ulid> = add.iter().map(|meta| meta.ulid).collect();
+            if let CommitOutcome::Committed(_) = self.commit(tenant, Commit::of_flush(add)).await? {
+                ids.iter().for_each(|block| self.report_adoption(tenant, *block));
+                adopted.extend(ids);
+            }
+        }
+        Ok(adopted)
+    }
+}

@@ -1,0 +1,139 @@
+//! Compares a catalog state with the stored blocks, and classifies each block (docs/design/catalog.md#deleting-files). The sweeper, the
+//! repair and `catalog verify` all act on this one classification. An audit writes nothing.
+//!
+//! An example with one log, whose watermark is 9. The steps are those of [`CatalogStore::audit`].
+//!
+//! | Block | Segments | Step | Result |
+//! |---|---|---|---|
+//! | A, live | 1 to 9 | 4: it is selected first | stays live |
+//! | B | unknown | 1: it has no `block.json` | garbage, unfinished |
+//! | C | 6 to 12 | 2: its flush came too late, and the log still has segment 12 | left alone until that is flushed |
+//! | D | 1 to 9 | 3: a delete matches some of its rows, and A has the others | garbage, deleted |
+//! | E | 1 to 5 | 4: A has all of its rows | garbage, duplicate |
+//! | F | 10 to 11 | 4: no other block has its rows | adoptable, and its commit may be on the way |
+//!
+//! If files of A were missing, step 5 would also select among the blocks from which A was merged.
+
+mod classify;
+mod late_flushes;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_model::TenantId;
+use futures::future::BoxFuture;
+
+use self::classify::Evidence;
+pub use self::classify::KeepReason;
+pub(crate) use self::classify::{Audit, GarbageReason};
+use crate::inventory::{Inventory, StoredMeta};
+use crate::ranges::{is_part_of_a_flush, share_rows};
+use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
+
+/// What the caller knows about the chain of commits from which a state was read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChainHealth {
+    /// Nothing suggests damage.
+    Intact,
+    /// It is valid, but its newest commits may be lost.
+    Behind,
+    /// Commits within it are lost, so even live blocks can share rows.
+    Damaged,
+}
+
+impl CatalogStore {
+    /// Classifies the blocks. The inventory must be recent enough to contain the files of all blocks in `state`.
+    pub(crate) fn audit<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        state: &'a CatalogState,
+        inventory: Inventory,
+        health: ChainHealth,
+    ) -> BoxFuture<'a, Result<Audit, CatalogError>> {
+        Box::pin(async move {
+            let unlisted: Vec<Ulid> = inventory.blocks().filter(|block| !state.lists(*block)).collect();
+            let is_whole = state.blocks.values().all(|meta| inventory.is_complete(meta));
+            if unlisted.is_empty() && is_whole && health == ChainHealth::Intact {
+                return Ok(Audit { inventory, ..Audit::default() });
+            }
+            // 1. Read what the unlisted blocks and the deletes say about themselves.
+            let (found, erasures) = futures::try_join!(self.read_metas(tenant, unlisted), self.read_erasures(tenant))?;
+            let state = &*self.with_services_of_flushes(tenant, state, &found).await?;
+            let mut evidence =
+                Evidence { state, inventory, found, erasures, trusts_live: health != ChainHealth::Damaged };
+            // 2. Leave out the flushes that a healthy cluster will repeat.
+            if health == ChainHealth::Intact {
+                self.leave_out_late_flushes(&mut evidence).await?;
+            }
+            // 3. Find the blocks with deleted rows.
+            self.check_deletes(tenant, &mut evidence).await?;
+            // 4. Select blocks so that each row counts once.
+            let audit = Audit::new(&evidence, &[]);
+            // 5. If that leaves rows out, try again with the sources of merges.
+            self.undo_merges(tenant, evidence, audit).await
+        })
+    }
+
+    /// Checks the unlisted blocks. Live ones are checked only if they have such a rival, or if the chain is damaged.
+    async fn check_deletes(&self, tenant: &TenantId, evidence: &mut Evidence<'_>) -> Result<(), CatalogError> {
+        if evidence.erasures.deletes.is_empty() {
+            return Ok(());
+        }
+        let mut blocks: Vec<_> = evidence.found.values().filter_map(StoredMeta::read).cloned().collect();
+        let mut live: Vec<_> = evidence.state.blocks.values().cloned().collect();
+        live.retain(|live| !evidence.trusts_live || blocks.iter().any(|other| share_rows(live, other)));
+        blocks.extend(live);
+        blocks.retain(|meta| evidence.inventory.is_complete(meta) && !meta.log_ranges.is_empty());
+        self.find_deleted_rows(tenant, &mut evidence.erasures, blocks).await
+    }
+
+    /// The sources of a merge can replace its result if that is missing, or if another block repeats only some of its rows.
+    async fn undo_merges(
+        &self,
+        tenant: &TenantId,
+        mut evidence: Evidence<'_>,
+        audit: Audit,
+    ) -> Result<Audit, CatalogError> {
+        let state = evidence.state;
+        let has_all_rows = audit.incomplete.is_empty() && audit.left_out.is_empty();
+        let unusable = if has_all_rows {
+            audit.merges_in_the_way(state, &evidence.found)
+        } else if audit.incomplete.is_empty() {
+            audit.displaced.clone()
+        } else {
+            Vec::new()
+        };
+        if has_all_rows && unusable.is_empty() {
+            return Ok(audit);
+        }
+        let mut sources: Vec<Ulid> =
+            evidence.inventory.blocks().filter(|block| state.removed.contains_key(block)).collect();
+        sources.retain(|block| matches!(state.reason_of(*block), RemovalReason::Merged | RemovalReason::Unknown));
+        evidence.found.extend(self.read_metas(tenant, sources).await?);
+        self.check_deletes(tenant, &mut evidence).await?;
+        let unmerged = Audit::new(&evidence, &unusable);
+        Ok(if !has_all_rows || unmerged.rescues_more_than(&audit) { unmerged } else { audit })
+    }
+
+    /// Restores the partitions of the abridged entries that may belong to a flush of several blocks. Only their services show that they
+    /// are not rivals.
+    async fn with_services_of_flushes<'a>(
+        &self,
+        tenant: &TenantId,
+        state: &'a CatalogState,
+        found: &BTreeMap<Ulid, StoredMeta>,
+    ) -> Result<Cow<'a, CatalogState>, CatalogError> {
+        let all = state.blocks.values().chain(found.values().filter_map(StoredMeta::read));
+        let parts: Vec<_> = all.filter(|meta| is_part_of_a_flush(meta)).collect();
+        let is_beside =
+            |meta: &&Arc<BlockMeta>| meta.summary.is_some() && parts.iter().any(|part| share_rows(meta, part));
+        let beside = state.blocks.values().filter(is_beside).map(|meta| meta.ulid).collect();
+        let mut state = Cow::Borrowed(state);
+        for meta in self.read_metas(tenant, beside).await?.values().filter_map(StoredMeta::read) {
+            state.to_mut().blocks.insert(meta.ulid, Arc::clone(meta));
+        }
+        Ok(state)
+    }
+}

@@ -1,0 +1,92 @@
+//! Decides which rows a delete matches, and finds them in a block.
+
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::reader::{BlockReader, Needs, ReadError};
+use flamelake_model::selector::Selector;
+use flamelake_model::{
+    Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, empty_profile, label_name,
+};
+use futures::future::BoxFuture;
+
+use crate::{CatalogStore, NamedServices};
+
+/// Decides whether a row is to be deleted.
+#[derive(Clone, Debug)]
+pub struct DeletePredicate {
+    /// Selects the series.
+    pub selector: Selector,
+    pub(crate) profile_type: Option<String>,
+    /// Selects the rows of these series.
+    pub range: TimeRange,
+}
+
+impl DeletePredicate {
+    /// Validates the parts of a request. Both ends of the range are inclusive.
+    pub fn parse(
+        selector: &str,
+        profile_type: Option<&str>,
+        start: TimestampMs,
+        end: TimestampMs,
+    ) -> Result<Self, StatusError> {
+        if let Some(profile_type) = profile_type {
+            ProfileType::parse(profile_type).map_err(|error| StatusError::invalid_argument(error.to_string()))?;
+        }
+        let range = TimeRange::new(start, end)
+            .map_err(|_| StatusError::invalid_argument(format!("start {start} lies after end {end}")))?;
+        Ok(Self { selector: Selector::parse(selector)?, profile_type: profile_type.map(str::to_owned), range })
+    }
+
+    /// Whether the series matches. Its rows are deleted if they are also within `range`.
+    pub fn matches_series(&self, labels: &Labels) -> bool {
+        // Empty profiles have the labels of their process too, so a delete must find them.
+        let labels = &empty_profile::unmark(labels);
+        let is_type = |wanted: &str| labels.get(label_name::PROFILE_TYPE) == Some(wanted);
+        self.profile_type.as_deref().is_none_or(is_type) && self.selector.matches(labels)
+    }
+
+    /// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type cannot exclude a block, because
+    /// the entry does not list the types of empty profiles.
+    pub fn may_match(&self, meta: &BlockMeta) -> bool {
+        if meta.summary.is_some() {
+            return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
+                && NamedServices::of(&self.selector).may_be_in(meta);
+        }
+        meta.partitions.iter().any(|part| {
+            self.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
+                && self.selector.admits(label_name::SERVICE_NAME, &part.service_name)
+        })
+    }
+}
+
+impl CatalogStore {
+    /// Returns for each predicate whether it matches a row of the block. It reads series and profiles, but no samples.
+    pub fn find_matches<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        block: Ulid,
+        predicates: &'a [&'a DeletePredicate],
+    ) -> BoxFuture<'a, Result<Vec<bool>, ReadError>> {
+        Box::pin(async move {
+            let mut reader = BlockReader::open(self.inner.bucket.clone(), tenant, block).await?;
+            let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
+            let (needs, mut found) = (Needs { profiles: true, ..Needs::default() }, vec![false; predicates.len()]);
+            for run in reader.runs_to_read_ahead(&parts, needs)? {
+                let _ahead = reader.read_ahead(run, needs).await?;
+                for &part in run {
+                    let entries = reader.series(part).await?;
+                    for (predicate, found) in predicates.iter().zip(&mut found) {
+                        let mut series: Vec<u32> = (0..entries.len() as u32).collect();
+                        series.retain(|at| predicate.matches_series(&entries[*at as usize].labels));
+                        let (from, to) = (predicate.range.start_ns(), predicate.range.end_ns());
+                        reader.profiles(part, &series, from, to, &mut |_, _| *found = true).await?;
+                    }
+                    if !found.contains(&false) {
+                        return Ok(found);
+                    }
+                    reader.forget(part);
+                }
+            }
+            Ok(found)
+        })
+    }
+}

@@ -1,0 +1,44 @@
+//! The deletes of a run: which frames each one selects, and how far the stored objects say that it has come.
+
+use std::ops::RangeInclusive;
+
+use flamelake_compactor::DeleteRequest;
+use flamelake_model::TimestampMs;
+
+use crate::layout::Layout;
+use crate::world::World;
+
+/// A delete by service and time.
+#[derive(Clone, Debug)]
+pub(crate) struct Delete {
+    /// Unique in a run.
+    pub(crate) number: u32,
+    pub(crate) tenant: &'static str,
+    /// The beginning of the names of the services. The empty text selects all.
+    pub(crate) service: &'static str,
+    /// The numbers of the frames whose times are selected.
+    pub(crate) frames: RangeInclusive<u32>,
+}
+
+impl Delete {
+    pub(crate) fn matches(&self, tenant: &str, frame: u32, service: &str) -> bool {
+        tenant == self.tenant && service.starts_with(self.service) && self.frames.contains(&frame)
+    }
+
+    pub(crate) fn request(&self, layout: Layout) -> DeleteRequest {
+        let selector = format!(r#"{{service_name=~"{}.*",pod!="{}"}}"#, self.service, self.tag());
+        let time = |frame: &u32| Some(TimestampMs(layout.time_ns(*frame) / 1_000_000));
+        DeleteRequest::parse(&selector, None, time(self.frames.start()), time(self.frames.end()))
+            .expect("a selector of literals and an ordered range")
+    }
+
+    /// Whether the delete has the object with this name, such as `fence.json`.
+    pub(crate) fn has_stored(&self, world: &World, name: &str) -> bool {
+        world.objects.lock().has_delete_object(self.tenant, &self.tag(), name)
+    }
+
+    /// A text in the selector that identifies the stored request, because the answer with its id can be lost.
+    fn tag(&self) -> String {
+        format!("delete-{}-", self.number)
+    }
+}

@@ -1,0 +1,243 @@
+//! `flamelake admin backup` and `restore`, beside running servers (docs/design/backup.md).
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use flamelake_integration_tests::cluster::Cluster;
+use flamelake_integration_tests::faults::{copy_folder, files};
+use flamelake_integration_tests::ledger::Pushers;
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, server, until};
+use flamelake_testkit::stores::{Store, StoreKind};
+use serde_json::json;
+
+use crate::delete::{FLAGS, delete, receipt};
+use crate::repetitions::{total, with_history};
+
+/// The keys of a storage, without the dashes of flags.
+type Place = Vec<String>;
+
+fn folder(path: &Path) -> Place {
+    vec![format!("storage.filesystem.dir={}", path.display())]
+}
+
+fn bucket(store: &Store) -> Place {
+    store.flags().map(str::to_owned).collect()
+}
+
+/// Runs `flamelake admin WORDS`, and returns its output, as an error if it fails.
+async fn run(words: &str, storage: &Place, backup: &Place) -> anyhow::Result<String> {
+    let mut command = tokio::process::Command::new(server::binary()?);
+    command.arg("admin").args(words.split(' ')).args(storage.iter().map(|key| format!("--{key}")));
+    let output = command.args(backup.iter().map(|key| key.replacen("storage.", "--backup.", 1))).output().await?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    ensure!(output.status.success(), "{words}: {text}");
+    Ok(text)
+}
+
+async fn expect_refusal(words: &str, storage: &Place, backup: &Place, why: &str) -> anyhow::Result<()> {
+    let outcome = run(words, storage, backup).await;
+    ensure!(outcome.as_ref().is_err_and(|error| error.to_string().contains(why)), "not {why:?}: {outcome:?}");
+    Ok(())
+}
+
+async fn restored(words: &str, backup: &Place, options: ServerOptions) -> anyhow::Result<Server> {
+    let mut server = Server::prepare(options)?;
+    run(words, &folder(&server.data()), backup).await?;
+    server.launch().await?;
+    Ok(server)
+}
+
+async fn push(server: &Server, tenant: &str, service: &str, value: u32) -> anyhow::Result<()> {
+    push_cpu(&server.tenant(tenant), service, &format!("main;work {value}"), now_ns()).await
+}
+
+fn options() -> ServerOptions {
+    with_history().multitenant().flags(FLAGS).flag("findings.enabled=false")
+}
+
+#[tokio::test]
+async fn a_backup_has_the_rows_of_the_log_and_the_documents_and_copies_them_once() -> anyhow::Result<()> {
+    for log in ["log.url=bucket", "log.url="] {
+        let (server, to) = (Server::start(options().flag(log)).await?, tempfile::tempdir()?);
+        let (storage, backup) = (folder(&server.data()), folder(to.path()));
+        push(&server, "small", "shop", 1).await?;
+        server.flush().await?;
+        push(&server, "small", "shop", 10).await?;
+        push(&server, "new", "shop", 7).await?;
+        let setting = json!({"setting": {"name": "theme", "value": "dark"}});
+        server.tenant("small").json("settings.v1.SettingsService/Set", &setting).await?;
+        run("backup", &storage, &backup).await?;
+        let again = run("backup", &storage, &backup).await?;
+        ensure!(again.contains("Objects copied: 0 (0 B), removed: 0"), "{again}");
+        push(&server, "small", "shop", 100).await?;
+        let one_block = run("backup", &storage, &backup).await?;
+        ensure!(one_block.contains("Objects copied: 8 ") && one_block.contains("removed: 0"), "{one_block}");
+
+        let mut copy = restored("restore small", &backup, options().flag(log)).await?;
+        ensure!((total(&copy.tenant("small")).await?, total(&copy.tenant("new")).await?) == (111, 0));
+        let (_, settings) = copy.tenant("small").json("settings.v1.SettingsService/Get", &json!({})).await?;
+        ensure!(settings["settings"][0]["value"] == "dark", "{settings}");
+        expect_refusal("restore new", &folder(&copy.data()), &backup, "in use").await?;
+        copy.stop().await?;
+        expect_refusal("restore", &folder(&copy.data()), &backup, "already has data of tenant small").await?;
+        run("restore new", &folder(&copy.data()), &backup).await?;
+        copy.launch().await?;
+        ensure!(total(&copy.tenant("new")).await? == 7 && copy.logged_errors().is_empty());
+        // The restored storage continues the same backup.
+        run("backup", &folder(&copy.data()), &backup).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_delete_reaches_nightly_backups_and_plain_copies() -> anyhow::Result<()> {
+    let mut server = Server::start(options().flag("compactor.blocks-per-merge-max=2")).await?;
+    let (to, plain) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    for night in 0..2 {
+        push(&server, "t", "secret", 1000).await?;
+        push(&server, "t", "shop", 1).await?;
+        server.flush().await?;
+        if night == 1 {
+            receipt(&server.tenant("t"), &delete(&server.tenant("t"), r#"{service_name="secret"}"#).await?).await?;
+        }
+        run("backup", &folder(&server.data()), &folder(to.path())).await?;
+        server.stop().await?;
+        copy_folder(&server.data(), plain.path())?;
+        server.launch().await?;
+    }
+    let has_secret = |root: &Path| -> anyhow::Result<bool> {
+        let descriptions = files(root)?.into_iter().filter(|file| file.ends_with("block.json"));
+        Ok(descriptions.filter_map(|file| fs::read_to_string(file).ok()).any(|text| text.contains("secret")))
+    };
+    ensure!(!has_secret(to.path())? && has_secret(plain.path())?);
+    let mut by_hand = Server::prepare(options())?;
+    copy_folder(plain.path(), &by_hand.data())?;
+    by_hand.launch().await?;
+    let of_plain = restored("restore", &folder(plain.path()), options()).await?;
+    for copy in [restored("restore", &folder(to.path()), options()).await?, of_plain, by_hand] {
+        ensure!(total(&copy.tenant("t")).await? == 2);
+        receipt(&copy.tenant("t"), &delete(&copy.tenant("t"), r#"{service_name="later"}"#).await?).await?;
+        ensure!(total(&copy.tenant("t")).await? == 2 && !has_secret(&copy.data())?);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_backup_that_is_killed_at_any_write_restores_the_old_or_the_new_state() -> anyhow::Result<()> {
+    let (server, first) = (Server::start(options()).await?, tempfile::tempdir()?);
+    push(&server, "t", "shop", 1).await?;
+    run("backup", &folder(&server.data()), &folder(first.path())).await?;
+    push(&server, "t", "shop", 10).await?;
+    server.flush().await?;
+    for nth in 1.. {
+        let to = tempfile::tempdir()?;
+        copy_folder(first.path(), to.path())?;
+        let faults = to.path().join("faults.yaml");
+        fs::write(&faults, format!("testing: {{storage-faults: 'put tenants/ abort-after nth:{nth}'}}"))?;
+        let words = format!("backup --backup.config.file={}", faults.display());
+        if run(&words, &folder(&server.data()), &folder(to.path())).await.is_ok() {
+            ensure!(nth == 10, "eight files and a checkpoint, not {nth} - 1");
+            break;
+        }
+        let copy = restored("restore", &folder(to.path()), options()).await?;
+        ensure!(total(&copy.tenant("t")).await? == if nth < 9 { 1 } else { 11 }, "write {nth}");
+        let resumed = run("backup", &folder(&server.data()), &folder(to.path())).await?;
+        ensure!(resumed.contains("blocks: 1, profiles: 2") && resumed.contains("removed: 8"), "{resumed}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_mistake_or_damage_does_not_overwrite_a_backup() -> anyhow::Result<()> {
+    let (server, other, to) = (Server::start(options()).await?, Server::start(options()).await?, tempfile::tempdir()?);
+    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    push(&server, "t", "shop", 1).await?;
+    run("backup", &storage, &backup).await?;
+    expect_refusal("backup", &storage, &storage, "data of a server").await?;
+    expect_refusal("backup", &storage, &Vec::new(), "say where the backup is").await?;
+    expect_refusal("backup typo", &storage, &backup, "no tenant typo").await?;
+    expect_refusal("restore", &backup, &storage, "is a backup").await?;
+    ensure!(run("backup", &folder(&other.data()), &backup).await?.contains("its backup stays"));
+    push(&other, "t", "shop", 5).await?;
+    expect_refusal("backup", &folder(&other.data()), &backup, "no profile in common").await?;
+
+    let damage = |root: &Path| -> anyhow::Result<()> {
+        let file = files(root)?.into_iter().find(|file| file.ends_with("samples.parquet")).context("a block")?;
+        let mut bytes = fs::read(&file)?;
+        bytes[10] ^= 1;
+        Ok(fs::write(file, bytes)?)
+    };
+    server.flush().await?;
+    damage(&server.data())?;
+    expect_refusal("backup", &storage, &backup, "checksum differs").await?;
+    ensure!(total(&restored("restore", &backup, options()).await?.tenant("t")).await? == 1);
+    run("backup --replace", &folder(&other.data()), &backup).await?;
+    ensure!(total(&restored("restore", &backup, options()).await?.tenant("t")).await? == 5);
+    damage(to.path())?;
+    expect_refusal("restore", &folder(tempfile::tempdir()?.path()), &backup, "checksum differs").await
+}
+
+#[tokio::test]
+async fn a_copy_passes_through_every_kind_of_store() -> anyhow::Result<()> {
+    let stores =
+        [StoreKind::Azurite, StoreKind::GcsMock, StoreKind::Minio].map(|kind| Store::start("a_copy_passes", kind));
+    let [Some(azure), Some(gcs), Some(s3)] = stores else { return Ok(()) };
+    let server = Server::start(options()).await?;
+    push(&server, "t", "shop", 3).await?;
+    // This document is larger than a piece of a copy.
+    let (large, content) = ("tenants/t/adhoc/large", (0..9_000_000_u32).map(|at| (at % 251) as u8).collect::<Vec<_>>());
+    fs::create_dir_all(server.data().join("tenants/t/adhoc"))?;
+    fs::write(server.data().join(large), &content)?;
+    run("backup", &folder(&server.data()), &bucket(&azure)).await?;
+    run("restore", &bucket(&gcs), &bucket(&azure)).await?;
+    let on_another_disk = run("backup --log.url=file:///nonexistent/log", &bucket(&gcs), &bucket(&s3)).await?;
+    ensure!(on_another_disk.contains("/nonexistent/log on another disk"), "{on_another_disk}");
+    let copy = restored("restore", &bucket(&s3), options()).await?;
+    ensure!(total(&copy.tenant("t")).await? == 3 && fs::read(copy.data().join(large))? == content);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
+    let Some(minio) = Store::start("a_cluster_on_minio", StoreKind::Minio) else { return Ok(()) };
+    let quick = [
+        "ingester.flush-interval=2s",
+        "compactor.blocks-per-merge-max=2",
+        "catalog.delete-delay=10s",
+        "log.flush-interval=100ms",
+    ];
+    let Some(mut cluster) = Cluster::prepare("a_cluster_on_minio", with_history().flags(FLAGS).flags(quick))? else {
+        return Ok(());
+    };
+    for name in ["a", "b"] {
+        cluster.add_with(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
+    }
+    let (clients, to) = ([cluster.client("a"), cluster.client("b")], tempfile::tempdir()?);
+    let pushers = Pushers::start_on(&clients, 0);
+    for client in &clients {
+        let merges = async |cluster: &mut Cluster| {
+            let of_a = cluster.server("a").metric("flamelake_compactor_merges_total").await?;
+            anyhow::Ok(of_a + cluster.server("b").metric("flamelake_compactor_merges_total").await?)
+        };
+        // The ledger takes this profile for one that was never sent.
+        push_cpu(client, "secret", "main;secret 1", now_ns()).await?;
+        let before = merges(&mut cluster).await?;
+        until("a merge", async || Ok(merges(&mut cluster).await? > before)).await?;
+        run("backup", &bucket(&minio), &folder(to.path())).await?;
+        let id = delete(client, r#"{service_name="secret"}"#).await?;
+        let acknowledged = pushers.ledger().snapshot();
+        run("backup", &bucket(&minio), &folder(to.path())).await?;
+        let copy = restored("restore", &folder(to.path()), with_history().flags(FLAGS)).await?;
+        receipt(&copy.client(), &id).await?;
+        pushers.ledger().verify_snapshot(&copy.client(), &acknowledged).await?;
+        ensure!(copy.logged_errors().is_empty(), "{:?}", copy.logged_errors());
+    }
+    expect_refusal("restore", &bucket(&minio), &folder(to.path()), "in use").await?;
+    pushers.stop().await?;
+    until("a backup with nothing new", async || {
+        Ok(run("backup", &bucket(&minio), &folder(to.path())).await?.contains("Objects copied: 0 "))
+    })
+    .await?;
+    cluster.expect_no_repairs()
+}

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""Builds the last release, and upgrades a cluster of it one process at a time, rolls it back, and upgrades it again. Meanwhile tenants push, and
+every answer is checked against a ledger. Then the tenants move to the newest format, and members of the last release join too late.
+FLAMELAKE_BIN: the server. FLAMELAKE_PREVIOUS: an older one, instead of building the last release. Needs the history of the repository."""
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Sequence
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import exercised
+from cluster.cluster import ROLES, Cluster
+
+LAST_RELEASE = "42040e6f"
+ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
+LATE = {"late-gateway": "store-gateway", "late-ingester": "ingester", "late-compactor": "compactor"}
+FLAGS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0", "--querier.max-query-length=0", "--ring.lease-ttl=8s",
+         "--ingester.flush-interval=6s", "--ingester.retain-after-commit=2s", "--compactor.compaction-interval=1s", "--compactor.cleanup-interval=5s",
+         "--compactor.blocks-per-merge-max=3", "--catalog.checkpoint-every=8", "--catalog.delete-delay=40s"]
+TENANTS = ["t0", "t1", "t2", "t3"]
+DAY = 86400
+# One sample of /ingest, in nanoseconds.
+SAMPLE = 10_000_000
+
+
+def build_last_release() -> str:
+    """Without optimisation, which is quickest, and only once."""
+    folder = pathlib.Path.home() / ".cache/flamelake/releases" / LAST_RELEASE
+    if not (folder / "flamelake").exists():
+        print(f"upgrade: building release {LAST_RELEASE} (minutes, once)", flush=True)
+        folder.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=folder) as source:
+            archive = subprocess.run(["git", "archive", LAST_RELEASE], cwd=exercised.ROOT, stdout=subprocess.PIPE, check=True).stdout
+            subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+            settings = {"CARGO_TARGET_DIR": f"{source}/target", "CARGO_PROFILE_DEV_DEBUG": "0", "CARGO_INCREMENTAL": "0"}
+            subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "flamelake"], cwd=source, env=os.environ | settings, check=True)
+            pathlib.Path(source, "target/debug/flamelake").rename(folder / "flamelake")
+    return str(folder / "flamelake")
+
+
+class Ledger(threading.Thread):
+    """Pushes profile after profile, each with a function of its own, and queries after each. Every second one is from an earlier day."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(daemon=True)
+        self.cluster, self.fronts, self.in_use = cluster, ["front-0", "front-1"], threading.Lock()
+        self.pushed: dict[str, set[str]] = {tenant: set() for tenant in TENANTS}
+        self.count, self.is_done = 0, False
+
+    def run(self) -> None:
+        while not self.is_done:
+            with self.in_use:
+                turn, tenant = self.count // len(TENANTS), TENANTS[self.count % len(TENANTS)]
+                at, name = int(time.time()) - turn % 2 * 2 * DAY, f"p{self.count}"
+                self.ask(turn, tenant, f"/ingest?name=s{turn % 3}.cpu&from={at - 10}&until={at}&sampleRate=100", f"main;{name} 1\n".encode())
+                self.pushed[tenant].add(name)
+                self.check(turn + 1, tenant)
+                self.count += 1
+            time.sleep(0.02)
+
+    def ask(self, turn: int, tenant: str, path: str, body: bytes | None = None) -> str:
+        headers = {"x-scope-orgid": tenant, "content-type": "application/json"}
+        status, text = exercised.ask(self.cluster.url(self.fronts[turn % len(self.fronts)]) + path, "POST" if body else "GET", body, headers)
+        assert status == 200, f"{tenant} {path}: {status} {text}"
+        return text
+
+    def check(self, turn: int, tenant: str) -> None:
+        now, expected = int(time.time()), self.pushed[tenant]
+        query = {"profileTypeID": exercised.TYPE, "labelSelector": "{}", "start": (now - 3 * DAY) * 1000, "end": (now + 60) * 1000}
+        service = "/querier.v1.QuerierService/"
+        graph = json.loads(self.ask(turn, tenant, service + "SelectMergeStacktraces", json.dumps(query | {"maxNodes": 8000}).encode()))["flamegraph"]
+        series = json.loads(self.ask(turn, tenant, service + "SelectSeries", json.dumps(query | {"step": 600}).encode()))["series"]
+        totals = {int(graph["total"]), sum(point.get("value", 0) for one in series for point in one["points"])}
+        assert set(graph["names"]) - {"total", "main"} == expected and totals == {len(expected) * SAMPLE}, f"{tenant}: {totals} for {len(expected)} profiles"
+
+    def until(self, what: str, holds: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + 180
+        while not holds():
+            assert self.is_alive() and time.monotonic() < deadline, f"failed while waiting for: {what}"
+            time.sleep(0.1)
+
+    def go_on(self, what: str) -> None:
+        goal = self.count + 2 * len(TENANTS)
+        self.until(what, lambda: self.count >= goal)
+
+
+def roll(cluster: Cluster, ledger: Ledger, names: Sequence[str], binary: str, *flags: str) -> None:
+    for name in names:
+        fronts = ledger.fronts
+        with ledger.in_use:
+            ledger.fronts = [front for front in fronts if front != name]
+        cluster.stop(name)
+        cluster.role(name, *flags, binary=binary)
+        cluster.ready(name)
+        ledger.fronts = fronts
+        ledger.go_on(f"answers after {name} became {binary}")
+
+
+def formats(cluster: Cluster) -> set[int]:
+    catalogs = (cluster.folder / "objects/profiles/tenants" / tenant / "catalog" for tenant in TENANTS)
+    return {json.loads(max(catalog.glob("*.json")).read_text())["format"] for catalog in catalogs}
+
+
+def main() -> None:
+    for step in ("etcd_server", "s3"):
+        subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", step], check=True)
+    old, new = os.environ.get("FLAMELAKE_PREVIOUS") or build_last_release(), exercised.binary()
+    with tempfile.TemporaryDirectory() as folder, Cluster(folder, ROLES, FLAGS, binary=old) as cluster:
+        ledger = Ledger(cluster)
+        ledger.start()
+        ledger.go_on("answers of the last release")
+        for names, binary in ((ORDER, new), (ORDER[::-1], old), (ORDER, new)):
+            roll(cluster, ledger, names, binary)
+        before = max(formats(cluster))
+        roll(cluster, ledger, ["compactor-0", "compactor-1"], new, "--catalog.upgrade-delay=2s")
+        ledger.until("a later format", lambda: min(formats(cluster)) > before)
+        cluster.roles |= LATE
+        for name in LATE:
+            cluster.role(name, binary=old)
+            # It may refuse to start, but must not spoil an answer.
+            exercised.is_ready(cluster.url(name), cluster.processes[name])
+            ledger.go_on(f"answers beside {name}")
+        ledger.is_done = True
+        ledger.join()
+        print(f"upgrade: {ledger.count} pushes, each with right answers; formats {before} to {formats(cluster)}")
+
+
+if __name__ == "__main__":
+    main()
