@@ -48,7 +48,7 @@ def of_source() -> dict[str, tuple[str, str, set[str]]]:
     found = {}
     for path in (exercised.ROOT / "crates").glob("*/*/src/**/*.rs"):
         for name, text, after in re.findall(r'"(flamelake_\w+)",\s*"([^"]+)"(?=(.{0,150}))', path.read_text(), re.S):
-            labels = re.search(r'Vec::new\(\w+, &\[([^\]]*)\]|^[\s,)]*&\[([^\]]*)\]', after.split('"flamelake')[0])
+            labels = re.search(r'^[\s,]*&\[([^\]]*)\]', after.split('"flamelake')[0])
             names = set(re.findall(r'"(\w+)"', labels[0])) if labels else set()
             found[name] = ("counter" if name.endswith("_total") else "gauge", text, names)
     return found

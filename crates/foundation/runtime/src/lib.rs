@@ -3,6 +3,7 @@
 
 pub mod clock;
 pub mod memory;
+pub mod metrics;
 pub mod query_memory;
 mod cores;
 mod blocking;

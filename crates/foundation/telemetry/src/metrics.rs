@@ -1,20 +1,20 @@
 //! The registry for the metrics of all roles, and its text encoding.
 
-use prometheus::{Encoder, IntGaugeVec, Opts, Registry, TextEncoder};
+use flamelake_runtime::metrics::{Metric as _, export};
+use prometheus::{Encoder, IntGaugeVec, Registry, TextEncoder};
 
 use crate::process::ProcessCollector;
 use crate::{BuildInfo, tenants};
 
 /// Creates a registry with `flamelake_build_info` and the `process_*` metrics.
-pub fn new_registry() -> Result<Registry, prometheus::Error> {
+pub fn new_registry() -> Registry {
     let registry = Registry::new();
     let build = BuildInfo::current();
-    let info =
-        IntGaugeVec::new(Opts::new("flamelake_build_info", "1, with the build as labels."), &["version", "revision"])?;
+    let info = IntGaugeVec::named("flamelake_build_info", "1, with the build as labels.", &["version", "revision"]);
     info.with_label_values(&[build.version, build.revision]).set(1);
-    registry.register(Box::new(info))?;
-    registry.register(Box::new(ProcessCollector::new()?))?;
-    Ok(registry)
+    export(&registry, Box::new(info));
+    export(&registry, Box::new(ProcessCollector::new()));
+    registry
 }
 
 /// Encodes all metrics in the Prometheus text format.
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn the_process_is_measured() {
-        let text = encode(&new_registry().unwrap()).unwrap();
+        let text = encode(&new_registry()).unwrap();
         for name in
             ["process_resident_memory_bytes", "process_cpu_seconds_total", "process_open_fds", "flamelake_build_info{"]
         {

@@ -4,6 +4,7 @@
 
 use std::fs;
 
+use flamelake_runtime::metrics::Metric as _;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Counter, Gauge};
@@ -23,20 +24,24 @@ pub(crate) struct ProcessCollector {
 }
 
 impl ProcessCollector {
-    pub(crate) fn new() -> Result<Self, prometheus::Error> {
+    pub(crate) fn new() -> Self {
         let collector = Self {
-            cpu_seconds: Counter::new("process_cpu_seconds_total", "User and system CPU time in seconds.")?,
-            resident_bytes: Gauge::new("process_resident_memory_bytes", "Resident memory in bytes.")?,
-            virtual_bytes: Gauge::new("process_virtual_memory_bytes", "Virtual memory in bytes.")?,
-            open_fds: Gauge::new("process_open_fds", "Open file descriptors.")?,
-            max_fds: Gauge::new("process_max_fds", "Maximum number of open file descriptors.")?,
-            threads: Gauge::new("process_threads", "Threads.")?,
-            start_seconds: Gauge::new("process_start_time_seconds", "Start time of the process, in Unix seconds.")?,
+            cpu_seconds: Counter::named("process_cpu_seconds_total", "User and system CPU time in seconds.", &[]),
+            resident_bytes: Gauge::named("process_resident_memory_bytes", "Resident memory in bytes.", &[]),
+            virtual_bytes: Gauge::named("process_virtual_memory_bytes", "Virtual memory in bytes.", &[]),
+            open_fds: Gauge::named("process_open_fds", "Open file descriptors.", &[]),
+            max_fds: Gauge::named("process_max_fds", "Maximum number of open file descriptors.", &[]),
+            threads: Gauge::named("process_threads", "Threads.", &[]),
+            start_seconds: Gauge::named(
+                "process_start_time_seconds",
+                "Start time of the process, in Unix seconds.",
+                &[],
+            ),
         };
         if let Some(seconds) = start_seconds() {
             collector.start_seconds.set(seconds);
         }
-        Ok(collector)
+        collector
     }
 
     fn refresh(&self) {

@@ -6,8 +6,9 @@
 use std::sync::Arc;
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_runtime::metrics::Metric as _;
 use http::{HeaderMap, HeaderValue, Request, header};
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounterVec, Registry};
 
 use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
@@ -85,11 +86,7 @@ impl Guard {
     ///
     /// # Errors
     /// If the guard's metric is already registered.
-    pub fn new(
-        tokens: Arc<Tokens>,
-        access: fn(&str) -> Access,
-        registry: &Registry,
-    ) -> Result<Self, prometheus::Error> {
+    pub fn new(tokens: Arc<Tokens>, access: fn(&str) -> Access, registry: &Registry) -> Self {
         Self::build(Some(tokens), access, Operators::Local, registry)
     }
 
@@ -97,11 +94,7 @@ impl Guard {
     ///
     /// # Errors
     /// If the guard's metric is already registered.
-    pub fn without_tokens(
-        operators: Operators,
-        access: fn(&str) -> Access,
-        registry: &Registry,
-    ) -> Result<Self, prometheus::Error> {
+    pub fn without_tokens(operators: Operators, access: fn(&str) -> Access, registry: &Registry) -> Self {
         Self::build(None, access, operators, registry)
     }
 
@@ -110,12 +103,14 @@ impl Guard {
         access: fn(&str) -> Access,
         operators: Operators,
         registry: &Registry,
-    ) -> Result<Self, prometheus::Error> {
-        let opts =
-            Opts::new("flamelake_auth_refused_total", "Requests refused because the token or the right was missing.");
-        let refused = IntCounterVec::new(opts, &["reason"])?;
-        registry.register(Box::new(refused.clone()))?;
-        Ok(Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None })
+    ) -> Self {
+        let refused = IntCounterVec::named(
+            "flamelake_auth_refused_total",
+            "Requests refused because the token or the right was missing.",
+            &["reason"],
+        )
+        .exported_to(registry);
+        Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None }
     }
 
     /// Also accepts the sessions that `seal` can open, if it is given.

@@ -58,9 +58,6 @@ pub enum RingError {
     /// The configuration is invalid.
     #[error("ring: {0}")]
     Config(String),
-    /// A metric is registered twice.
-    #[error("ring: {0}")]
-    Metrics(#[from] prometheus::Error),
 }
 
 impl Coded for RingError {
@@ -72,7 +69,6 @@ impl Coded for RingError {
             Self::Superseded { .. } | Self::Refused(_) => ErrorCode::FailedPrecondition,
             Self::NotFound(_) => ErrorCode::NotFound,
             Self::Contended => ErrorCode::Aborted,
-            Self::Metrics(_) => ErrorCode::Internal,
         }
     }
 }

@@ -55,7 +55,7 @@ impl Ring {
         deps: RingDeps,
     ) -> Result<Self, RingError> {
         check(&config)?;
-        let metrics = Metrics::new(&deps.registry)?;
+        let metrics = Metrics::register(&deps.registry);
         let shared = Arc::new(Shared::new(config, deps.clock, metrics));
         let stop = CancellationToken::new();
         let reader = Reader { shared: Arc::clone(&shared), store: Arc::clone(&store), stop: stop.clone() };

@@ -34,7 +34,7 @@ fn app() -> Router {
         black_box((context.tenants.single()?, request));
         Ok::<_, StatusError>(Pushed {})
     });
-    let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared()).expect("a fresh registry");
+    let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared());
     App::new().rpc(rpc).build(&ServerConfig::default(), Tenancy::Multi, &metrics).expect("no descriptor sets")
 }
 

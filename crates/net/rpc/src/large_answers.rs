@@ -159,7 +159,7 @@ mod tests {
         let echo = |_, probe: Probe| async { Ok(probe) };
         let router =
             RpcRouter::new().unary("/t.T/Write", Idempotent::No, echo).unary("/t.T/Read", Idempotent::Yes, echo);
-        let metrics = ServerMetrics::register(&prometheus::Registry::new(), FakeClock::default().shared()).unwrap();
+        let metrics = ServerMetrics::register(&prometheus::Registry::new(), FakeClock::default().shared());
         let engine = Engine::new(router, Tenancy::Single, 1 << 20, metrics);
         let here = format!("\"{:?}\"", thread::current().id());
         for (path, bytes, stays) in [("/t.T/Write", 1, true), ("/t.T/Write", 1 << 16, false), ("/t.T/Read", 1, false)] {

@@ -29,8 +29,8 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let method = method_label(request.method());
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map_or("other", MatchedPath::as_str);
-    let inflight = GaugeGuard::new(metrics.inflight.with_label_values(&[method, route]));
-    let received = metrics.request_bytes.with_label_values(&[method, route]);
+    let inflight = GaugeGuard::new(metrics.values.inflight.with_label_values(&[method, route]));
+    let received = metrics.values.request_bytes.with_label_values(&[method, route]);
     let started = metrics.clock.monotonic();
     let span = request_span(&request, method, route);
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
@@ -45,7 +45,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     drop(inflight);
     let elapsed = metrics.clock.monotonic().saturating_sub(started).as_secs_f64();
     let status = outcome(&response);
-    metrics.duration.with_label_values(&[method, route, status.as_str()]).observe(elapsed);
+    metrics.values.duration.with_label_values(&[method, route, status.as_str()]).observe(elapsed);
     if let Some(trace) = telemetry::trace_of(&span) {
         span.record("http.response.status_code", status.as_u16());
         if status.is_server_error() {
@@ -56,7 +56,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
         let name = "flamelake_request_duration_seconds";
         metrics.exemplars.note(name, &labels, &DURATION_SECONDS, elapsed, trace, unix_seconds);
     }
-    let sent = metrics.response_bytes.with_label_values(&[method, route]);
+    let sent = metrics.values.response_bytes.with_label_values(&[method, route]);
     response.map(|body| Body::new(CountedBody::new(body, sent)))
 }
 

@@ -340,7 +340,7 @@ mod tests {
     const HERE: [IpAddr; 2] = [IpAddr::V6(Ipv6Addr::LOCALHOST), IpAddr::V4(Ipv4Addr::LOCALHOST)];
 
     async fn bound(addresses: [IpAddr; 2], port: u16) -> Result<Server, ServerError> {
-        let metrics = ServerMetrics::register(&prometheus::Registry::new(), SystemClock::shared()).unwrap();
+        let metrics = ServerMetrics::register(&prometheus::Registry::new(), SystemClock::shared());
         Server::bind_both(addresses, port, ServerConfig::default(), metrics).await
     }
 

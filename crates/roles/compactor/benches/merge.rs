@@ -143,7 +143,7 @@ async fn merge(folder: &Path) -> (f64, u64) {
         clock: SystemClock::shared(),
         registry: Registry::new(),
     };
-    let compactor = Compactor::new(CompactorConfig::default(), deps).expect("a compactor");
+    let compactor = Compactor::new(CompactorConfig::default(), deps);
     let tenant = TenantId::anonymous();
     let state = catalog.load(&tenant).await.expect("a catalog");
     let job = Job { level: 1, blocks: state.blocks.keys().copied().collect() };

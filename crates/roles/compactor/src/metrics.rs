@@ -1,130 +1,47 @@
 //! The metrics of the compactor.
 
-use prometheus::core::Collector;
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use flamelake_runtime::metrics::exponential;
+use prometheus::IntCounter;
 
 use crate::merge::Counts;
 
-/// The help texts in [`Metrics::new`] describe each metric.
-#[derive(Debug)]
-pub(crate) struct Metrics {
-    pub(crate) cleanups_total: IntCounter,
-    pub(crate) cleanup_failures_total: IntCounter,
-    pub(crate) blocks_expired_total: IntCounter,
-    pub(crate) expired_bytes: IntGauge,
-    pub(crate) sudden_expiries: IntGauge,
-    pub(crate) blocks_kept: IntGauge,
-    pub(crate) merges_total: IntCounterVec,
-    pub(crate) merge_failures_total: IntCounter,
-    pub(crate) lost_races_total: IntCounter,
-    pub(crate) merge_seconds: Histogram,
-    pub(crate) merged_rows_total: IntCounterVec,
-    pub(crate) merged_bytes_total: IntCounterVec,
-    pub(crate) blocks: IntGaugeVec,
-    pub(crate) blocks_aside: IntGauge,
-    pub(crate) last_round: IntGaugeVec,
-    pub(crate) deletes_total: IntCounterVec,
-    pub(crate) deletes_pending: IntGauge,
-    pub(crate) delete_failures_total: IntCounter,
-    pub(crate) deleted_rows_total: IntCounterVec,
+flamelake_runtime::metrics! {
+    pub(crate) struct Metrics {
+        cleanups_total: IntCounter = "flamelake_compactor_cleanups_total",
+            "Tenants checked for data past its retention and for unused files.";
+        cleanup_failures_total: IntCounter = "flamelake_compactor_cleanup_failures_total", "Tenants whose cleanup failed.";
+        blocks_expired_total: IntCounter = "flamelake_compactor_blocks_expired_total", "Blocks removed by retention.";
+        expired_bytes: IntGauge = "flamelake_compactor_expired_bytes",
+            "Size of the blocks that have passed the retention and wait for `compactor.retention-grace`.";
+        sudden_expiries: IntGauge = "flamelake_compactor_sudden_expiry_tenants",
+            "Tenants of which more than a tenth of the data has passed the retention at once. The server logs name them.";
+        blocks_kept: IntGauge = "flamelake_compactor_blocks_kept",
+            "Blocks that can neither become live nor be deleted safely. The server logs name them.";
+        merges_total: IntCounterVec = "flamelake_compactor_merges_total", "Merges committed, by level of the result.", &["level"];
+        merge_failures_total: IntCounter = "flamelake_compactor_merge_failures_total", "Merges that failed.";
+        lost_races_total: IntCounter = "flamelake_compactor_lost_races_total", "Merges discarded because another commit was first.";
+        merge_seconds: Histogram = "flamelake_compactor_merge_seconds", "Duration of a merge, including upload and commit.",
+            buckets exponential(0.01, 3.0, 12);
+        merged_rows_total: IntCounterVec = "flamelake_compactor_merged_rows_total",
+            "Rows read by merges (profile, sample), and profiles removed because they were stored twice (duplicate).", &["kind"];
+        merged_bytes_total: IntCounterVec = "flamelake_compactor_merged_bytes_total",
+            "Bytes of merged blocks (in) and of their results (out).", &["direction"];
+        blocks: IntGaugeVec = "flamelake_compactor_blocks",
+            "Live blocks of the tenants of this compactor, by level (2 includes all higher ones).", &["level"];
+        blocks_aside: IntGauge = "flamelake_compactor_blocks_aside", "Live blocks that cannot be merged. The server logs name them.";
+        last_round: IntGaugeVec = "flamelake_compactor_last_round_timestamp_seconds",
+            "When a round over all tenants (merge, cleanup) last ended without a failure, in Unix seconds.", &["work"];
+        deletes_total: IntCounterVec = "flamelake_compactor_deletes_total", "Deletes accepted and completed by this process.", &["event"];
+        deletes_pending: IntGauge = "flamelake_compactor_deletes_pending",
+            "Unfinished deletes of the tenants of this process, at the last check.";
+        delete_failures_total: IntCounter = "flamelake_compactor_delete_failures_total",
+            "Rounds in which the delete of a tenant could not continue.";
+        deleted_rows_total: IntCounterVec = "flamelake_compactor_deleted_rows_total",
+            "Rows removed from blocks by deletes (profile, sample).", &["kind"];
+    }
 }
 
 impl Metrics {
-    pub(crate) fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help)?);
-        let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help)?);
-        let counters = |name: &str, help: &str, label: &str| {
-            register(registry, IntCounterVec::new(Opts::new(name, help), &[label])?)
-        };
-        let seconds = HistogramOpts::new(
-            "flamelake_compactor_merge_seconds",
-            "Duration of a merge, including upload and commit.",
-        )
-        .buckets(prometheus::exponential_buckets(0.01, 3.0, 12)?);
-        let blocks = Opts::new(
-            "flamelake_compactor_blocks",
-            "Live blocks of the tenants of this compactor, by level (2 includes all higher ones).",
-        );
-        let last_round = Opts::new(
-            "flamelake_compactor_last_round_timestamp_seconds",
-            "When a round over all tenants (merge, cleanup) last ended without a failure, in Unix seconds.",
-        );
-        Ok(Self {
-            cleanups_total: counter(
-                "flamelake_compactor_cleanups_total",
-                "Tenants checked for data past its retention and for unused files.",
-            )?,
-            cleanup_failures_total: counter(
-                "flamelake_compactor_cleanup_failures_total",
-                "Tenants whose cleanup failed.",
-            )?,
-            blocks_expired_total: counter("flamelake_compactor_blocks_expired_total", "Blocks removed by retention.")?,
-            expired_bytes: gauge(
-                "flamelake_compactor_expired_bytes",
-                "Size of the blocks that have passed the retention and wait for `compactor.retention-grace`.",
-            )?,
-            sudden_expiries: gauge(
-                "flamelake_compactor_sudden_expiry_tenants",
-                "Tenants of which more than a tenth of the data has passed the retention at once. The server logs name them.",
-            )?,
-            blocks_kept: gauge(
-                "flamelake_compactor_blocks_kept",
-                "Blocks that can neither become live nor be deleted safely. The server logs name them.",
-            )?,
-            merges_total: counters(
-                "flamelake_compactor_merges_total",
-                "Merges committed, by level of the result.",
-                "level",
-            )?,
-            merge_failures_total: counter("flamelake_compactor_merge_failures_total", "Merges that failed.")?,
-            lost_races_total: counter(
-                "flamelake_compactor_lost_races_total",
-                "Merges discarded because another commit was first.",
-            )?,
-            merge_seconds: register(registry, Histogram::with_opts(seconds)?)?,
-            merged_rows_total: counters(
-                "flamelake_compactor_merged_rows_total",
-                "Rows read by merges (profile, sample), and profiles removed because they were stored twice (duplicate).",
-                "kind",
-            )?,
-            merged_bytes_total: counters(
-                "flamelake_compactor_merged_bytes_total",
-                "Bytes of merged blocks (in) and of their results (out).",
-                "direction",
-            )?,
-            deletes_total: counters(
-                "flamelake_compactor_deletes_total",
-                "Deletes accepted and completed by this process.",
-                "event",
-            )?,
-            deletes_pending: register(
-                registry,
-                IntGauge::new(
-                    "flamelake_compactor_deletes_pending",
-                    "Unfinished deletes of the tenants of this process, at the last check.",
-                )?,
-            )?,
-            delete_failures_total: counter(
-                "flamelake_compactor_delete_failures_total",
-                "Rounds in which the delete of a tenant could not continue.",
-            )?,
-            deleted_rows_total: counters(
-                "flamelake_compactor_deleted_rows_total",
-                "Rows removed from blocks by deletes (profile, sample).",
-                "kind",
-            )?,
-            blocks: register(registry, IntGaugeVec::new(blocks, &["level"])?)?,
-            last_round: register(registry, IntGaugeVec::new(last_round, &["work"])?)?,
-            blocks_aside: register(
-                registry,
-                IntGauge::new(
-                    "flamelake_compactor_blocks_aside",
-                    "Live blocks that cannot be merged. The server logs name them.",
-                )?,
-            )?,
-        })
-    }
-
     /// Records `now_ns` as the end of a successful round of `work`, unless the count of failures has risen above `failures_before`.
     pub(crate) fn round_ended(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
         if failures.get() == failures_before {
@@ -143,9 +60,4 @@ impl Metrics {
             self.merged_bytes_total.with_label_values(&[direction]).inc_by(bytes);
         }
     }
-}
-
-fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> Result<C, prometheus::Error> {
-    registry.register(Box::new(collector.clone()))?;
-    Ok(collector)
 }

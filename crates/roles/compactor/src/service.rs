@@ -75,9 +75,9 @@ pub struct Compactor {
 
 impl Compactor {
     /// Creates a compactor. It does nothing until you call [`Compactor::run`].
-    pub fn new(config: CompactorConfig, deps: CompactorDeps) -> Result<Self, prometheus::Error> {
-        let metrics = Metrics::new(&deps.registry)?;
-        Ok(Self {
+    pub fn new(config: CompactorConfig, deps: CompactorDeps) -> Self {
+        let metrics = Metrics::register(&deps.registry);
+        Self {
             agenda: Agenda::new(&config),
             merge_shares: Semaphore::new(config.merge_shares()),
             config,
@@ -89,7 +89,7 @@ impl Compactor {
             new_delete_tenants: Mutex::default(),
             delete_accepted: Notify::new(),
             active_merges: ActiveMerges::default(),
-        })
+        }
     }
 
     /// Makes deletes remove the matching part of `data` too.

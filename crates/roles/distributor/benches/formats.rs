@@ -55,7 +55,7 @@ fn distributor() -> Arc<Distributor> {
         distributors: Distributors::alone(),
         registry: prometheus::Registry::new(),
     };
-    Distributor::new(DistributorConfig::default(), deps).expect("a fresh registry")
+    Distributor::new(DistributorConfig::default(), deps)
 }
 
 /// Sorted, distinct stacks that share the half nearest to the root, as those of a server do.

@@ -38,7 +38,7 @@ fn distributor() -> Arc<Distributor> {
         distributors: Distributors::alone(),
         registry: prometheus::Registry::new(),
     };
-    Distributor::new(DistributorConfig::default(), deps).expect("a fresh registry")
+    Distributor::new(DistributorConfig::default(), deps)
 }
 
 fn profile(file: &str) -> Vec<u8> {

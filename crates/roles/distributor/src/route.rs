@@ -13,8 +13,9 @@ use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::Frame;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::metrics::Metric as _;
 use futures::future::join_all;
-use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{IntCounterVec, IntGauge, Registry};
 use tracing::Instrument as _;
 
 use crate::DistributorConfig;
@@ -93,33 +94,30 @@ impl Candidates {
 }
 
 impl RoutedIngesters {
-    /// Creates the router. Fails only if one of its metrics is already registered.
-    pub fn new(config: &DistributorConfig, deps: RouteDeps) -> Result<Self, prometheus::Error> {
+    /// Creates the router.
+    pub fn new(config: &DistributorConfig, deps: RouteDeps) -> Self {
         let RouteDeps { members, clock, distributors, registry } = deps;
-        let passed_on = IntCounterVec::new(
-            Opts::new(
-                "flamelake_distributor_frames_passed_on_total",
-                "Frames sent to another ingester because the first one refused them, by the reason.",
-            ),
+        let passed_on = IntCounterVec::named(
+            "flamelake_distributor_frames_passed_on_total",
+            "Frames sent to another ingester because the first one refused them, by the reason.",
             &["code"],
-        )?;
-        registry.register(Box::new(passed_on.clone()))?;
+        )
+        .exported_to(&registry);
         let rates = |per_shard: ByteSize, name: &str, help: &str| {
-            let spread = IntGauge::new(name, help)?;
-            registry.register(Box::new(spread.clone()))?;
-            Ok::<_, prometheus::Error>(ShardRates::new(Arc::clone(&clock), distributors.clone(), per_shard.0, spread))
+            let spread = IntGauge::named(name, help, &[]).exported_to(&registry);
+            ShardRates::new(Arc::clone(&clock), distributors.clone(), per_shard.0, spread)
         };
         let tenant_rates = rates(
             config.tenant_rate_per_shard,
             "flamelake_distributor_spread_tenants",
             "Tenants that are spread over several ingesters because of their rate.",
-        )?;
+        );
         let service_rates = rates(
             config.service_rate_per_shard,
             "flamelake_distributor_spread_services",
             "Services that are spread over several ingesters because their rate is too high for one.",
-        )?;
-        Ok(Self { members, tenant_rates, service_rates, passed_on })
+        );
+        Self { members, tenant_rates, service_rates, passed_on }
     }
 
     fn pending(&self, request: AppendRequest) -> (Vec<PendingFrame>, Vec<Option<Outcome>>) {

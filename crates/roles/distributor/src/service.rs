@@ -54,20 +54,20 @@ pub struct Distributor {
 }
 
 impl Distributor {
-    /// Creates a distributor. Fails only if its metrics are already registered.
-    pub fn new(config: DistributorConfig, deps: DistributorDeps) -> Result<Arc<Self>, prometheus::Error> {
+    /// Creates a distributor.
+    pub fn new(config: DistributorConfig, deps: DistributorDeps) -> Arc<Self> {
         let DistributorDeps { clock, limits, ingester, distributors, registry } = deps;
-        let metrics = Metrics::register(&registry, Refusals::new(Arc::clone(&clock)), config.tenant_metrics_max)?;
+        let metrics = Metrics::register(&registry, Refusals::new(Arc::clone(&clock)), config.tenant_metrics_max);
         let limiter = RateLimiter::new(Arc::clone(&clock), distributors);
         let series = Arc::new(ActiveSeries::new(Arc::clone(&clock)));
         let preparer = Preparer::new(limiter, Arc::clone(&series), Arc::clone(&clock), metrics.clone());
         let workers = Workers::new(config.decode_threads, preparer);
         // An alert divides by this gauge, so it is not 0 without a limit.
         let limit = i64::try_from(config.inflight_bytes_max.0).ok().filter(|max| *max > 0);
-        metrics.inflight_bytes_max.set(limit.unwrap_or(i64::MAX));
-        let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.inflight_bytes.clone());
+        metrics.counters.inflight_bytes_max.set(limit.unwrap_or(i64::MAX));
+        let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.counters.inflight_bytes.clone());
         let default_rules = relabel::default_rules().expect("literals that a test compiles");
-        Ok(Arc::new(Self { config, clock, limits, ingester, metrics, workers, series, inflight, default_rules }))
+        Arc::new(Self { config, clock, limits, ingester, metrics, workers, series, inflight, default_rules })
     }
 }
 

@@ -1,105 +1,36 @@
 //! The metrics of the ingester.
 
-use prometheus::{Histogram, IntCounter, IntGauge, Registry, exponential_buckets};
+use flamelake_runtime::metrics::exponential;
 
-/// The names and help texts are in [`Metrics::new`].
-#[derive(Debug)]
-pub(crate) struct Metrics {
-    pub(crate) profiles_total: IntCounter,
-    pub(crate) duplicates_total: IntCounter,
-    pub(crate) damaged_frames_total: IntCounter,
-    pub(crate) head_full_total: IntCounter,
-    pub(crate) head_bytes: IntGauge,
-    pub(crate) head_bytes_max: IntGauge,
-    pub(crate) dedup_ids: IntGauge,
-    pub(crate) log_damage_total: IntCounter,
-    pub(crate) logs_reopened_total: IntCounter,
-    pub(crate) peers_recovered_total: IntCounter,
-    pub(crate) answers_for_others_total: IntCounter,
-    pub(crate) blocks_adopted_total: IntCounter,
-    pub(crate) marks_opened_total: IntCounter,
-    pub(crate) marks_closed_total: IntCounter,
-    pub(crate) flushes_total: IntCounter,
-    pub(crate) flush_failures_total: IntCounter,
-    pub(crate) flush_seconds: Histogram,
-    pub(crate) oldest_unflushed_seconds: IntGauge,
-}
-
-impl Metrics {
-    pub(crate) fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| -> Result<IntCounter, prometheus::Error> {
-            let counter = IntCounter::new(name, help)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok(counter)
-        };
-        let gauge = |name: &str, help: &str| -> Result<IntGauge, prometheus::Error> {
-            let gauge = IntGauge::new(name, help)?;
-            registry.register(Box::new(gauge.clone()))?;
-            Ok(gauge)
-        };
-        let flush_seconds = Histogram::with_opts(
-            prometheus::HistogramOpts::new(
-                "flamelake_ingester_flush_seconds",
-                "Time to write the rows of a tenant into a block and commit it.",
-            )
-            .buckets(exponential_buckets(0.005, 4.0, 8)?),
-        )?;
-        registry.register(Box::new(flush_seconds.clone()))?;
-        Ok(Self {
-            profiles_total: counter("flamelake_ingester_profiles_total", "Profiles added to the rows in memory.")?,
-            duplicates_total: counter(
-                "flamelake_ingester_duplicates_total",
-                "Repeated profiles that were already stored.",
-            )?,
-            damaged_frames_total: counter(
-                "flamelake_ingester_damaged_frames_total",
-                "Frames in the log that could not be decoded.",
-            )?,
-            head_full_total: counter(
-                "flamelake_ingester_head_full_total",
-                "Pushes refused because the memory for rows was full.",
-            )?,
-            head_bytes: gauge("flamelake_ingester_head_bytes", "Memory used by rows and symbols.")?,
-            head_bytes_max: gauge("flamelake_ingester_head_bytes_max", "Limit of flamelake_ingester_head_bytes.")?,
-            dedup_ids: gauge("flamelake_ingester_dedup_ids", "Profile ids remembered to recognise retries.")?,
-            log_damage_total: counter(
-                "flamelake_ingester_log_damage_total",
-                "Damaged or missing places in older logs that were skipped during a replay.",
-            )?,
-            logs_reopened_total: counter(
-                "flamelake_ingester_logs_reopened_total",
-                "New logs started because the previous one was sealed.",
-            )?,
-            peers_recovered_total: counter(
-                "flamelake_ingester_peers_recovered_total",
-                "Lost ingesters whose logs this ingester has written into blocks.",
-            )?,
-            answers_for_others_total: counter(
-                "flamelake_ingester_answers_for_others_total",
-                "Queries answered from the log of an ingester that did not answer itself.",
-            )?,
-            blocks_adopted_total: counter(
-                "flamelake_ingester_blocks_adopted_total",
-                "Blocks committed at startup because their commit was lost and their log has been deleted.",
-            )?,
-            marks_opened_total: counter(
-                "flamelake_ingester_marks_opened_total",
-                "Open marks committed to catalogs, so that the queries of a tenant reach this ingester.",
-            )?,
-            marks_closed_total: counter(
-                "flamelake_ingester_marks_closed_total",
-                "Open marks closed because all rows of their tenant are in blocks.",
-            )?,
-            flushes_total: counter("flamelake_ingester_flushes_total", "Blocks written from rows in memory.")?,
-            flush_failures_total: counter(
-                "flamelake_ingester_flush_failures_total",
-                "Failed attempts to write rows into a block. They are repeated.",
-            )?,
-            flush_seconds,
-            oldest_unflushed_seconds: gauge(
-                "flamelake_ingester_oldest_unflushed_seconds",
-                "Age of the oldest row that is not yet in a block, without the rows that wait for ingester.small-flush-interval.",
-            )?,
-        })
+flamelake_runtime::metrics! {
+    pub(crate) struct Metrics {
+        profiles_total: IntCounter = "flamelake_ingester_profiles_total", "Profiles added to the rows in memory.";
+        duplicates_total: IntCounter = "flamelake_ingester_duplicates_total", "Repeated profiles that were already stored.";
+        damaged_frames_total: IntCounter = "flamelake_ingester_damaged_frames_total", "Frames in the log that could not be decoded.";
+        head_full_total: IntCounter = "flamelake_ingester_head_full_total", "Pushes refused because the memory for rows was full.";
+        head_bytes: IntGauge = "flamelake_ingester_head_bytes", "Memory used by rows and symbols.";
+        head_bytes_max: IntGauge = "flamelake_ingester_head_bytes_max", "Limit of flamelake_ingester_head_bytes.";
+        dedup_ids: IntGauge = "flamelake_ingester_dedup_ids", "Profile ids remembered to recognise retries.";
+        log_damage_total: IntCounter = "flamelake_ingester_log_damage_total",
+            "Damaged or missing places in older logs that were skipped during a replay.";
+        logs_reopened_total: IntCounter = "flamelake_ingester_logs_reopened_total",
+            "New logs started because the previous one was sealed.";
+        peers_recovered_total: IntCounter = "flamelake_ingester_peers_recovered_total",
+            "Lost ingesters whose logs this ingester has written into blocks.";
+        answers_for_others_total: IntCounter = "flamelake_ingester_answers_for_others_total",
+            "Queries answered from the log of an ingester that did not answer itself.";
+        blocks_adopted_total: IntCounter = "flamelake_ingester_blocks_adopted_total",
+            "Blocks committed at startup because their commit was lost and their log has been deleted.";
+        marks_opened_total: IntCounter = "flamelake_ingester_marks_opened_total",
+            "Open marks committed to catalogs, so that the queries of a tenant reach this ingester.";
+        marks_closed_total: IntCounter = "flamelake_ingester_marks_closed_total",
+            "Open marks closed because all rows of their tenant are in blocks.";
+        flushes_total: IntCounter = "flamelake_ingester_flushes_total", "Blocks written from rows in memory.";
+        flush_failures_total: IntCounter = "flamelake_ingester_flush_failures_total",
+            "Failed attempts to write rows into a block. They are repeated.";
+        flush_seconds: Histogram = "flamelake_ingester_flush_seconds", "Time to write the rows of a tenant into a block and commit it.",
+            buckets exponential(0.005, 4.0, 8);
+        oldest_unflushed_seconds: IntGauge = "flamelake_ingester_oldest_unflushed_seconds",
+            "Age of the oldest row that is not yet in a block, without the rows that wait for ingester.small-flush-interval.";
     }
 }

@@ -50,9 +50,7 @@ impl Ingester {
         journal_config: JournalConfig,
         deps: IngesterDeps,
     ) -> Result<Self, IngesterError> {
-        let metrics = Arc::new(
-            Metrics::new(&deps.registry).map_err(|_| IngesterError::TaskFailed { what: "metric registration" })?,
-        );
+        let metrics = Arc::new(Metrics::register(&deps.registry));
         let max = if config.head_bytes_max.0 == 0 { default_max() } else { config.head_bytes_max.0 };
         metrics.head_bytes_max.set(max as i64);
         let shared = Arc::new(Shared::new(config, max, journal_config.bytes_max.0, &deps, metrics));

@@ -41,7 +41,7 @@ async fn ingester(folder: &tempfile::TempDir) -> Arc<Ingester> {
 }
 
 async fn serve(ingester: Arc<dyn IngesterApi>) -> SocketAddr {
-    let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared()).unwrap();
+    let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared());
     let config = ServerConfig::default();
     let server = Server::bind("127.0.0.1:0", config.clone(), metrics.clone()).await.unwrap();
     let address = server.local_addr();

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flamelake_rpc::tls::{CertificateUse, ListenTls, PeerTls, Validity};
+use flamelake_runtime::metrics::{Metric as _, export};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntGaugeVec, Registry};
 
 use crate::config::ServerSettings;
 use crate::tls::Tls;
@@ -25,24 +26,24 @@ struct Certificates {
 }
 
 /// Registers the validity of every certificate that this process presents or trusts. Without TLS, the metrics have no series.
-pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry) -> Result<(), prometheus::Error> {
-    let start = Opts::new(
-        "flamelake_certificate_start_timestamp_seconds",
-        "From when the certificate of flamelake_certificate_expiry_timestamp_seconds is valid, in Unix seconds.",
-    );
-    let expiry = Opts::new(
-        "flamelake_certificate_expiry_timestamp_seconds",
-        "When the first certificate of a chain (use=certificate) or the last CA certificate of a file (use=authorities) expires, in Unix seconds.",
-    );
+pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry) {
     let ports = [("tls-http", &tls.http), ("tls-grpc", &tls.grpc), ("tls-admin", &tls.admin)];
     let certificates = Certificates {
         ports: ports.into_iter().filter_map(|(name, port)| Some((name, Arc::clone(port.as_ref()?)))).collect(),
         peers: tls.peers.clone(),
         fixed: read_startup_files(settings),
-        start: IntGaugeVec::new(start, &["file", "use"])?,
-        expiry: IntGaugeVec::new(expiry, &["file", "use"])?,
+        start: IntGaugeVec::named(
+            "flamelake_certificate_start_timestamp_seconds",
+            "From when the certificate of flamelake_certificate_expiry_timestamp_seconds is valid, in Unix seconds.",
+            &["file", "use"],
+        ),
+        expiry: IntGaugeVec::named(
+            "flamelake_certificate_expiry_timestamp_seconds",
+            "When the first certificate of a chain (use=certificate) or the last CA certificate of a file (use=authorities) expires, in Unix seconds.",
+            &["file", "use"],
+        ),
     };
-    registry.register(Box::new(certificates))
+    export(registry, Box::new(certificates));
 }
 
 /// Reads the certificates for etcd, the bucket and the sign-on provider. Errors are ignored here, because the client that uses a file reports them.

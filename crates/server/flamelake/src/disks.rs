@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use flamelake_runtime::metrics::{Metric as _, export};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, Opts, Registry};
+use prometheus::{GaugeVec, Registry};
 
 use crate::config::ServerSettings;
 use crate::wiring::log_url;
@@ -19,20 +20,20 @@ struct Disks {
 }
 
 /// Registers the metrics of every folder that this process uses. They have no series if everything is in a bucket.
-pub(crate) fn register(settings: &ServerSettings, registry: &Registry) -> Result<(), prometheus::Error> {
-    let gauge = |name: &str, help: &str| GaugeVec::new(Opts::new(name, help), &["use"]);
+pub(crate) fn register(settings: &ServerSettings, registry: &Registry) {
+    let gauge = |name: &str, help: &str| GaugeVec::named(name, help, &["use"]);
     let disks = Disks {
         folders: folders(settings),
         available: gauge(
             "flamelake_disk_available_bytes",
             "Free space on the disk of a folder, by what the folder contains (blocks, log, cache).",
-        )?,
+        ),
         size: gauge(
             "flamelake_disk_size_bytes",
             "Size of the disk of a folder, by what the folder contains (blocks, log, cache).",
-        )?,
+        ),
     };
-    registry.register(Box::new(disks))
+    export(registry, Box::new(disks));
 }
 
 /// Returns the folders in use. The folder of blocks comes first, because the log may be inside it.

@@ -25,8 +25,8 @@ pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result
     let sign_on = SignOn::new(&settings.sign_on, tokens.as_ref(), clock)?;
     let operators = if settings.auth_open_admin { Operators::Everybody } else { Operators::Local };
     let guard = match tokens {
-        Some(tokens) => Guard::new(tokens, access, registry)?,
-        None => Guard::without_tokens(operators, access, registry)?,
+        Some(tokens) => Guard::new(tokens, access, registry),
+        None => Guard::without_tokens(operators, access, registry),
     };
     let guard = guard.with_sign_on(sign_on.as_ref().map(SignOn::sealer));
     let public = sign_on.map_or_else(App::new, |sign_on| App::new().plain(sign_on::routes(sign_on)));

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_config::{FromText as _, Limits, Section as _, TenantLimits};
+use flamelake_runtime::metrics::{Metric as _, export};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, Opts, Registry};
+use prometheus::{GaugeVec, Registry};
 
 struct LimitGauges {
     limits: Arc<TenantLimits>,
@@ -15,22 +16,21 @@ struct LimitGauges {
 }
 
 /// Registers a gauge for each numeric limit. Durations are in seconds, and switches are 0 or 1.
-pub(crate) fn register(limits: &Arc<TenantLimits>, registry: &Registry) -> Result<(), prometheus::Error> {
+pub(crate) fn register(limits: &Arc<TenantLimits>, registry: &Registry) {
     let gauges = LimitGauges {
         limits: Arc::clone(limits),
-        defaults: GaugeVec::new(
-            Opts::new(
-                "flamelake_limits_defaults",
-                "Limits of tenants without overrides. Durations are in seconds, switches are 0 or 1.",
-            ),
+        defaults: GaugeVec::named(
+            "flamelake_limits_defaults",
+            "Limits of tenants without overrides. Durations are in seconds, switches are 0 or 1.",
             &["limit_name"],
-        )?,
-        overrides: GaugeVec::new(
-            Opts::new("flamelake_limits_overrides", "Limits of tenants that differ from the defaults."),
+        ),
+        overrides: GaugeVec::named(
+            "flamelake_limits_overrides",
+            "Limits of tenants that differ from the defaults.",
             &["limit_name", "tenant"],
-        )?,
+        ),
     };
-    registry.register(Box::new(gauges))
+    export(registry, Box::new(gauges));
 }
 
 /// Returns the name and the value of each numeric limit.

@@ -59,7 +59,7 @@ impl Ports {
         values: &Values,
     ) -> anyhow::Result<Self> {
         let Process { settings, tls, clock, registry, .. } = process;
-        let metrics = ServerMetrics::register(registry, Arc::clone(clock))?.with_exemplars(admin.exemplars.clone());
+        let metrics = ServerMetrics::register(registry, Arc::clone(clock)).with_exemplars(admin.exemplars.clone());
         let pool = || metrics.request_pool(settings.request_bodies_bytes_max.as_usize(), memory::pressure(settings));
         // All ports share one memory pool. If the operator has set the key, it applies to each port separately.
         let is_for_each_port = values.is_given("server.request-bodies-bytes-max");

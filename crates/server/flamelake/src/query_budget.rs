@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::metrics::{Metric as _, export};
 use flamelake_runtime::query_memory::QueryBudget;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -20,23 +21,32 @@ struct BudgetMetrics {
 }
 
 /// Queries may hold five eighths of `memory.limit`. They stop growing a sixteenth below the point at which pushes are refused.
-pub(crate) fn install(process: &Process) -> Result<(), prometheus::Error> {
+pub(crate) fn install(process: &Process) {
     let limit = process.settings.memory_limit.0;
     let budget = QueryBudget::new(limit / 8 * 5, MemoryPressure::above(limit / 16 * 13), Arc::clone(&process.clock));
     budget.install();
-    process.registry.register(Box::new(BudgetMetrics {
-        budget,
-        bytes: IntGauge::new("flamelake_query_memory_bytes", "Memory that the results of running queries hold.")?,
-        restarts: IntCounter::new(
-            "flamelake_query_memory_restarts_total",
-            "Queries that were started again because they were the largest when memory ran out.",
-        )?,
-        refusals: IntCounter::new(
-            "flamelake_query_memory_refusals_total",
-            "Queries that failed because they need more memory than is free.",
-        )?,
-        updating: std::sync::Mutex::default(),
-    }))
+    export(
+        &process.registry,
+        Box::new(BudgetMetrics {
+            budget,
+            bytes: IntGauge::named(
+                "flamelake_query_memory_bytes",
+                "Memory that the results of running queries hold.",
+                &[],
+            ),
+            restarts: IntCounter::named(
+                "flamelake_query_memory_restarts_total",
+                "Queries that were started again because they were the largest when memory ran out.",
+                &[],
+            ),
+            refusals: IntCounter::named(
+                "flamelake_query_memory_refusals_total",
+                "Queries that failed because they need more memory than is free.",
+                &[],
+            ),
+            updating: std::sync::Mutex::default(),
+        }),
+    );
 }
 
 impl Collector for BudgetMetrics {

@@ -9,8 +9,9 @@ use flamelake_auth::Tokens;
 use flamelake_config::TenantLimits;
 use flamelake_rpc::tls::{ListenTls, PeerTls};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::metrics::Metric as _;
 use flamelake_runtime::with_causes;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntGaugeVec, Registry};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
@@ -66,14 +67,14 @@ struct File {
 
 impl Reloader {
     /// Creates a reloader without files, and registers its metric.
-    pub(crate) fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let opts = Opts::new(
+    pub(crate) fn new(registry: &Registry) -> Self {
+        let good = IntGaugeVec::named(
             "flamelake_reloaded_file_good",
             "1 if the file is valid and in use; 0 if it is invalid and the last valid version stays in use.",
-        );
-        let good = IntGaugeVec::new(opts, &["file"])?;
-        registry.register(Box::new(good.clone()))?;
-        Ok(Self { files: Vec::new(), good })
+            &["file"],
+        )
+        .exported_to(registry);
+        Self { files: Vec::new(), good }
     }
 
     pub(crate) fn limits(&mut self, limits: &Arc<TenantLimits>) {

@@ -50,11 +50,11 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     for warning in check::settings(&given, values)? {
         warn!("{warning}");
     }
-    let (clock, registry) = (SystemClock::shared(), flamelake_telemetry::new_registry()?);
+    let (clock, registry) = (SystemClock::shared(), flamelake_telemetry::new_registry());
     let started = clock.monotonic();
     let process = Process { tls: Tls::open(&settings)?, settings, roles, clock, registry };
     let Process { settings, clock, registry, .. } = &process;
-    query_budget::install(&process)?;
+    query_budget::install(&process);
     let state = State::new();
     let mut life = Lifecycle::new(Arc::clone(clock));
 
@@ -122,9 +122,9 @@ fn parts(
     system: System,
 ) -> anyhow::Result<(Guard, Contribution)> {
     let Process { settings, tls, clock, registry, .. } = process;
-    disks::register(settings, registry)?;
-    certificates::register(settings, tls, registry)?;
-    let mut reloader = Reloader::new(registry)?;
+    disks::register(settings, registry);
+    certificates::register(settings, tls, registry);
+    let mut reloader = Reloader::new(registry);
     reloader.limits(&system.limits);
     reloader.tls(tls);
     let (guard, sign_on) = guard::open(process, &mut reloader)?;

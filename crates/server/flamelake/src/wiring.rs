@@ -44,7 +44,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let Process { settings, roles, clock, registry, .. } = process;
     let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
     let limits = Arc::new(TenantLimits::open(settings.limits.clone(), limits_file)?);
-    limit_gauges::register(&limits, registry)?;
+    limit_gauges::register(&limits, registry);
     let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _ };
     let store = LazyStore::default();
     // Build these two first, because the other roles call them. A role that does not run in this process contributes nothing.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::metrics::start_at_zero;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -94,6 +95,8 @@ impl Symboliser {
             .weigher(move |_, overlay: &Arc<Overlay>| weight(overlay.memory_bytes()))
             .build();
         let (store, clock, metrics) = (Store::new(deps.bucket), deps.clock, Metrics::register(&deps.registry));
+        start_at_zero(&metrics.addresses, &["named", "unknown"]);
+        start_at_zero(&metrics.debuginfod, &["found", "absent", "failed"]);
         let known = KnownIds::new(store.clone(), Arc::clone(&clock), config.refresh_interval);
         let (fetch_queue, receiver) = debuginfod::fetch_queue(config).unzip();
         let client = receiver.map(|fetch_queue| {

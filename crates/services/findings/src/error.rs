@@ -18,7 +18,4 @@ pub enum FindingsConfigError {
     /// The HTTP client could not be created.
     #[error("make a client for findings.webhook-url")]
     Client(#[source] reqwest::Error),
-    /// The metrics could not be registered.
-    #[error("register the metrics of findings")]
-    Metrics(#[from] prometheus::Error),
 }

@@ -66,7 +66,7 @@ impl Findings {
         Ok(Self {
             interval: config.interval,
             store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
-            metrics: Metrics::register(&deps.registry)?,
+            metrics: Metrics::register(&deps.registry).started_at_zero(),
             webhook: Webhook::new(config)?.map(Arc::new),
             refreshing: Arc::default(),
             deps,

@@ -113,9 +113,6 @@ pub enum RulesConfigError {
     /// The HTTP client could not be created.
     #[error("make a client for remote write")]
     Client(#[source] reqwest::Error),
-    /// The metrics could not be registered.
-    #[error("register the metrics of recording rules")]
-    Metrics(#[from] prometheus::Error),
 }
 
 /// The recording rules API and the background evaluation. Cheap to clone.
@@ -146,7 +143,7 @@ impl RecordingRules {
         receiver: Arc<dyn Receiver>,
     ) -> Result<Self, RulesConfigError> {
         check_series(&config)?;
-        let metrics = Metrics::register(&deps.registry)?;
+        let metrics = Metrics::register(&deps.registry);
         let store = RuleStore::new(deps.bucket.clone(), SharedClock::clone(&deps.clock));
         let (limits, clock) = (Arc::clone(&deps.limits), SharedClock::clone(&deps.clock));
         let ruler = Arc::new(Ruler::new(config, deps, store.clone(), receiver, metrics));

@@ -16,7 +16,8 @@ use flamelake_config::{ByteSize, LimitsSource};
 use flamelake_model::{Answer, ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
-use prometheus::{IntCounterVec, Opts, Registry};
+use flamelake_runtime::metrics::Metric as _;
+use prometheus::{IntCounterVec, Registry};
 use prost::Message as _;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -93,10 +94,12 @@ impl AsyncQueries {
     /// Registers the metrics. Call [`run`](Self::run) to delete old results.
     pub fn new(deps: AsyncQueriesDeps) -> Self {
         let AsyncQueriesDeps { querier, bucket, limits, result_bytes_max, clock, registry } = deps;
-        let options =
-            Opts::new("flamelake_querier_async_queries_total", "Asynchronous queries that ended here, by outcome.");
-        let ended = IntCounterVec::new(options, &["outcome"]).expect("a literal metric name is valid");
-        registry.register(Box::new(ended.clone())).expect("a process has one querier");
+        let ended = IntCounterVec::named(
+            "flamelake_querier_async_queries_total",
+            "Asynchronous queries that ended here, by outcome.",
+            &["outcome"],
+        )
+        .exported_to(&registry);
         let shared = Shared {
             querier,
             store: Store::new(bucket, SharedClock::clone(&clock)),

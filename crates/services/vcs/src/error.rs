@@ -29,7 +29,4 @@ pub enum VcsError {
     /// The HTTP client could not be built.
     #[error("make a client for GitHub")]
     Client(#[source] reqwest::Error),
-    /// The metrics could not be registered.
-    #[error("register the metrics of the source code view")]
-    Metrics(#[from] prometheus::Error),
 }

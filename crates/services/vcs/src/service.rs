@@ -7,9 +7,10 @@ use flamelake_api::vcs::v1;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::{Idempotent, Reply, RequestContext, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::metrics::Metric as _;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, HeaderName};
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounterVec, Registry};
 
 use crate::config::VcsConfig;
 use crate::error::VcsError;
@@ -56,9 +57,12 @@ impl Vcs {
         if !config.is_enabled()? {
             return Ok(Self { enabled: None });
         }
-        let options = Opts::new("flamelake_vcs_requests_total", "Requests to GitHub, by operation and outcome.");
-        let requests = IntCounterVec::new(options, &["operation", "outcome"])?;
-        deps.registry.register(Box::new(requests.clone()))?;
+        let requests = IntCounterVec::named(
+            "flamelake_vcs_requests_total",
+            "Requests to GitHub, by operation and outcome.",
+            &["operation", "outcome"],
+        )
+        .exported_to(&deps.registry);
         let github = Github::new(config, SharedClock::clone(&deps.clock), requests)?;
         let sealer = std::sync::Arc::new(Sealer::new(config.session_secret.clone()));
         Ok(Self { enabled: Some(EnabledVcs { github, sealer, clock: deps.clock }) })

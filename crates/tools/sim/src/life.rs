@@ -182,7 +182,7 @@ impl ProcessContext {
             distributors: Distributors::alone(),
             registry: registry.clone(),
         };
-        let write = RoutedIngesters::new(&self.release.distributor_config(&self.world), routes).map_err(text)?;
+        let write = RoutedIngesters::new(&self.release.distributor_config(&self.world), routes);
         let deps = StoreGatewayDeps {
             symboliser: None,
             memory: MemoryPressure::never(),
@@ -230,7 +230,7 @@ impl ProcessContext {
             clock,
             registry,
         };
-        let compactor = Arc::new(Compactor::new(layout.compactor_config(config), deps).map_err(text)?);
+        let compactor = Arc::new(Compactor::new(layout.compactor_config(config), deps));
         self.endpoints.set_compactor(Arc::clone(&compactor));
         let token = CancellationToken::new();
         tokio::select! {

@@ -22,7 +22,7 @@ use flamelake_config::parse_duration;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_runtime::stop_signal;
 use flamelake_telemetry::encode;
-use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::Registry;
 use prost::Message as _;
 use tokio::net::TcpListener;
 
@@ -79,7 +79,7 @@ impl Canary {
             queries: self.target.client()?,
             service: self.service.clone(),
             wait: self.wait,
-            metrics: Metrics::new(&registry)?,
+            metrics: Metrics::new(&registry),
             clock,
         };
         if let Some(address) = &self.listen {
@@ -291,51 +291,28 @@ fn profile(pushed: PushedProfile) -> Profile {
     }
 }
 
-#[derive(Debug)]
-struct Metrics {
-    profiles: IntCounterVec,
-    push_seconds: Histogram,
-    query_seconds: Histogram,
-    last_found: IntGauge,
+flamelake_runtime::metrics! {
+    struct Metrics {
+        profiles: IntCounterVec = "flamelake_canary_profiles_total",
+            "Profiles that the canary looked for, by age (new, old) and outcome: found, missing, wrong, push_failed, query_failed.",
+            &["age", "outcome"];
+        push_seconds: Histogram = "flamelake_canary_push_duration_seconds", "Time until a push was acknowledged, repetitions included.";
+        query_seconds: Histogram = "flamelake_canary_query_duration_seconds", "Time until a query found a profile, repetitions included.";
+        last_found: IntGauge = "flamelake_canary_last_found_timestamp_seconds", "When a profile was last found.";
+    }
 }
 
 impl Metrics {
-    fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let profiles = IntCounterVec::new(
-            Opts::new(
-                "flamelake_canary_profiles_total",
-                "Profiles that the canary looked for, by age (new, old) and outcome: found, missing, wrong, push_failed, query_failed.",
-            ),
-            &["age", "outcome"],
-        )?;
+    fn new(registry: &Registry) -> Self {
+        let metrics = Self::register(registry);
         // Create all series at zero, so that the first failure shows up as an increase.
         for age in [Age::New, Age::Old] {
             for outcome in ["found", "missing", "wrong", "query_failed"] {
-                profiles.with_label_values(&[age.word(), outcome]);
+                metrics.profiles.with_label_values(&[age.word(), outcome]);
             }
         }
-        profiles.with_label_values(&[Age::New.word(), "push_failed"]);
-        let histogram = |name: &str, help: &str| Histogram::with_opts(HistogramOpts::new(name, help));
-        let metrics = Self {
-            profiles,
-            push_seconds: histogram(
-                "flamelake_canary_push_duration_seconds",
-                "Time until a push was acknowledged, repetitions included.",
-            )?,
-            query_seconds: histogram(
-                "flamelake_canary_query_duration_seconds",
-                "Time until a query found a profile, repetitions included.",
-            )?,
-            last_found: IntGauge::new(
-                "flamelake_canary_last_found_timestamp_seconds",
-                "When a profile was last found.",
-            )?,
-        };
-        registry.register(Box::new(metrics.profiles.clone()))?;
-        registry.register(Box::new(metrics.push_seconds.clone()))?;
-        registry.register(Box::new(metrics.query_seconds.clone()))?;
-        registry.register(Box::new(metrics.last_found.clone()))?;
-        Ok(metrics)
+        metrics.profiles.with_label_values(&[Age::New.word(), "push_failed"]);
+        metrics
     }
 }
 

@@ -30,7 +30,7 @@ fn guard(lines: &[&str]) -> (Guard, Vec<String>) {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text).unwrap();
     let tokens_file = Arc::new(Tokens::open(file.path()).unwrap());
-    (Guard::new(tokens_file, access, &Registry::new()).unwrap(), tokens)
+    (Guard::new(tokens_file, access, &Registry::new()), tokens)
 }
 
 fn ask(guard: &Guard, tenancy: Tenancy, path: &str, token: Option<&str>, tenant: Option<&str>) -> String {

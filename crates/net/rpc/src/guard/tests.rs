@@ -64,7 +64,7 @@ async fn without_tokens(
 
 #[tokio::test]
 async fn without_tokens_only_this_machine_operates() {
-    let guard = |operators| Guard::without_tokens(operators, access, &Registry::new()).unwrap();
+    let guard = |operators| Guard::without_tokens(operators, access, &Registry::new());
     let (local, open) = (guard(Operators::Local), guard(Operators::Everybody));
     let (here, there) = ("127.0.0.1:5", "192.0.2.1:5");
     for path in ["/open", "/push", "/query", "/settings"] {

@@ -126,7 +126,7 @@ impl TestServer {
 
     async fn start_as(tenancy: Tenancy, config: ServerConfig, tls: Option<Arc<ListenTls>>) -> Self {
         let registry = Registry::new();
-        let metrics = ServerMetrics::register(&registry, SystemClock::shared()).unwrap();
+        let metrics = ServerMetrics::register(&registry, SystemClock::shared());
         let health = Health::new();
         let app = App::new().rpc(echo_service()).plain(plain_routes()).health(&health);
         let app = app.reflection(tonic_health::pb::FILE_DESCRIPTOR_SET).build(&config, tenancy, &metrics).unwrap();

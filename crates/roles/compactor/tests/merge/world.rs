@@ -160,7 +160,7 @@ impl World {
             clock: Arc::new(clock.clone()),
             registry: Registry::new(),
         };
-        let compactor = Arc::new(Compactor::new(config, deps).unwrap());
+        let compactor = Arc::new(Compactor::new(config, deps));
         Self {
             tenant: TenantId::parse("t").unwrap(),
             bucket,
@@ -209,7 +209,7 @@ impl World {
             clock: Arc::new(self.clock.clone()),
             registry: Registry::new(),
         };
-        Compactor::new(config, deps).unwrap()
+        Compactor::new(config, deps)
     }
 
     pub(crate) fn advance(&self, time: Duration) {

@@ -86,7 +86,7 @@ impl Harness {
             distributors: Distributors::alone(),
             registry: registry.clone(),
         };
-        let distributor = Distributor::new(config, deps).unwrap();
+        let distributor = Distributor::new(config, deps);
         Self { distributor, ingester, clock, registry }
     }
 

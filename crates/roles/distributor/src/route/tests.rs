@@ -83,7 +83,7 @@ fn three(plans: [&[Fault]; 3]) -> (RoutedIngesters, [Arc<FakeIngester>; 3]) {
         registry: Registry::new(),
     };
     let config = DistributorConfig { service_rate_per_shard: ByteSize(1 << 20), ..DistributorConfig::default() };
-    (RoutedIngesters::new(&config, deps).unwrap(), fakes)
+    (RoutedIngesters::new(&config, deps), fakes)
 }
 
 fn frame(service: &str, number: u128) -> Bytes {

@@ -36,7 +36,7 @@ impl World {
             ..JournalConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &registry);
-        let metrics = Arc::new(Metrics::new(&registry).unwrap());
+        let metrics = Arc::new(Metrics::register(&registry));
         let deps = IngesterDeps {
             logs: open_log_store(&journal, &bucket, SystemClock::shared(), &registry).unwrap(),
             bucket,

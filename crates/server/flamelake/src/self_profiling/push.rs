@@ -7,8 +7,9 @@ use std::time::Duration;
 use flamelake_api::push::v1::RawProfileSeries;
 use flamelake_client::push::{self, PushClient};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::metrics::Metric as _;
 use flamelake_telemetry::BuildInfo;
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounterVec, Registry};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use uuid::Uuid;
@@ -52,11 +53,12 @@ impl Pusher {
         if config.push_url.is_empty() {
             return Ok(None);
         }
-        let pushed = IntCounterVec::new(
-            Opts::new("flamelake_self_profiles_total", "Profiles of this process, by outcome: pushed or failed."),
+        let pushed = IntCounterVec::named(
+            "flamelake_self_profiles_total",
+            "Profiles of this process, by outcome: pushed or failed.",
             &["outcome"],
-        )?;
-        registry.register(Box::new(pushed.clone()))?;
+        )
+        .exported_to(registry);
         let client = PushClient::new(&config.push_url, &config.push_tenant, &config.push_token)?;
         let (interval, last_error) = (config.interval(), String::new());
         Ok(Some(Self { client, interval, origin, cpu, clock, pushed, last_error }))

@@ -33,7 +33,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
             clock: Arc::clone(deps.clock),
             registry: deps.registry.clone(),
         },
-    )?;
+    );
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
     let compactor = Arc::new(compactor.erasing(Arc::new(findings)));
     let contribution = Contribution {

@@ -50,7 +50,7 @@ fn distributor(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Arc<Distri
                 distributors: distributors.clone(),
                 registry: deps.registry.clone(),
             },
-        )?),
+        )),
     };
     Ok(Distributor::new(
         deps.settings.distributor.clone(),
@@ -61,7 +61,7 @@ fn distributor(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Arc<Distri
             distributors,
             registry: deps.registry.clone(),
         },
-    )?)
+    ))
 }
 
 /// Converts MiB to bytes. 0 means that the tenant has no limit, and gives a fixed maximum that still fits into memory.

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::spawn_blocking;
 use moka::sync::Cache;
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::Registry;
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -297,44 +297,19 @@ fn extent(page: u64, object_bytes: u64) -> Range<u64> {
     page * PAGE_BYTES..((page + 1) * PAGE_BYTES).min(object_bytes)
 }
 
-#[derive(Clone)]
-struct CacheMetrics {
-    pages: IntCounterVec,
-    bytes: IntGauge,
-    failures: IntCounter,
+flamelake_runtime::metrics! {
+    struct CacheMetrics {
+        pages: IntCounterVec = "flamelake_local_cache_pages_total", "Pages requested from the local cache folder, by result (hit, miss).",
+            &["result"];
+        bytes: IntGauge = "flamelake_local_cache_bytes", "Size of the pages in the local cache folder.";
+        failures: IntCounter = "flamelake_local_cache_write_failures_total", "Pages that could not be written to the local cache folder.";
+    }
 }
 
 impl CacheMetrics {
     fn count(&self, hits: usize, misses: usize) {
         self.pages.with_label_values(&["hit"]).inc_by(hits as u64);
         self.pages.with_label_values(&["miss"]).inc_by(misses as u64);
-    }
-
-    fn register(registry: &Registry) -> Self {
-        let pages = IntCounterVec::new(
-            Opts::new(
-                "flamelake_local_cache_pages_total",
-                "Pages requested from the local cache folder, by result (hit, miss).",
-            ),
-            &["result"],
-        )
-        .expect("name and labels are valid");
-        let bytes = IntGauge::new("flamelake_local_cache_bytes", "Size of the pages in the local cache folder.")
-            .expect("name is valid");
-        let failures = IntCounter::new(
-            "flamelake_local_cache_write_failures_total",
-            "Pages that could not be written to the local cache folder.",
-        )
-        .expect("name is valid");
-        for collector in [
-            Box::new(pages.clone()) as Box<dyn prometheus::core::Collector>,
-            Box::new(bytes.clone()),
-            Box::new(failures.clone()),
-        ] {
-            // Only "already registered" can happen here.
-            let _ = registry.register(collector);
-        }
-        Self { pages, bytes, failures }
     }
 }
 

@@ -80,7 +80,7 @@ impl Case {
             queries: client(),
             service: "bird".to_owned(),
             wait: Duration::ZERO,
-            metrics: Metrics::new(&registry).unwrap(),
+            metrics: Metrics::new(&registry),
             clock: clock.shared(),
         };
         Self { prober, server, clock, registry }
