@@ -4,15 +4,12 @@ use flamelake_analysis::report::Report;
 use flamelake_client::Client;
 use flamelake_client::query::{QueryClient, fetch_limits};
 use flamelake_config::nearest;
-use flamelake_model::label_name;
+use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::selector::{misplaced_services, services};
 use crate::output::terminal::{escape_line_breaks, remark};
 use crate::time::show_range;
-
-const HOUR_MS: i64 = 3_600_000;
-const MINUTE_MS: i64 = 60_000;
 
 /// Formats the server's notes about a report. The note about missing rows is included only `with_rows_left_out`.
 pub(crate) fn note_lines(report: &Report, with_rows_left_out: bool) -> Vec<String> {

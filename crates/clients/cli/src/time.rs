@@ -5,11 +5,10 @@
 use anyhow::bail;
 use chrono::{DateTime, TimeZone as _};
 use flamelake_analysis::moment::{AheadOfUtc, moment_ms};
+use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
 use crate::exit::Exit;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// A time zone, as a function from Unix milliseconds to the offset from UTC.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,6 @@ use flamelake_analysis::joined_report::join_reports;
 use flamelake_analysis::kind::{list_kinds, resolve_kind};
 use flamelake_analysis::report::Report;
 use flamelake_analysis::type_name::is_full_id;
-use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
     SelectMergeStacktracesResponse, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
@@ -21,19 +20,18 @@ use flamelake_api::types::v1::{
     LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, StackTraceSelector,
     TimeSeriesAggregationType,
 };
-use flamelake_model::label_name;
+use flamelake_model::{HOUR_MS, label_name};
 use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
 
 pub use self::limits::Limits;
-use self::merge::merge_profiles;
+use self::merge::merge_pieces;
 use crate::functions::{FunctionIndex, FunctionSearch};
 use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
 pub const QUERIER: &str = "querier.v1.QuerierService";
-const HOUR_MS: i64 = 3_600_000;
 
 /// A client that is bound to a selector, a profile type and a time range.
 #[derive(Clone, Debug)]
@@ -332,15 +330,6 @@ fn several_types(name: &str, types: &[String]) -> String {
 pub async fn fetch_limits(client: &Client) -> Limits {
     let response = client.get_text("api/v1/tenant_limits").await.ok();
     response.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
-}
-
-/// Merges the profiles of the pieces of a range. A single profile is returned unchanged.
-fn merge_pieces(mut profiles: Vec<Bytes>) -> anyhow::Result<Bytes> {
-    if profiles.len() == 1 {
-        return Ok(profiles.remove(0));
-    }
-    let profiles: Result<Vec<Profile>, _> = profiles.into_iter().map(Profile::decode).collect();
-    Ok(merge_profiles(profiles.context("cannot read the server's profile")?).encode_to_vec().into())
 }
 
 /// Narrows a selector to some profile types, if any are given.

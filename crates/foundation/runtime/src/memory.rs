@@ -10,6 +10,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// The process is measured again after this many bytes have been requested.
 const MEASURE_EVERY_BYTES: u64 = 1 << 20;
 
+static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
+
+/// Sets `memory.limit`. Call it once, at startup.
+pub fn set_limit(bytes: u64) {
+    LIMIT.store(bytes, Ordering::Relaxed);
+}
+
+/// `memory.limit` in bytes, from which the maximum sizes of query results are derived.
+pub fn limit() -> u64 {
+    LIMIT.load(Ordering::Relaxed)
+}
+
 /// The memory limit of the container or service, or else the machine's memory. `None` if the system reports neither.
 pub fn available_bytes() -> Option<u64> {
     let limits = cgroup_limits(Path::new("/proc/self/cgroup"), Path::new("/sys/fs/cgroup"));

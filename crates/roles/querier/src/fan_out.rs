@@ -83,7 +83,7 @@ impl FanOut {
             parts.extend(gather(some.iter().map(|tenant| self.query_tenant(tenant, query, samples_max))).await?);
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
-        Bounds::of_process().check_whole(&answer.result)?;
+        Bounds::of_memory(flamelake_runtime::memory::limit()).check_whole(&answer.result)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
         if !answer.stats.set_aside.is_empty() {

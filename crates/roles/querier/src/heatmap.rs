@@ -128,17 +128,13 @@ fn exemplar(dot: &Dot, kind: DotKind) -> v1::Exemplar {
     match kind {
         DotKind::Profile => exemplar.profile_id = dot.key.profile_id.to_string(),
         DotKind::Span => {
-            exemplar.span_id = hex(&dot.key.span_id.to_le_bytes());
+            exemplar.span_id = hex::encode(dot.key.span_id.to_le_bytes());
             if dot.key.trace_id != [0; 16] {
-                exemplar.trace_id = hex(&dot.key.trace_id);
+                exemplar.trace_id = hex::encode(dot.key.trace_id);
             }
         }
     }
     exemplar
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_api::flamebearer::Document;
 use flamelake_api::types::v1 as types;
-use flamelake_model::{StatusError, TimestampMs, label_name};
+use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
 use flamelake_rpc::{HttpError, Tenancy};
 use http::{HeaderMap, header};
 use serde::Serialize;
@@ -38,7 +38,6 @@ use crate::{Querier, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
 const GROUP_BY_MAX: usize = 256;
-const HOUR_MS: i64 = 3_600_000;
 
 #[derive(Clone)]
 struct Routes {

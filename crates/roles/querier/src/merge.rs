@@ -13,7 +13,7 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
     if parts.len() == 1 {
         return Ok(parts.remove(0));
     }
-    let mut merger = Merger::<PprofSum>::new(query);
+    let mut merger = Merger::<PprofSum>::new(query, flamelake_runtime::memory::limit());
     let is_quick = parts.is_empty() || merger.is_quick(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
     let charge = Charge::of(held + merger.bytes_to_add(&parts)).await;

@@ -35,7 +35,7 @@ pub(crate) struct Total {
 
 impl Total {
     pub(crate) fn new(query: &PartialQuery) -> Self {
-        Self { merger: Merger::new(query), charge: Charge::empty() }
+        Self { merger: Merger::new(query, flamelake_runtime::memory::limit()), charge: Charge::empty() }
     }
 
     /// Records a block that is excluded from the answer.

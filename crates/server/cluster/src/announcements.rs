@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use flamelake_model::SECOND_NS;
 use flamelake_ring::{Announcement, RingHandle, RingKey, Snapshot};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
@@ -15,7 +16,6 @@ use crate::spreads::Spreads;
 
 /// Minimum time between two writes, because every member reads each of them.
 const PAUSE: Duration = Duration::from_secs(1);
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// What the roles of this process have to tell the other members.
 #[derive(Debug, Default)]

@@ -113,7 +113,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     }
     let limit = settings.memory_limit.0;
     // Query results have no key of their own, so their limit follows the memory budget.
-    flamelake_model::merge::set_memory_limit(limit);
+    flamelake_runtime::memory::set_limit(limit);
     // Without an ingester's recent rows, there is more memory for the rest. An invalid target is refused elsewhere.
     let roles = Roles::parse(&settings.target, true);
     let runs = |role: Role| roles.as_ref().is_ok_and(|roles| roles.has(role));

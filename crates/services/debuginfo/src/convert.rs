@@ -64,18 +64,14 @@ impl Conversion {
 
 /// The GNU build id of an ELF file, in lower-case hex.
 pub fn build_id_of(file: &[u8]) -> Result<Option<String>, ConvertError> {
-    Ok(object::File::parse(file)?.build_id()?.map(hex))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    Ok(object::File::parse(file)?.build_id()?.map(hex::encode))
 }
 
 /// Builds the symbol table of an ELF file. Fails if the file has a build id other than `build_id`, which must be lower-case hex.
 pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<Conversion, ConvertError> {
     let elf = object::File::parse(file)?;
     if let Some(found) = elf.build_id()? {
-        let found = hex(found);
+        let found = hex::encode(found);
         if found != build_id {
             return Err(ConvertError::OtherBinary { claimed: build_id.to_owned(), found });
         }

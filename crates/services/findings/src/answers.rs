@@ -7,9 +7,9 @@ use flamelake_analysis::finding::{
 };
 use flamelake_analysis::watch::Span;
 use flamelake_api::roles::Urgency;
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
-use crate::document::{DAY_MS, Document, finding_id};
+use crate::document::{Document, finding_id};
 use crate::reader::{is_watched, oldest_ms, select_service};
 use crate::service::Findings;
 

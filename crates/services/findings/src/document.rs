@@ -6,15 +6,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, Verdict};
-use flamelake_analysis::watch::{HISTORY_MS, HOUR_MS, JUDGED_AFTER_MS};
+use flamelake_analysis::watch::{HISTORY_MS, JUDGED_AFTER_MS};
 use flamelake_model::selector::Selector;
-use flamelake_model::{TimeRange, label_name};
+use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::metrics::OpenCounts;
 
-pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
 /// Beyond these numbers, the oldest entries are dropped. Findings that are not resolved go last.
 const FINDINGS_MAX: usize = 2000;
 const RELEASES_MAX: usize = 2000;

@@ -6,12 +6,11 @@ use axum::{Json, Router};
 use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleaseList};
 use flamelake_analysis::moment::{MOMENTS, moment_ms};
 use flamelake_analysis::watch::Span;
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, Tenancy};
 use http::HeaderMap;
 
 use crate::answers::FindingFilter;
-use crate::document::DAY_MS;
 use crate::service::Findings;
 
 const LIMIT_DEFAULT: usize = 100;

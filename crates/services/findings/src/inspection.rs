@@ -7,8 +7,8 @@ mod outliers;
 mod advice;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Scope};
-use flamelake_analysis::watch::{HOUR_MS, Part, Span, Subject};
-use flamelake_model::StatusError;
+use flamelake_analysis::watch::{Part, Span, Subject};
+use flamelake_model::{HOUR_MS, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use self::trial::hold_trial;

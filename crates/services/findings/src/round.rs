@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flamelake_analysis::finding::{Finding, Verdict};
-use flamelake_analysis::watch::{MINUTE_MS, Span, Subject};
+use flamelake_analysis::watch::{Span, Subject};
 use flamelake_api::roles::Urgency;
 use flamelake_model::selector::Selector;
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{DAY_MS, ErrorCode, MINUTE_MS, StatusError, TenantId};
 use tracing::warn;
 
-use crate::document::{Census, Change, DAY_MS, Document};
+use crate::document::{Census, Change, Document};
 use crate::inspection::{Inspection, Occasion};
 use crate::reader::{Inventory, Reader, is_watched, oldest_ms, select_service};
 use crate::service::Findings;

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
-use flamelake_analysis::watch::{HOUR_MS, Span};
+use flamelake_analysis::watch::Span;
 use flamelake_api::roles::{
     DerivedData as _, GroupTotal, ProfileReads, SilenceQuery, Urgency, WindowQuery, WindowTotals,
 };
@@ -18,14 +18,14 @@ use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabels;
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::selector::Selector;
-use flamelake_model::{Answer, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_model::{Answer, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_testkit::FakeClock;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use serde_json::Value;
 
-use crate::document::{Change, DAY_MS, Document, StoredFinding, finding_id};
+use crate::document::{Change, Document, StoredFinding, finding_id};
 use crate::watch::Agenda;
 use crate::{Findings, FindingsConfig, FindingsDeps};
 

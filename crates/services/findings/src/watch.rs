@@ -5,9 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::Verdict;
-use flamelake_analysis::watch::{HOUR_MS, MINUTE_MS};
 use flamelake_api::roles::SilenceQuery;
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
 use flamelake_analysis::finding::Finding;
-use flamelake_model::TenantId;
+use flamelake_model::{DAY_MS, TenantId};
 use flamelake_runtime::with_causes;
 use reqwest::Url;
 use serde_json::{Value, json};
 
 use crate::config::FindingsConfig;
-use crate::document::DAY_MS;
 use crate::error::FindingsConfigError;
 
 const TIMEOUT: Duration = Duration::from_secs(15);

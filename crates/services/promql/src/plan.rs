@@ -9,7 +9,7 @@
 //! Sums below 2^53 are exact. Above that, and in the division of `rate`, the last bits may differ. An instant selector needs the newest
 //! profile of each series, so it is read in full.
 
-use flamelake_model::StatusError;
+use flamelake_model::{StatusError, common_divisor};
 
 use crate::ast::{Aggregate, Aggregator, At, Call, Expr, Grouping, Query, Shift, Subquery, VectorSelector};
 use crate::functions::Body;
@@ -268,14 +268,10 @@ fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSele
 
 /// The widest bucket that divides every window. It is split further if there would be fewer than [`BUCKETS_MIN`] buckets.
 fn bucket_ms(times: Steps, range_ms: i64) -> i64 {
-    let width = if times.count == 1 { range_ms } else { greatest_common_divisor(times.step, range_ms) };
+    let width = if times.count == 1 { range_ms } else { common_divisor([times.step, range_ms]) };
     let buckets = (times.last() - times.start + range_ms) / width;
     let parts = (1..=BUCKET_PARTS_MAX).find(|parts| width % parts == 0 && buckets * parts >= BUCKETS_MIN);
     width / parts.unwrap_or(1)
-}
-
-fn greatest_common_divisor(one: i64, other: i64) -> i64 {
-    if other == 0 { one } else { greatest_common_divisor(other, one % other) }
 }
 
 #[cfg(test)]

@@ -119,7 +119,7 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[B
     let read = Instant::now();
     let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
-    let mut merger = Merger::new(query);
+    let mut merger = Merger::new(query, u64::MAX);
     travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
     merger.finish().expect("an answer");
     [read - started, arrived - read, arrived.elapsed()]

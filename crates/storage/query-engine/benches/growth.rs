@@ -139,7 +139,7 @@ fn merge(criterion: &mut Criterion, runtime: &tokio::runtime::Runtime, reader: &
         group.throughput(Throughput::Elements(parts));
         group.bench_function(size, |bencher| {
             bencher.iter(|| {
-                let mut merger = Merger::new(&query);
+                let mut merger = Merger::new(&query, u64::MAX);
                 (0..parts).for_each(|_| merger.add(answer.clone()).expect("within bounds"));
                 merger.finish().expect("an answer")
             });

@@ -4,9 +4,13 @@ use flamelake_model::merge::Bounds;
 
 use crate::SourceError;
 
+pub(crate) fn of_process() -> Bounds {
+    Bounds::of_memory(flamelake_runtime::memory::limit())
+}
+
 /// See [`Bounds::labels`].
 pub(crate) fn check_strings(count: usize) -> Result<(), SourceError> {
-    Ok(Bounds::of_process().check_labels(count)?)
+    Ok(of_process().check_labels(count)?)
 }
 
 /// See [`Bounds::labels`]. Label sets share that limit, because label values are sometimes read as sets with one label.
@@ -16,20 +20,20 @@ pub(crate) fn check_label_sets(count: usize) -> Result<(), SourceError> {
 
 /// See [`Bounds::points`].
 pub(crate) fn check_points(count: usize) -> Result<(), SourceError> {
-    Ok(Bounds::of_process().check_points(count)?)
+    Ok(of_process().check_points(count)?)
 }
 
 /// See [`Bounds::exemplars`].
 pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), SourceError> {
-    Ok(Bounds::of_process().check_exemplars(count)?)
+    Ok(of_process().check_exemplars(count)?)
 }
 
 /// See [`Bounds::function_points`].
 pub(crate) fn check_function_points(count: usize) -> Result<(), SourceError> {
-    Ok(Bounds::of_process().check_function_points(count)?)
+    Ok(of_process().check_function_points(count)?)
 }
 
 /// See [`Bounds::dots`].
 pub(crate) fn check_dots(count: usize) -> Result<(), SourceError> {
-    Ok(Bounds::of_process().check_dots(count)?)
+    Ok(of_process().check_dots(count)?)
 }

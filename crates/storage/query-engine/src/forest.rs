@@ -7,7 +7,7 @@ use flamelake_runtime::query_memory::{Charge, QueryMemory};
 
 use crate::select::{SeriesFilter, select};
 use crate::tree::self_values;
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, SourceError, bounds};
 
 /// Returns the trees of all partitions, over all matching samples with a positive value.
 pub(crate) async fn forest(
@@ -30,6 +30,7 @@ pub(crate) async fn forest(
                 SourceTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name))
             }
         });
+        forest.fit(bounds::of_process().tree_bytes);
         if QueryMemory::current().is_frugal() {
             forest.shrink();
         }

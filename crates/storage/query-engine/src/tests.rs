@@ -569,7 +569,7 @@ proptest! {
     ) {
         let whole: Vec<TestProfile> = pushes.iter().flat_map(|(push, _)| push.clone()).collect();
         let expected = ask(&whole, &query);
-        let mut merger = Merger::new(&query);
+        let mut merger = Merger::new(&query, u64::MAX);
         for place in 0..4 {
             let part: Vec<TestProfile> =
                 pushes.iter().filter(|(_, at)| *at == place).flat_map(|(push, _)| push.clone()).collect();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flamelake_model::DAY_MS;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -20,7 +21,6 @@ const SERVICES: [&str; 3] = ["api", "web", "db"];
 const MISTAKES_CHANCE: f64 = 0.35;
 /// The fraction of runs with deletes.
 const DELETES_CHANCE: f64 = 0.4;
-const DAY_MS: i64 = 86_400_000;
 
 /// The timed steps of a run, and the members of its cluster.
 pub(crate) struct Plan {

@@ -39,19 +39,15 @@ impl SampleExtras {
 
     /// Adds the label `span_id`: the little-endian bytes of `id` as 16 hex characters (docs/compatibility/ingest.md#sample-labels).
     pub fn span(&mut self, id: u64) -> &mut Self {
-        let text = hex(&id.to_le_bytes());
+        let text = hex::encode(id.to_le_bytes());
         self.label("span_id", &text)
     }
 
     /// Adds the label `trace_id`, as 32 hex characters.
     pub fn trace(&mut self, id: [u8; 16]) -> &mut Self {
-        let text = hex(&id);
+        let text = hex::encode(id);
         self.label("trace_id", &text)
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 /// Builds one pprof message. As in the output of real profilers, its samples share strings, functions and locations.

@@ -48,7 +48,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry"],
         "compactor" => &["api", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "symbols"],
         // clients: they use only the public API.
-        "client" => &["analysis", "api", "config", "model", "runtime"],
+        "client" => &["analysis", "api", "config", "model", "pprof", "runtime"],
         "mcp" => &["analysis", "api", "client", "config", "model", "runtime"],
         "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "runtime", "telemetry"],
         // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.

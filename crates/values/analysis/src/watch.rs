@@ -18,7 +18,7 @@ mod life;
 mod leak;
 mod outlier;
 
-pub use self::fleet::{CELL_MS, Fleet, HOUR_MS, MINUTE_MS, Part, Point, Process, Span, Usage, Version};
+pub use self::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, Usage, Version};
 pub use self::leak::{LEAK_WINDOW_MS, Leak, LeakPlan, LeakVerdict, Site, find_sites};
 pub use self::outlier::{Episode, find_episodes};
 pub use self::regression::{Growth, Judgement, Trial};

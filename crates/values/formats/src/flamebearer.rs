@@ -1,5 +1,6 @@
 //! Decodes flamebearer documents (version 1, format `single`): the JSON flame graphs that the legacy routes return and users save.
 
+use flamelake_model::SECOND_NS;
 use flamelake_pprof::ProfileHead;
 use serde::Deserialize;
 
@@ -9,7 +10,6 @@ use crate::text_type::TextType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 const VERSION: u32 = 1;
-const SECOND_NS: i64 = 1_000_000_000;
 
 #[derive(Deserialize)]
 struct Document {

@@ -7,12 +7,12 @@ mod marshal;
 
 use std::collections::HashMap;
 
+use flamelake_model::SECOND_NS;
+
 use self::marshal::{Document, Value};
 use crate::call_graph::{Call, CallGraph, Function};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
-
-const NS_PER_SECOND: f64 = 1e9;
 
 /// Whether a file begins with a dictionary that is empty, or whose first key is a tuple of three.
 pub(crate) fn is_recognised(body: &[u8]) -> bool {
@@ -71,7 +71,7 @@ impl<'a> Reader<'a> {
         let callee = self.function(key)?;
         let [_, calls, own, total, callers] = self.document.items(value)? else { return None };
         let (calls, total) = (calls.number()?, total.number()?);
-        self.graph.own[callee] = (own.number()? * NS_PER_SECOND).round() as i64;
+        self.graph.own[callee] = (own.number()? * SECOND_NS as f64).round() as i64;
         let (mut known_calls, mut known_total) = (0.0, 0.0);
         for [caller, costs] in self.document.entries(*callers)? {
             let caller = self.function(*caller)?;

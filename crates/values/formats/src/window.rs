@@ -3,11 +3,10 @@
 //! People upload files long after they were recorded, and a refusal would lose them. All parts of a recording move together, so rates stay
 //! true. Only its last part has to be within the window, because the push path judges a recording as a whole.
 
+use flamelake_model::SECOND_NS;
 use flamelake_pprof::Tables;
 
 use crate::{Content, DecodeLimits, DecodedBody};
-
-const MINUTE_NS: i64 = 60_000_000_000;
 
 /// Moves the profiles that are too old or too far in the future, and adds a warning. pprof messages are left to the push path, which
 /// refuses them.
@@ -58,8 +57,8 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
 
 /// Formats a length of time in the largest unit of which it has at least two.
 fn length(ns: i64) -> String {
-    let units = [("days", 24 * 60 * MINUTE_NS), ("hours", 60 * MINUTE_NS), ("minutes", MINUTE_NS)];
-    let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", MINUTE_NS / 60));
+    let units = [("days", 86_400 * SECOND_NS), ("hours", 3600 * SECOND_NS), ("minutes", 60 * SECOND_NS)];
+    let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", SECOND_NS));
     format!("{:.0} {name}", ns as f64 / unit as f64)
 }
 
@@ -72,10 +71,13 @@ mod tests {
 
     /// Places profiles of five minutes that began these minutes ago. Returns their new ages in whole minutes, and the warning.
     fn placed(ages: &[i64]) -> (Vec<i64>, String) {
-        let (source, duration_nanos) = (source("a"), 5 * MINUTE_NS);
+        let (source, duration_nanos) = (source("a"), 5 * 60 * SECOND_NS);
         let series = ages.iter().map(|age| {
-            let head =
-                ProfileHead { time_nanos: source.from_ns - age * MINUTE_NS, duration_nanos, ..ProfileHead::default() };
+            let head = ProfileHead {
+                time_nanos: source.from_ns - age * 60 * SECOND_NS,
+                duration_nanos,
+                ..ProfileHead::default()
+            };
             source.series_of_app("a", "process_cpu", &[], Tables::empty(&head).unwrap())
         });
         let mut decoded = DecodedBody::from(series.collect::<Vec<_>>());
@@ -83,7 +85,7 @@ mod tests {
         let ages = decoded.series.iter().map(|series| {
             let Content::Tables(tables) = &series.profiles[0].content else { panic!("tables") };
             assert_eq!(tables.duration_ns(), duration_nanos);
-            (source.from_ns - tables.time_ns()) / MINUTE_NS
+            (source.from_ns - tables.time_ns()) / (60 * SECOND_NS)
         });
         (ages.collect(), decoded.warnings.concat())
     }

@@ -14,17 +14,12 @@ mod crown_nodes;
 mod solo;
 mod crown;
 
-use crate::memory_limit::memory_limit;
 use crate::tree::Tree;
 
 pub use self::crown::{Crown, Verdict};
 pub use self::outline::Outline;
 pub use self::source_tree::SourceTree;
 pub use self::treetop::{Demand, Pruned, Treetop, TreetopNode};
-
-/// The trees of a forest may use `1 / MEMORY_SHARE` of the memory limit, and at most [`BYTES_MAX`].
-const MEMORY_SHARE: u64 = 8;
-const BYTES_MAX: u64 = 1 << 30;
 
 /// An exact sum of trees that has not been merged yet.
 #[derive(Clone, Debug, Default)]
@@ -49,16 +44,16 @@ impl Forest {
         self.bytes + self.merged.memory_bytes()
     }
 
-    /// Adds the tree of one source. If the forest becomes too large, its trees are merged, because they repeat the same paths.
+    /// Adds the tree of one source.
     pub fn add(&mut self, tree: SourceTree) {
         if !tree.is_empty() {
             self.bytes += tree.memory_bytes();
             self.trees.push(tree);
         }
-        self.fit(bytes_max());
     }
 
-    fn fit(&mut self, bytes_max: usize) {
+    /// Merges the trees if they need more than `bytes_max`, which saves memory because they repeat the same paths.
+    pub fn fit(&mut self, bytes_max: usize) {
         if self.bytes <= bytes_max {
             return;
         }
@@ -81,16 +76,19 @@ impl Forest {
         }
     }
 
-    /// Adds all trees of another forest.
-    pub fn append(&mut self, other: Self) {
+    /// Adds all trees of another forest, within `bytes_max`.
+    pub fn append(&mut self, other: Self, bytes_max: usize) {
         self.add_merged(other.merged);
-        other.trees.into_iter().for_each(|tree| self.add(tree));
+        for tree in other.trees {
+            self.add(tree);
+            self.fit(bytes_max);
+        }
     }
 
     /// Whether appending these forests to each other only moves their trees, so that nothing is merged by name or copied.
-    pub(crate) fn append_quickly(forests: &[&Self]) -> bool {
+    pub(crate) fn append_quickly(forests: &[&Self], bytes_max: usize) -> bool {
         forests.iter().all(|forest| forest.merged.is_empty())
-            && forests.iter().map(|forest| forest.bytes).sum::<usize>() <= bytes_max()
+            && forests.iter().map(|forest| forest.bytes).sum::<usize>() <= bytes_max
     }
 
     /// Merges the whole trees by name, which is slow but needs the least memory. Treetops stay apart, because each has its own bound.
@@ -114,10 +112,6 @@ impl Forest {
         }
         self.trees
     }
-}
-
-fn bytes_max() -> usize {
-    (memory_limit() / MEMORY_SHARE).min(BYTES_MAX) as usize
 }
 
 #[cfg(test)]

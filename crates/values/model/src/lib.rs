@@ -4,6 +4,7 @@
 
 mod excerpt;
 mod decimal;
+mod integers;
 mod error_code;
 mod tenant;
 mod time;
@@ -12,7 +13,6 @@ mod profile_type;
 pub mod empty_profile;
 mod profile_id;
 mod sorted;
-mod memory_limit;
 pub mod selector;
 pub mod sample_ids;
 pub mod relabel;
@@ -39,8 +39,9 @@ pub mod merge;
 pub use answer::Answer;
 pub use decimal::decimal_times;
 pub use error_code::{Coded, ErrorCode, StatusError};
+pub use integers::{common_divisor, put_varint};
 pub use labels::{Label, LabelTexts, Labels, LabelsBuilder, label_name};
 pub use profile_id::ProfileId;
 pub use profile_type::{ProfileType, ProfileTypeError, is_state, is_state_series};
 pub use tenant::{TenantId, TenantIdError};
-pub use time::{TimeRange, TimeRangeError, TimestampMs, TimestampNs};
+pub use time::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, SECOND_NS, TimeRange, TimeRangeError, TimestampMs, TimestampNs};

@@ -15,7 +15,6 @@ use crate::StatusError;
 use crate::forest::Forest;
 use crate::function_index::FunctionIndex;
 use crate::heatmap::merge_heatmaps;
-pub use crate::memory_limit::set_memory_limit;
 use crate::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, TimeSpan};
 use crate::time_series::add_time_series;
 
@@ -43,9 +42,9 @@ pub struct Merger<P> {
 }
 
 impl<P: ProfileSum> Merger<P> {
-    /// Starts with an empty result and the bounds of this process.
-    pub fn new(query: &PartialQuery) -> Self {
-        Self::within(query, Bounds::of_process())
+    /// Starts with an empty result and the bounds for a memory limit in bytes.
+    pub fn new(query: &PartialQuery, memory_limit: u64) -> Self {
+        Self::within(query, Bounds::of_memory(memory_limit))
     }
 
     /// Like [`new`](Self::new), with custom bounds.
@@ -85,7 +84,9 @@ impl<P: ProfileSum> Merger<P> {
                 *all = merge_heatmaps([std::mem::take(all), part]);
             }
             (PartialResult::TimeSpan(all), PartialResult::TimeSpan(part)) => *all = TimeSpan::join(*all, part),
-            (PartialResult::Forest(all), part) => all.append(part.into_forest().ok_or_else(mismatch)?),
+            (PartialResult::Forest(all), part) => {
+                all.append(part.into_forest().ok_or_else(mismatch)?, self.bounds.tree_bytes)
+            }
             _ => return Err(mismatch()),
         }
         self.bounds.check_part(&self.result)
@@ -113,7 +114,7 @@ impl<P: ProfileSum> Merger<P> {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
         if let Some(forests) = results().map(PartialResult::as_forest).collect::<Option<Vec<_>>>() {
-            return Forest::append_quickly(&forests);
+            return Forest::append_quickly(&forests, self.bounds.tree_bytes);
         }
         parts.len() <= PARTS_MAX && results().all(PartialResult::is_small)
     }

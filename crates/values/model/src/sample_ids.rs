@@ -5,6 +5,8 @@
 
 use std::fmt::Write as _;
 
+use hex::FromHex;
+
 use crate::selector::{MatchOp, Matcher, Selector};
 use crate::{Labels, ProfileId};
 
@@ -60,10 +62,10 @@ impl IdLabel {
 
     /// Parses a value of the label. Returns `None` if it is not an id, or is zero.
     pub fn parse(self, text: &[u8]) -> Option<Id> {
-        let span = || hex(text).map(|bytes| Id::Span(u64::from_le_bytes(bytes)));
+        let span = || FromHex::from_hex(text).ok().map(|bytes| Id::Span(u64::from_le_bytes(bytes)));
         let id = match self {
             Self::Span => span(),
-            Self::Trace => hex(text).map(Id::Trace),
+            Self::Trace => FromHex::from_hex(text).ok().map(Id::Trace),
             Self::Profile => span().or_else(|| ProfileId::parse(str::from_utf8(text).ok()?).map(Id::Profile)),
             Self::DatadogSpan => decimal(text).map(|number| Id::Span(number.swap_bytes())),
             Self::DatadogRoot => decimal(text).map(|number| Id::Trace(u128::from(number).to_be_bytes())),
@@ -84,18 +86,6 @@ impl IdLabel {
         written.expect("writing to a String");
         text
     }
-}
-
-fn hex<const BYTES: usize>(text: &[u8]) -> Option<[u8; BYTES]> {
-    let digit = |byte: u8| (byte as char).to_digit(16).map(|digit| digit as u8);
-    if text.len() != 2 * BYTES {
-        return None;
-    }
-    let mut bytes = [0; BYTES];
-    for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
-        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
-    }
-    Some(bytes)
 }
 
 /// Accepts only the spelling that [`IdLabel::text`] writes, so that a regular expression sees the text that was sent.

@@ -4,6 +4,17 @@ use std::fmt;
 
 use crate::{Coded, ErrorCode};
 
+/// A second, in nanoseconds.
+pub const SECOND_NS: i64 = 1_000_000_000;
+/// A second, in milliseconds.
+pub const SECOND_MS: i64 = 1000;
+/// A minute, in milliseconds.
+pub const MINUTE_MS: i64 = 60 * SECOND_MS;
+/// An hour, in milliseconds.
+pub const HOUR_MS: i64 = 60 * MINUTE_MS;
+/// A day, in milliseconds.
+pub const DAY_MS: i64 = 24 * HOUR_MS;
+
 /// Nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TimestampNs(pub i64);

@@ -1,6 +1,8 @@
 //! Appends fields to protobuf messages that another program wrote.
 
-use crate::write::{put_bytes, put_varint};
+use flamelake_model::put_varint;
+
+use crate::write::put_bytes;
 
 /// Appends a field to a protobuf message.
 ///

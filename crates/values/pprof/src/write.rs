@@ -1,6 +1,8 @@
 //! Encodes a builder as `google.v1.Profile`. Only symbols that samples use are written, ids are dense from 1, and `string_table[0]` is
 //! empty.
 
+use flamelake_model::put_varint;
+
 use crate::coverage::Coverage;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMeta};
@@ -232,14 +234,6 @@ fn assign_ids(used: &mut [u32]) {
         next += 1;
         *at = next;
     }
-}
-
-pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
 }
 
 /// Writes a varint field. Omits it if the value is 0, the protobuf default.

@@ -2,14 +2,13 @@
 
 use clap::Args;
 use flamelake_analysis::moment::span_ms;
+use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::selector::{replace_matchers, selector};
 use crate::exit::Exit;
 use crate::time::Zone;
 use crate::time::range;
-
-const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// The flags that choose the baseline. By default, it is the period of the same length just before the range.
 #[derive(Clone, Debug, Default, Args)]

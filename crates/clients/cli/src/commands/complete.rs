@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory as _};
 use flamelake_analysis::type_name::short_name;
+use flamelake_model::DAY_MS;
 use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_runtime::clock::SystemClock;
 
@@ -15,7 +16,6 @@ use crate::target::ServerFlags;
 
 /// How long to wait for the server, while the user is waiting at the prompt.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(1);
-const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// The arguments with which the completion scripts call this command.
 #[derive(Debug, Args)]

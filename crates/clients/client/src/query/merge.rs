@@ -1,118 +1,35 @@
 //! Merges pprof profiles of one type, for ranges that have to be queried in several pieces.
 
-use std::collections::HashMap;
-
-use flamelake_api::google::v1::{Label, Profile, Sample, ValueType};
+use anyhow::Context as _;
+use bytes::Bytes;
+use flamelake_api::google::v1::{Profile, ValueType};
+use flamelake_pprof::{Coverage, PprofBuilder, PprofMeta};
 use prost::Message as _;
 
-/// Adds up the profiles. The first one determines the sample types and the period.
-pub(super) fn merge_profiles(profiles: Vec<Profile>) -> Profile {
-    let mut all = ProfileMerger::default();
-    all.text("");
-    for profile in profiles {
-        all.add(profile);
+/// Adds up the profiles of the pieces of a range. A single profile is returned unchanged.
+pub(super) fn merge_pieces(mut pieces: Vec<Bytes>) -> anyhow::Result<Bytes> {
+    const UNREADABLE: &str = "cannot read the server's profile";
+    pieces.retain(|piece| !piece.is_empty());
+    let (mut sum, mut first) = (PprofBuilder::new(), Profile::default());
+    for piece in pieces.iter().filter(|_| pieces.len() > 1) {
+        if first.sample.is_empty() {
+            first = Profile::decode(piece.clone()).context(UNREADABLE)?;
+        }
+        sum.merge_encoded(piece).context(UNREADABLE)?;
     }
-    all.profile
-}
-
-/// The result so far, with indexes that deduplicate its entries. The key of an entry is its encoding with the ID set to 0.
-#[derive(Default)]
-struct ProfileMerger {
-    profile: Profile,
-    texts: HashMap<String, i64>,
-    mappings: HashMap<Vec<u8>, u64>,
-    functions: HashMap<Vec<u8>, u64>,
-    locations: HashMap<Vec<u8>, u64>,
-    samples: HashMap<Vec<u8>, usize>,
-}
-
-impl ProfileMerger {
-    fn text(&mut self, text: &str) -> i64 {
-        if let Some(known) = self.texts.get(text) {
-            return *known;
-        }
-        let index = self.profile.string_table.len() as i64;
-        self.profile.string_table.push(text.to_owned());
-        self.texts.insert(text.to_owned(), index);
-        index
+    if sum.is_empty() {
+        return Ok(pieces.into_iter().next().unwrap_or_default());
     }
-
-    fn add(&mut self, other: Profile) {
-        let texts: Vec<i64> = other.string_table.iter().map(|text| self.text(text)).collect();
-        let text = |index: i64| usize::try_from(index).ok().and_then(|index| texts.get(index)).copied().unwrap_or(0);
-        let value_type = |one: ValueType| ValueType { r#type: text(one.r#type), unit: text(one.unit) };
-        if self.profile.sample_type.is_empty() {
-            self.profile.sample_type = other.sample_type.into_iter().map(value_type).collect();
-            self.profile.period_type = other.period_type.map(value_type);
-            self.profile.period = other.period;
-            self.profile.default_sample_type = text(other.default_sample_type);
-            self.profile.time_nanos = other.time_nanos;
-        }
-        self.profile.duration_nanos = self.profile.duration_nanos.saturating_add(other.duration_nanos);
-        let mut mappings = HashMap::from([(0, 0)]);
-        for mut one in other.mapping {
-            let id = std::mem::take(&mut one.id);
-            (one.filename, one.build_id) = (text(one.filename), text(one.build_id));
-            let new = self.mappings.len() as u64 + 1;
-            let known = *self.mappings.entry(one.encode_to_vec()).or_insert(new);
-            if known == new {
-                one.id = new;
-                self.profile.mapping.push(one);
-            }
-            mappings.insert(id, known);
-        }
-        let mut functions = HashMap::from([(0, 0)]);
-        for mut one in other.function {
-            let id = std::mem::take(&mut one.id);
-            (one.name, one.system_name, one.filename) = (text(one.name), text(one.system_name), text(one.filename));
-            let new = self.functions.len() as u64 + 1;
-            let known = *self.functions.entry(one.encode_to_vec()).or_insert(new);
-            if known == new {
-                one.id = new;
-                self.profile.function.push(one);
-            }
-            functions.insert(id, known);
-        }
-        let mut locations = HashMap::new();
-        for mut one in other.location {
-            let id = std::mem::take(&mut one.id);
-            one.mapping_id = mappings.get(&one.mapping_id).copied().unwrap_or(0);
-            for line in &mut one.line {
-                line.function_id = functions.get(&line.function_id).copied().unwrap_or(0);
-            }
-            let new = self.locations.len() as u64 + 1;
-            let known = *self.locations.entry(one.encode_to_vec()).or_insert(new);
-            if known == new {
-                one.id = new;
-                self.profile.location.push(one);
-            }
-            locations.insert(id, known);
-        }
-        for one in other.sample {
-            let location_id = one.location_id.iter().filter_map(|id| locations.get(id).copied()).collect();
-            let label = one.label.into_iter().map(|label| Label {
-                key: text(label.key),
-                str: text(label.str),
-                num_unit: text(label.num_unit),
-                ..label
-            });
-            let mut sample = Sample { location_id, label: label.collect(), value: Vec::new() };
-            let new = self.profile.sample.len();
-            let known = *self.samples.entry(sample.encode_to_vec()).or_insert(new);
-            if known == new {
-                sample.value = one.value;
-                self.profile.sample.push(sample);
-            } else {
-                let sums = self.profile.sample[known].value.iter_mut();
-                sums.zip(one.value).for_each(|(sum, value)| *sum = sum.saturating_add(value));
-            }
-        }
-    }
+    let text = |index: i64| first.string_table.get(index as usize).cloned().unwrap_or_default();
+    let names = |of: Option<&ValueType>| of.map(|of| (text(of.r#type), text(of.unit))).unwrap_or_default();
+    let (sample_type, period_type) = (names(first.sample_type.first()), names(first.period_type.as_ref()));
+    let Coverage { time_nanos, duration_nanos, period } = sum.coverage();
+    Ok(sum.encode(Some(&PprofMeta { sample_type, period_type, period, time_nanos, duration_nanos })).into())
 }
 
 #[cfg(test)]
 mod tests {
-    use flamelake_api::google::v1::{Function, Line, Location};
+    use flamelake_api::google::v1::{Function, Line, Location, Sample};
 
     use super::*;
 
@@ -136,6 +53,11 @@ mod tests {
         }
     }
 
+    fn merge_profiles(profiles: Vec<Profile>) -> Profile {
+        let pieces = profiles.into_iter().map(|profile| profile.encode_to_vec().into()).collect();
+        Profile::decode(merge_pieces(pieces).unwrap()).unwrap()
+    }
+
     #[test]
     fn equal_stacks_add_up() {
         let all = merge_profiles(vec![profile(&[("a", 1), ("b", 2)], 10), profile(&[("b", 4), ("c", 8)], 5)]);
@@ -152,6 +74,7 @@ mod tests {
             profile(&[("a", 1)], 10),
             "one profile stays what it is"
         );
-        assert_eq!(merge_profiles(Vec::new()).string_table, [""]);
+        assert_eq!(merge_profiles(Vec::new()), Profile::default());
+        assert_eq!(merge_profiles(vec![Profile::default(), profile(&[], 0), profile(&[("a", 1)], 10)]).sample.len(), 1);
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_model::StatusError;
 use flamelake_model::forest::{Demand, Treetop, TreetopNode};
+use flamelake_model::{StatusError, common_divisor};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
@@ -11,7 +11,7 @@ use crate::flamelake::query::v1::partial_query as kind;
 impl From<&Treetop> for v1::Treetop {
     fn from(top: &Treetop) -> Self {
         let nodes = top.nodes();
-        let unit = nodes.iter().flat_map(|node| [node.value, node.rest]).fold(0, common_divisor).max(1);
+        let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
         // A whole tree has no rests, and a list has no values either.
         let column = |number: fn(&TreetopNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
@@ -27,13 +27,6 @@ impl From<&Treetop> for v1::Treetop {
             bound: top.bound(),
         }
     }
-}
-
-fn common_divisor(mut a: i64, mut b: i64) -> i64 {
-    while b != 0 {
-        (a, b) = (b, a % b);
-    }
-    a
 }
 
 impl TryFrom<v1::Treetop> for Treetop {

@@ -329,7 +329,7 @@ impl World {
         }
         let mut lines = Vec::new();
         for (number, query) in queries.into_iter().enumerate() {
-            let mut merger = Merger::new(&query);
+            let mut merger = Merger::new(&query, u64::MAX);
             for reader in &readers {
                 merger.add(execute(reader, &query).await.unwrap()).unwrap();
             }

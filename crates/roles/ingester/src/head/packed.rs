@@ -3,11 +3,13 @@
 //! The bytes are varints: the greatest common divisor of the values, and then for each sample the distance to the stack before it and the
 //! value in that unit. The values of a CPU profile are small multiples of its period.
 
+use flamelake_model::common_divisor;
 use flamelake_pprof::VarintWriter;
+use flamelake_pprof::reader::Reader;
 
 /// Appends the samples. They take least room if the stacks are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
-    let unit = common_divisor(values);
+    let unit = common_divisor(values.iter().copied());
     // Most samples need no division.
     let in_units = |value: i64| match value {
         _ if unit == 1 => value,
@@ -26,41 +28,14 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
 }
 
 /// Appends the samples that one call of [`pack`] has written.
-pub(super) fn unpack(mut bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
-    let (unit, mut stack) = (take(&mut bytes) as i64, 0_u32);
-    while !bytes.is_empty() {
-        stack = stack.wrapping_add(take(&mut bytes) as u32);
+pub(super) fn unpack(bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
+    let mut bytes = Reader::new(bytes);
+    let (unit, mut stack) = (bytes.varint().unwrap_or(1) as i64, 0_u32);
+    while let (Ok(distance), Ok(value)) = (bytes.varint(), bytes.varint()) {
+        stack = stack.wrapping_add(distance as u32);
         stacks.push(stack);
-        values.push(take(&mut bytes) as i64 * unit);
+        values.push(value as i64 * unit);
     }
-}
-
-/// Returns 1 if there is no other positive divisor.
-fn common_divisor(values: &[i64]) -> i64 {
-    let mut divisor = 0;
-    for value in values {
-        let mut other = value.unsigned_abs();
-        while other != 0 && other != divisor {
-            (divisor, other) = (other, divisor % other);
-        }
-        if divisor == 1 {
-            break;
-        }
-    }
-    i64::try_from(divisor).unwrap_or(1).max(1)
-}
-
-fn take(bytes: &mut &[u8]) -> u64 {
-    let (mut number, mut shift) = (0, 0);
-    while let Some((byte, rest)) = bytes.split_first() {
-        *bytes = rest;
-        number |= u64::from(byte & 0x7f) << shift;
-        if *byte < 0x80 {
-            break;
-        }
-        shift += 7;
-    }
-    number
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use flamelake_model::query::{GoPgo, PartialQuery, SampleFilter};
 use flamelake_model::sample_ids::IdLabel;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{ProfileId, StatusError};
+use hex::FromHex;
 
 /// The maximum number of ids in one selector.
 const IDS_MAX: usize = 10_000;
@@ -41,9 +42,9 @@ impl SampleFilterInput {
         Ok(SampleFilter {
             profile_ids: read_all(&self.profile_ids, "profile id", "a UUID", ProfileId::parse)?,
             span_ids: read_all(&self.span_ids, "span id", "16 hex characters", |text| {
-                hex(text).map(u64::from_le_bytes)
+                FromHex::from_hex(text).ok().map(u64::from_le_bytes)
             })?,
-            trace_ids: read_all(&self.trace_ids, "trace id", "32 hex characters", hex)?,
+            trace_ids: read_all(&self.trace_ids, "trace id", "32 hex characters", |text| FromHex::from_hex(text).ok())?,
             call_site: self.call_site.clone(),
             ..SampleFilter::default()
         })
@@ -84,20 +85,4 @@ fn read_all<T>(
     }
     let invalid = |text: &String| StatusError::invalid_argument(format!("invalid {what} {text:?}: it must be {form}"));
     texts.iter().map(|text| read(text).ok_or_else(|| invalid(text))).collect()
-}
-
-fn hex<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
-    let text = text.as_bytes();
-    if text.len() != 2 * BYTES {
-        return None;
-    }
-    let mut bytes = [0; BYTES];
-    for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
-        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
-    }
-    Some(bytes)
-}
-
-fn digit(char: u8) -> Option<u8> {
-    (char as char).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }

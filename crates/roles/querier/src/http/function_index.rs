@@ -7,14 +7,14 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::function_index::{FunctionIndex, FunctionOccurrence};
 use flamelake_model::function_series::{FunctionPoint, FunctionSeries, FunctionValue};
-use flamelake_model::{StatusError, label_name};
+use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use http::HeaderMap;
 use serde::Serialize;
 
 use super::functions::{limit, step};
 use super::selector::split;
-use super::{HOUR_MS, Params, Routes, json};
+use super::{Params, Routes, json};
 use crate::Querier;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;

@@ -7,14 +7,14 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::{FunctionTotals, FunctionValue, PartialFunctionSeries};
-use flamelake_model::{StatusError, TimestampMs};
+use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
 use http::HeaderMap;
 use serde::Serialize;
 
 use super::selector::TypedSelector;
 use super::timeline::step_seconds;
-use super::{GROUP_BY_MAX, HOUR_MS, Params, Routes, json};
+use super::{GROUP_BY_MAX, Params, Routes, json};
 use crate::check::{FunctionSeriesInput, FunctionsInput, SampleFilterInput};
 use crate::functions::{Grid, TopFunctions};
 

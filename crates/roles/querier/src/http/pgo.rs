@@ -9,14 +9,14 @@ use flamelake_api::go_pgo_refusal;
 use flamelake_api::google::v1::Profile;
 use flamelake_model::query::GoPgo;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{ErrorCode, StatusError, label_name};
+use flamelake_model::{ErrorCode, HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, header};
 use prost::Message as _;
 
-use super::{HOUR_MS, Params, Routes, answer};
+use super::{Params, Routes, answer};
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::merge::off_reactor;
 use crate::render::ProfileConsumer;

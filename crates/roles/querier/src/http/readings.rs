@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
-use flamelake_model::{StatusError, TimestampMs};
+use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
 use http::HeaderMap;
 
 use super::functions::{by, functions, limit, step};
 use super::selector::split;
-use super::{GROUP_BY_MAX, HOUR_MS, Params, Routes, json};
+use super::{GROUP_BY_MAX, Params, Routes, json};
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::readings::{Part, ReadingsInput};
 

@@ -105,7 +105,7 @@ fn list(services: &HashSet<Arc<Service>>, names: &[String], wants_values: bool) 
     for service in services {
         let all = service.profile_types.iter().map(|id| labels_of(&service.name, id, names));
         sets.extend(all.filter(|set| !set.is_empty()));
-        Bounds::of_process().check_labels(sets.len())?;
+        Bounds::of_memory(flamelake_runtime::memory::limit()).check_labels(sets.len())?;
     }
     if !wants_values {
         return Ok(PartialResult::LabelSets(sets));

@@ -2,8 +2,8 @@
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
 use flamelake_analysis::waste::{CORES_MIN, Waste, find_waste};
-use flamelake_analysis::watch::{HOUR_MS, Part, Subject};
-use flamelake_model::StatusError;
+use flamelake_analysis::watch::{Part, Subject};
+use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_scope};
 use crate::document::Change;

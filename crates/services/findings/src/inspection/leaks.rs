@@ -1,10 +1,8 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
-use flamelake_analysis::watch::{
-    HOUR_MS, LEAK_WINDOW_MS, Leak, LeakPlan, LeakVerdict, Part, Site, Subject, find_sites,
-};
-use flamelake_model::StatusError;
+use flamelake_analysis::watch::{LEAK_WINDOW_MS, Leak, LeakPlan, LeakVerdict, Part, Site, Subject, find_sites};
+use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_change, to_scope};
 use crate::document::Change;

@@ -1,8 +1,8 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState};
-use flamelake_analysis::watch::{CELL_MS, Episode, HOUR_MS, Subject, find_episodes};
-use flamelake_model::StatusError;
+use flamelake_analysis::watch::{CELL_MS, Episode, Subject, find_episodes};
+use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_scope};
 use crate::document::Change;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState, Release, Verdict};
 use flamelake_analysis::watch::{
-    Fleet, HISTORY_MS, HOUR_MS, JUDGED_AFTER_MS, Judgement, LaterCheck, MINUTE_MS, Obstacle, ReleasePlan, Span,
-    Subject, Trial, Version, plan_later_checks,
+    Fleet, HISTORY_MS, JUDGED_AFTER_MS, Judgement, LaterCheck, Obstacle, ReleasePlan, Span, Subject, Trial, Version,
+    plan_later_checks,
 };
-use flamelake_model::StatusError;
+use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError};
 
 use super::{Inspection, Occasion, hold_trial, to_scope};
 use crate::document::{Change, StoredFinding, StoredRelease};

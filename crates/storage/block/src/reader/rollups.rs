@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{ProfileId, TimestampNs};
+use flamelake_model::{ProfileId, SECOND_NS, TimestampNs};
 
 use super::ReadError;
 use super::index::PartitionIndex;
@@ -14,7 +14,6 @@ use crate::table::ROLLUP_STEPS_S;
 
 /// Columns of `rollups` that [`Rollups::decode`] needs.
 pub(super) const ROLLUP_COLUMNS: [&str; 5] = ["series", "step_s", "time_ns", "first_sample", "samples"];
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// The rollups of a partition.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flamelake_model::put_varint;
 use parquet::basic::{BoundaryOrder, Compression, Encoding, Type};
 use parquet::column::page::{CompressedPage, Page, PageWriter};
 use parquet::column::writer::ColumnCloseResult;
@@ -123,14 +124,6 @@ pub(super) fn width_of(entries: usize) -> u32 {
 pub(super) fn put_run(out: &mut Vec<u8>, rows: u32, value: u32, width: u32) {
     put_varint(out, u64::from(rows) << 1);
     out.extend_from_slice(&value.to_le_bytes()[..width.div_ceil(8) as usize]);
-}
-
-fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 #[cfg(test)]

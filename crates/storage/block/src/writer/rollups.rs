@@ -2,13 +2,13 @@
 //! (docs/formats/block.md, *rollups*).
 
 use arrow_array::{Int64Array, UInt32Array, UInt64Array};
+use flamelake_model::SECOND_NS;
 
 use super::column::{Column, part_column, values};
 use crate::table::{ROLLUP_STEPS_S, SHORT_ROLLUP_S_MAX};
 
 /// A rollup is written only if it reduces the number of sample rows by at least this factor.
 const REDUCTION_MIN: usize = 4;
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// Collects the rollups of a partition. Profiles must be added series by series, in order of time.
 pub(super) struct RollupWriter {

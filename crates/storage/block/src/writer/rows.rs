@@ -3,7 +3,7 @@
 use arrow_array::builder::FixedSizeBinaryBuilder;
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
-use flamelake_model::{Labels, label_name};
+use flamelake_model::{Labels, common_divisor, label_name};
 
 use super::column::{Column, Run, labels_builder, part_column, push_run, values};
 use super::exact::ExactDivisor;
@@ -300,18 +300,10 @@ fn scale(values: &[i64]) -> ExactDivisor {
             break;
         }
         if !scale.divides(*value) {
-            let common = gcd(value.unsigned_abs(), scale.get().unsigned_abs());
-            scale = ExactDivisor::new(i64::try_from(common).unwrap_or(1));
+            scale = ExactDivisor::new(common_divisor([*value, scale.get()]));
         }
     }
     scale
-}
-
-fn gcd(mut a: u64, mut b: u64) -> u64 {
-    while b != 0 {
-        (a, b) = (b, a % b);
-    }
-    a
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ fn crown(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     let demand = Demand::first(max_nodes);
     let query =
         PartialQuery::Forest { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
-    let mut merger = Merger::new(&query);
+    let mut merger = Merger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
     match Crown::find([merger.finish().unwrap().result.into_forest().unwrap()], max_nodes, &demand) {
         Verdict::Exact(crown) => crown,

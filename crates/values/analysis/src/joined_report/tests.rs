@@ -1,8 +1,8 @@
 //! Checks joined reports against loads whose values are known.
 
-use super::*;
+use flamelake_model::HOUR_MS;
 
-const HOUR_MS: i64 = 3_600_000;
+use super::*;
 
 /// The report of one hour. Each function is also a group, and is called by `main`. A profile covers ten seconds.
 fn piece(hour: i64, measure: Measure, profiles: u64, functions: &[(&str, f64)]) -> Report {

@@ -2,15 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
+use flamelake_model::{Labels, MINUTE_MS};
 
 use crate::reading::{Readings, Stint};
 
-/// One minute.
-pub const MINUTE_MS: i64 = 60_000;
-/// One hour.
-pub const HOUR_MS: i64 = 60 * MINUTE_MS;
 /// A process has one point per cell of this length.
 pub const CELL_MS: i64 = 10 * MINUTE_MS;
 /// New code is not judged for this long, because caches are cold and compilers are busy.

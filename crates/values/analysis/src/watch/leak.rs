@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use flamelake_model::HOUR_MS;
 use flamelake_model::tree::Tree;
 
-use super::fleet::{CELL_MS, Fleet, HOUR_MS, Part, Process, Span, join_spans, name_of};
+use super::fleet::{CELL_MS, Fleet, Part, Process, Span, join_spans, name_of};
 use super::life::{LIFE_MIN_MS, Level, Life, cut_lives};
 use super::subject::Subject;
 use crate::amount::format_reading;

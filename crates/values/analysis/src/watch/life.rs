@@ -2,7 +2,9 @@
 //!
 //! A pod keeps its labels when it is killed, so a restart is recognised by its effect: most of what was gained is lost at once.
 
-use super::fleet::{HOUR_MS, Span, quantile};
+use flamelake_model::HOUR_MS;
+
+use super::fleet::{Span, quantile};
 
 /// In a shorter life, a cache that fills cannot be told from a leak, and neither can a buffer that is emptied.
 pub(super) const LIFE_MIN_MS: i64 = 4 * HOUR_MS;

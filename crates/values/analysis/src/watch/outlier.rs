@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_model::HOUR_MS;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::tree::Tree;
 
-use super::fleet::{CELL_MS, Fleet, HOUR_MS, Part, Process, Span, WARM_UP_MS, join_spans, name_of};
+use super::fleet::{CELL_MS, Fleet, Part, Process, Span, WARM_UP_MS, join_spans, name_of};
 use super::lead::{Suspect, choose_lead};
 use super::skeleton::{Function, Skeleton};
 

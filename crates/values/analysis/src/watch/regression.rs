@@ -3,6 +3,7 @@
 //! A function is a regression only if its additional cost passes every test: it is large enough to matter, beyond the noise, lasting,
 //! alike in the processes, not moved from elsewhere, and not better explained by its neighbours having become faster.
 
+use flamelake_model::common_divisor;
 use flamelake_model::tree::Tree;
 
 use super::fleet::Usage;
@@ -277,11 +278,8 @@ fn to_growth(suspect: &Suspect<'_>, after: &Column) -> Growth {
 
 /// Profiles store time or bytes, but their noise depends on the number of samples. All values are usually multiples of one sample.
 fn estimate_sample(tree: &Tree, subject: Subject) -> f64 {
-    fn divisor(left: i64, right: i64) -> i64 {
-        if right == 0 { left } else { divisor(right, left % right) }
-    }
     let values = || tree.iter().map(|(_, _, value)| value).filter(|value| *value > 0);
-    let (common, smallest) = (values().fold(0, divisor) as f64, values().min().unwrap_or(1) as f64);
+    let (common, smallest) = (common_divisor(values()) as f64, values().min().unwrap_or(1) as f64);
     let usual = subject.usual_sample();
     // With few stacks, the common divisor can be many samples by chance. No profiler in use samples less often than ten times a second.
     if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::fmt;
 
 use flamelake_model::selector::Selector;
+use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{CELL_MS, Fleet, HOUR_MS, MINUTE_MS, Part, Span, Usage, Version, WARM_UP_MS};
+use super::fleet::{CELL_MS, Fleet, Part, Span, Usage, Version, WARM_UP_MS};
 use super::subject::Subject;
 
 /// How far the history of a release reaches back.

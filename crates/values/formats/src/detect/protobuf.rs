@@ -1,5 +1,7 @@
 //! Detects protobuf formats. Messages carry no type name, so the shape of their first field decides.
 
+use flamelake_pprof::reader::{BYTES, FIXED32, FIXED64, Reader, VARINT};
+
 use crate::Format;
 
 /// Distinguishes pprof from OTLP by field 1. In pprof's `sample_type` it holds only numbers, and in OTLP's `resource_profiles` only
@@ -36,49 +38,24 @@ enum Wire<'a> {
 }
 
 /// Iterates over the fields of a message. At invalid data, yields one `None` and stops.
-fn fields(mut rest: &[u8]) -> impl Iterator<Item = Option<(u64, Wire<'_>)>> {
+fn fields(message: &[u8]) -> impl Iterator<Item = Option<(u32, Wire<'_>)>> {
+    let mut rest = Reader::new(message);
     std::iter::from_fn(move || {
         if rest.is_empty() {
             return None;
         }
         let field = field(&mut rest);
         if field.is_none() {
-            rest = &[];
+            rest = Reader::new(&[]);
         }
         Some(field)
     })
 }
 
-fn field<'a>(rest: &mut &'a [u8]) -> Option<(u64, Wire<'a>)> {
-    let key = varint(rest)?;
-    let wire = match key & 7 {
-        0 => varint(rest).map(|_| Wire::Number)?,
-        1 => take(rest, 8).map(|_| Wire::Number)?,
-        2 => {
-            let length = varint(rest)?;
-            Wire::Bytes(take(rest, length)?)
-        }
-        5 => take(rest, 4).map(|_| Wire::Number)?,
-        _ => return None,
-    };
-    (key >> 3 > 0).then_some((key >> 3, wire))
-}
-
-fn take<'a>(rest: &mut &'a [u8], length: u64) -> Option<&'a [u8]> {
-    let (taken, left) = rest.split_at_checked(usize::try_from(length).ok()?)?;
-    *rest = left;
-    Some(taken)
-}
-
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let (byte, left) = rest.split_first()?;
-        *rest = left;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
+fn field<'a>(rest: &mut Reader<'a>) -> Option<(u32, Wire<'a>)> {
+    match rest.tag().ok()? {
+        (number, BYTES) => Some((number, Wire::Bytes(rest.bytes().ok()?))),
+        (number, wire @ (VARINT | FIXED32 | FIXED64)) => rest.skip(number, wire).ok().map(|()| (number, Wire::Number)),
+        _ => None,
     }
-    None
 }

@@ -192,10 +192,10 @@ impl<'a> ProfileConverter<'a> {
         }
         if let Some(link) = at(&tables.link_table, sample.link_index).filter(|_| sample.link_index != 0) {
             if link.span_id.len() == 8 {
-                add("span_id", &hex(&link.span_id))?;
+                add("span_id", &hex::encode(&link.span_id))?;
             }
             if link.trace_id.len() == 16 {
-                add("trace_id", &hex(&link.trace_id))?;
+                add("trace_id", &hex::encode(&link.trace_id))?;
             }
         }
         Ok(labels)
@@ -302,8 +302,4 @@ fn first_timestamp(samples: &[&Sample]) -> Option<i64> {
 #[expect(clippy::needless_pass_by_value, reason = "for map_err")]
 fn text_of(error: DecodeError) -> String {
     error.to_string()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

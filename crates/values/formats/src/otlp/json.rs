@@ -127,7 +127,7 @@ pub(super) fn text<S: Serializer>(number: &i64, to: S) -> Result<S::Ok, S::Error
 pub(super) fn id<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     let text = String::deserialize(from)?;
     if matches!(text.len(), 16 | 32)
-        && let Some(id) = hex(&text)
+        && let Ok(id) = hex::decode(&text)
     {
         return Ok(id);
     }
@@ -140,10 +140,4 @@ pub(super) fn optional_bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Optio
 
 fn base64<E: Error>(text: &str) -> Result<Vec<u8>, E> {
     STANDARD.decode(text).or_else(|_| URL_SAFE.decode(text)).map_err(E::custom)
-}
-
-fn hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> =
-        text.chars().map(|char| char.to_digit(16).and_then(|digit| u8::try_from(digit).ok())).collect();
-    Some(digits?.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
 }

@@ -80,15 +80,15 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (Forest, usize) {
         forest.add((&sources[0]).into());
         forest.add(on_shared_outline(&sources[1], matches!(link, Link::Detached)));
         match link {
-            Link::InMemory => all.append(forest),
+            Link::InMemory => all.append(forest, usize::MAX),
             Link::Detached => {
                 forest.trees.iter_mut().for_each(SourceTree::detach);
                 forest.bytes = forest.trees.iter().map(SourceTree::memory_bytes).sum();
-                all.append(forest);
+                all.append(forest, usize::MAX);
             }
             Link::Shrunk => {
                 forest.shrink();
-                all.append(forest);
+                all.append(forest, usize::MAX);
             }
             Link::Remote => match forest.prune() {
                 Pruned::Top(top) => {

@@ -7,7 +7,6 @@ use crate::StatusError;
 use crate::function_index::FUNCTION_OCCURRENCES_MAX;
 use crate::function_series::FUNCTION_POINTS_MAX;
 use crate::heatmap::{DOTS_MAX, count_dots};
-use crate::memory_limit::memory_limit;
 use crate::query::PartialResult;
 use crate::time_series::{count_exemplars, count_points};
 
@@ -33,14 +32,11 @@ pub struct Bounds {
     pub function_points: usize,
     /// Pairs of function and service.
     pub function_occurrences: usize,
+    /// Memory of the trees that a flame graph keeps apart. Beyond it, they are merged.
+    pub tree_bytes: usize,
 }
 
 impl Bounds {
-    /// The bounds for this process's memory limit.
-    pub fn of_process() -> Self {
-        Self::of_memory(memory_limit())
-    }
-
     /// The bounds for a memory limit in bytes. Those for functions are not scaled, because they amount to only a few dozen megabytes.
     pub fn of_memory(limit: u64) -> Self {
         let fitting = usize::try_from(limit / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
@@ -51,6 +47,7 @@ impl Bounds {
             dots: DOTS_MAX.min(fitting),
             function_points: FUNCTION_POINTS_MAX,
             function_occurrences: FUNCTION_OCCURRENCES_MAX,
+            tree_bytes: (limit / 8).min(1 << 30) as usize,
         }
     }
 

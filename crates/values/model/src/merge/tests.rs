@@ -212,6 +212,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
         for _ in 0..60 {
             let mut bound = || rng.random_range(1..30);
             let bounds = Bounds {
+                tree_bytes: usize::MAX,
                 labels: bound() / 2,
                 points: bound() / 2,
                 exemplars: bound(),
@@ -269,7 +270,8 @@ fn with_little_memory_answers_hold_less() {
     assert_eq!((large.labels, large.points, large.exemplars, large.dots), (1_000_000, 5_000_000, 1_000_000, 1_000_000));
     assert_eq!((large.function_points, large.function_occurrences), (2_000_000, 100_000));
     assert_eq!(Bounds::of_memory(4 << 30), large);
-    let small = Bounds { labels: 524_288, points: 524_288, exemplars: 524_288, dots: 524_288, ..large };
+    let small =
+        Bounds { labels: 524_288, points: 524_288, exemplars: 524_288, dots: 524_288, tree_bytes: 32 << 20, ..large };
     assert_eq!(Bounds::of_memory(256 << 20), small);
 }
 
@@ -277,20 +279,20 @@ fn with_little_memory_answers_hold_less() {
 fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
     let queries = queries();
     let strings = PartialAnswer { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
-    let error = merged(&queries[2], Bounds::of_process(), [strings]).unwrap_err();
+    let error = merged(&queries[2], Bounds::of_memory(u64::MAX), [strings]).unwrap_err();
     assert_eq!(
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
     let profile =
         |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
-    let error = merged(&queries[3], Bounds::of_process(), [profile(b"a"), profile(b"damaged")]).unwrap_err();
+    let error = merged(&queries[3], Bounds::of_memory(u64::MAX), [profile(b"a"), profile(b"damaged")]).unwrap_err();
     assert_eq!(error, StatusError::internal("internal error: a partial result is not a pprof profile: no stacks"));
 }
 
 #[test]
 fn gaps_are_named_once() {
-    let mut merger = Merger::<Stacks>::new(&queries()[0]);
+    let mut merger = Merger::<Stacks>::new(&queries()[0], u64::MAX);
     ["block b", "block a", "block b"].into_iter().for_each(|note| merger.set_aside(note.to_owned()));
     assert_eq!(merger.finish().unwrap().stats.set_aside, ["block a", "block b"]);
 }
@@ -301,7 +303,7 @@ fn only_few_small_parts_are_quick_to_merge() {
         result: PartialResult::Strings((0..count).map(|name| name.to_string()).collect()),
         stats: QueryStats::default(),
     };
-    let mut merger = Merger::<Stacks>::new(&PartialQuery::LabelNames(selection()));
+    let mut merger = Merger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
     assert!(merger.is_quick(&[names(0), names(256)]));
     assert!(!merger.is_quick(&[names(0), names(257)]));
     assert!(!merger.is_quick(&[1; 5].map(names)));
@@ -320,7 +322,7 @@ fn forests_are_quick_to_merge_while_their_trees_stay_apart() {
     let [apart, merged] = [apart, merged].map(|forest| move || answer(PartialResult::Forest(Box::new(forest.clone()))));
     let query =
         PartialQuery::Forest { selection: selection(), filter: SampleFilter::default(), demand: Demand::default() };
-    let mut merger = Merger::<Stacks>::new(&query);
+    let mut merger = Merger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_quick(&[apart(), apart()]));
     assert!(!merger.is_quick(&[apart(), merged()]) && !merger.is_quick(&[apart(), answer(PartialResult::Tree(tree))]));
     merger.add(merged()).unwrap();

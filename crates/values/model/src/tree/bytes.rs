@@ -1,8 +1,9 @@
 //! The tree encoding of the public API (docs/compatibility/query.md#tree-encoding): nodes in pre-order, siblings from last to first, with
 //! self values only.
 
-use super::varint::{Reader, put_varint};
+use super::varint::Reader;
 use super::{OTHER, ROOT, Tree, TreeDecodeError, TreeView};
+use crate::put_varint;
 
 impl TreeView<'_> {
     /// Encodes the view for the public API. An empty tree yields no bytes.

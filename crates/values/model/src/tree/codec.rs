@@ -9,8 +9,9 @@
 //! Nodes are in pre-order, without the virtual root. `up` is the number of levels from the previous node up to this node's parent: 0 = its
 //! child, 1 = its sibling. Subtrees whose values are all 0 are omitted. Compression is left to the transport.
 
-use super::varint::{Reader, put_varint};
+use super::varint::Reader;
 use super::{ROOT, Tree, TreeDecodeError};
+use crate::put_varint;
 
 /// The format version, written as the first byte.
 const VERSION: u8 = 1;

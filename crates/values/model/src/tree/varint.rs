@@ -1,15 +1,6 @@
-//! LEB128 varints and a bounds-checked reader, shared by both tree encodings.
+//! A bounds-checked reader of LEB128 varints, shared by both tree encodings.
 
 use super::TreeDecodeError;
-
-/// Appends an unsigned LEB128 number.
-pub(super) fn put_varint(bytes: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        bytes.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    bytes.push(value as u8);
-}
 
 /// A cursor that reports invalid input with its offset.
 #[derive(Clone, Copy, Debug)]

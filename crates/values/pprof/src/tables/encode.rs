@@ -1,9 +1,11 @@
 //! Encodes tables as a pprof message, for callers that need bytes.
 
+use flamelake_model::put_varint;
+
 use super::Tables;
 use crate::scan::{RawLocation, RawSample, RawValueType};
 use crate::texts::Texts;
-use crate::write::{put_bytes, put_int, put_varint};
+use crate::write::{put_bytes, put_int};
 
 impl Tables {
     /// Returns the uncompressed pprof message.

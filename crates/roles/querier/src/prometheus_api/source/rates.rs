@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_analysis::reading::{Process, Stint};
-use flamelake_model::{ErrorCode, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_model::{
+    ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
+};
 use flamelake_promql::{Layout, LoadRequest, Point, RangeSeries, Span, check_samples};
 
 use self::windows::{Cohort, Spans, Windows};
@@ -19,15 +21,21 @@ use crate::merge::off_reactor;
 use crate::prometheus_api::metrics::SelectedMetric;
 use crate::service::{Answer, merge_set_aside};
 
-const SECOND: i64 = 1000;
-const MINUTE: i64 = 60 * SECOND;
-const HOUR: i64 = 60 * MINUTE;
-
 /// Up to this length of the range, every push is read by itself.
-const SINGLE_PUSHES_MS: i64 = 3 * HOUR;
+const SINGLE_PUSHES_MS: i64 = 3 * HOUR_MS;
 /// The lengths of cells. The longer ones hold whole rollups.
-const CELLS_MS: [i64; 10] =
-    [SECOND, 5 * SECOND, 15 * SECOND, 30 * SECOND, MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 6 * HOUR, 24 * HOUR];
+const CELLS_MS: [i64; 10] = [
+    SECOND_MS,
+    5 * SECOND_MS,
+    15 * SECOND_MS,
+    30 * SECOND_MS,
+    MINUTE_MS,
+    5 * MINUTE_MS,
+    15 * MINUTE_MS,
+    HOUR_MS,
+    6 * HOUR_MS,
+    24 * HOUR_MS,
+];
 /// The number of cells per window to aim for.
 const CELLS_PER_WINDOW: i64 = 12;
 /// Beyond this number of cells in the range, cells grow up to the length of the window.
@@ -37,7 +45,7 @@ const MEASURED_MIN: f64 = 0.9;
 
 /// How far around its windows a rate looks for pushes: an earlier one can reach into a window, and a later one ends the time of the last.
 pub(super) fn margin_ms(load: &LoadRequest) -> i64 {
-    load.window_ms().clamp(15 * MINUTE, HOUR)
+    load.window_ms().clamp(15 * MINUTE_MS, HOUR_MS)
 }
 
 /// How finely the values are read.
@@ -52,7 +60,7 @@ impl Resolution {
     /// Returns the resolution to use, and a coarser one for when its values exceed a limit.
     fn choices(load: &LoadRequest) -> [Self; 2] {
         let (window, length) = (load.window_ms(), load.until - load.after);
-        let at_most = |ms: i64| CELLS_MS.into_iter().rfind(|cell| *cell <= ms).unwrap_or(SECOND);
+        let at_most = |ms: i64| CELLS_MS.into_iter().rfind(|cell| *cell <= ms).unwrap_or(SECOND_MS);
         let few_enough = CELLS_MS.into_iter().find(|cell| length / cell <= CELLS_MAX).unwrap_or(i64::MAX);
         let fine = at_most(window / CELLS_PER_WINDOW).max(few_enough).min(at_most(window));
         let coarse = at_most(load.ends.step.max(window / 4)).max(fine);
@@ -100,7 +108,7 @@ impl ProfileSource<'_> {
         profile_type: &ProfileType,
         load: &LoadRequest,
     ) -> Result<(), StatusError> {
-        let Some(range) = self.visible_range(load.after.max(load.until - HOUR), load.until) else { return Ok(()) };
+        let Some(range) = self.visible_range(load.after.max(load.until - HOUR_MS), load.until) else { return Ok(()) };
         let pushes = self.pushes(selected, profile_type, range, None).await?.value;
         let timed =
             || pushes.processes.iter().flat_map(|process| &process.stints).filter(|stint| stint.duration_ns > 0);
@@ -274,14 +282,14 @@ mod tests {
 
     #[test]
     fn cells_grow_with_the_range_but_not_beyond_the_window_unless_they_must() {
-        const DAY: i64 = 24 * HOUR;
+        const DAY: i64 = 24 * HOUR_MS;
         for (length, step, window, expected) in [
-            (0, 1, 5 * MINUTE, [1, MINUTE]),
-            (HOUR, 15 * SECOND, 5 * MINUTE, [1, MINUTE]),
-            (6 * HOUR, MINUTE, 5 * MINUTE, [15 * SECOND, MINUTE]),
-            (0, 1, DAY, [HOUR, 6 * HOUR]),
-            (30 * DAY, HOUR, HOUR, [15 * MINUTE, HOUR]),
-            (30 * DAY, HOUR, 5 * MINUTE, [5 * MINUTE, HOUR]),
+            (0, 1, 5 * MINUTE_MS, [1, MINUTE_MS]),
+            (HOUR_MS, 15 * SECOND_MS, 5 * MINUTE_MS, [1, MINUTE_MS]),
+            (6 * HOUR_MS, MINUTE_MS, 5 * MINUTE_MS, [15 * SECOND_MS, MINUTE_MS]),
+            (0, 1, DAY, [HOUR_MS, 6 * HOUR_MS]),
+            (30 * DAY, HOUR_MS, HOUR_MS, [15 * MINUTE_MS, HOUR_MS]),
+            (30 * DAY, HOUR_MS, 5 * MINUTE_MS, [5 * MINUTE_MS, HOUR_MS]),
         ] {
             let load = LoadRequest {
                 matchers: Vec::new(),
