@@ -3,6 +3,7 @@
 use anyhow::{Context as _, ensure};
 use flamelake_analysis::compare::{CompareOptions, Comparison};
 use flamelake_analysis::kind::list_kinds;
+use flamelake_runtime::boxed;
 use serde_json::{Value, json};
 
 use crate::query::QueryClient;
@@ -12,6 +13,7 @@ const TOO_OLD: &str = "the server runs an older release, which cannot compare co
 
 /// Compares two selections on the server of the candidate. Returns the IDs of the stored types with the result, or `None` if neither
 /// selection has profiles.
+#[boxed]
 pub async fn compare(
     baseline: &QueryClient,
     candidate: &QueryClient,

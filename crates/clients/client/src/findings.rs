@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
 use flamelake_config::without_passwords;
+use flamelake_runtime::boxed;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use url::form_urlencoded::Serializer;
@@ -49,11 +50,13 @@ fn path(route: &str, parameters: &[(&str, &str)]) -> String {
 
 impl Client {
     /// Lists findings.
+    #[boxed]
     pub async fn findings(&self, request: &FindingsRequest) -> Result<FindingList, CallError> {
         self.fetch_findings(Method::GET, &request.path()).await
     }
 
     /// Makes the server judge the profiles since `from_ms`, and waits until it is done.
+    #[boxed]
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
         // The server recognises milliseconds by their 13 digits.
         let parameters = [("service", service), ("from", &from_ms.max(1_000_000_000_000).to_string())];
@@ -67,6 +70,7 @@ impl Client {
     }
 
     /// Lists the releases of a service. With a version, the list has exactly that release.
+    #[boxed]
     pub async fn releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
         self.fetch_findings(Method::GET, &path("/api/v1/releases", &[("service", service), ("version", version)])).await
     }

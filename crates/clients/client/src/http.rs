@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use anyhow::{Context as _, anyhow, bail};
 use bytes::Bytes;
 use flamelake_config::Secret;
+use flamelake_runtime::boxed;
 use prost::Message;
 use reqwest::header;
 
@@ -83,6 +84,7 @@ impl Client {
     }
 
     /// Like [`Self::call`], with an encoded request and response.
+    #[boxed]
     pub async fn call_raw(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
         let mut request = self
             .http
@@ -114,6 +116,7 @@ impl Client {
     }
 
     /// Posts a body of any content type. Errors are reported as for a Connect call.
+    #[boxed]
     pub async fn post_body(&self, path: &str, content_type: &str, body: Bytes) -> Result<Bytes, CallError> {
         let request =
             self.http.post(format!("{}/{path}", self.base)).header(header::CONTENT_TYPE, content_type).body(body);
@@ -176,11 +179,13 @@ impl Client {
     }
 
     /// Fetches a path as text. If the request fails, the error contains the response body.
+    #[boxed]
     pub async fn get_text(&self, path: &str) -> anyhow::Result<String> {
         self.send_for_text(self.http.get(format!("{}/{path}", self.base))).await
     }
 
     /// Posts a form that is already URL-encoded, and returns the response as text.
+    #[boxed]
     pub async fn post_form(&self, path: &str, form: &str) -> anyhow::Result<String> {
         let request = self.http.post(format!("{}/{path}", self.base));
         self.send_for_text(
@@ -190,6 +195,7 @@ impl Client {
     }
 
     /// Posts JSON, and returns the response as text.
+    #[boxed]
     pub async fn post_json(&self, path: &str, json: String) -> anyhow::Result<String> {
         let request = self.http.post(format!("{}/{path}", self.base));
         self.send_for_text(request.header(header::CONTENT_TYPE, "application/json").body(json)).await

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use flamelake_api::push::v1::{PushRequest, PushResponse, RawProfileSeries, RawSample};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::{Secret, without_passwords};
+use flamelake_runtime::boxed;
 use uuid::Uuid;
 
 use crate::{CallError, Client, ClientOptions};
@@ -24,6 +25,7 @@ pub fn series<'a>(
 
 impl Client {
     /// Pushes profiles, and returns once the server has stored all of them.
+    #[boxed]
     pub async fn push(&self, request: &PushRequest) -> Result<(), CallError> {
         self.call::<PushResponse>(METHOD, request).await.map(drop)
     }
@@ -52,6 +54,7 @@ impl PushClient {
     }
 
     /// Pushes profiles, and returns once the server has stored all of them.
+    #[boxed]
     pub async fn push(&self, series: Vec<RawProfileSeries>) -> anyhow::Result<()> {
         Ok(self.0.push(&PushRequest { series }).await?)
     }

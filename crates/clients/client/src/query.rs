@@ -21,6 +21,7 @@ use flamelake_api::types::v1::{
     TimeSeriesAggregationType,
 };
 use flamelake_model::{HOUR_MS, label_name};
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
 
@@ -52,6 +53,7 @@ fn now_ms() -> i64 {
 
 impl QueryClient {
     /// Fetches the tenant's limits if they may matter.
+    #[boxed]
     pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
         // Short ranges save the request for the limits. A server that allows less than an hour reports that when it is queried.
         let limits =
@@ -80,6 +82,7 @@ impl QueryClient {
     }
 
     /// Lists the profile types of all series, ignoring the selector.
+    #[boxed]
     pub async fn all_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let mut types = BTreeSet::new();
         for [start, end] in self.pieces()? {
@@ -91,6 +94,7 @@ impl QueryClient {
     }
 
     /// Lists the profile types of the selected series.
+    #[boxed]
     pub async fn selected_types(&self) -> anyhow::Result<Vec<String>> {
         if self.selector.trim() == "{}" {
             return self.all_profile_types().await;
@@ -107,6 +111,7 @@ impl QueryClient {
     }
 
     /// Lists the profile types of the selected series that match `wanted_type`.
+    #[boxed]
     pub async fn profile_types(&self) -> anyhow::Result<Vec<String>> {
         let types = self.selected_types().await?;
         Ok(match self.wanted_type.as_deref() {
@@ -119,6 +124,7 @@ impl QueryClient {
 
     /// Resolves `wanted_type` to the stored types of one kind of measurement. The default is CPU time, or the only kind that exists. The list
     /// is empty if the selection has no profiles.
+    #[boxed]
     pub async fn stored_types(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
         let types = if is_full_id(name) { Vec::new() } else { self.selected_types().await? };
@@ -133,6 +139,7 @@ impl QueryClient {
     }
 
     /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.
+    #[boxed]
     pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
         let mut types = self.stored_types().await?;
         if types.len() > 1 {
@@ -147,6 +154,7 @@ impl QueryClient {
     }
 
     /// Fetches a report. A request that the server rejects as invalid, and a type that the selection lacks, give a [`UsageError`].
+    #[boxed]
     pub async fn report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
         let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(UsageError)?;
         let report = if pieces.len() == 1 {
@@ -198,6 +206,7 @@ impl QueryClient {
     }
 
     /// Lists the label names of the selected series.
+    #[boxed]
     pub async fn label_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = BTreeSet::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
@@ -210,6 +219,7 @@ impl QueryClient {
     }
 
     /// Lists the values of a label in the selected series.
+    #[boxed]
     pub async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
@@ -222,6 +232,7 @@ impl QueryClient {
     }
 
     /// Lists the label sets of the selected series.
+    #[boxed]
     pub async fn series(&self) -> anyhow::Result<Vec<Labels>> {
         let mut all = BTreeMap::new();
         let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
@@ -234,6 +245,7 @@ impl QueryClient {
     }
 
     /// Returns the average of a state as Pyroscope's API defines it, for servers that have no reports.
+    #[boxed]
     pub async fn series_average(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
         // A single point covers the step that ends at it, including both edges. With this step, that is exactly the range.
@@ -251,6 +263,7 @@ impl QueryClient {
     }
 
     /// Finds functions by name, with the services that run them.
+    #[boxed]
     pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionIndex> {
         let types = if self.wanted_type.is_some() { self.stored_types().await? } else { Vec::new() };
         let types = if types.is_empty() { vec![None] } else { types.iter().map(|id| Some(id.as_str())).collect() };
@@ -283,6 +296,7 @@ impl QueryClient {
 
     /// Returns the merged profile as pprof, with the time and duration of the profiles in it. For servers that do not support this format,
     /// it falls back to `SelectMergeProfile`.
+    #[boxed]
     pub async fn pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {
@@ -296,6 +310,7 @@ impl QueryClient {
     }
 
     /// Returns the merged pprof profile of the selected stacks.
+    #[boxed]
     pub async fn merged(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
         for range in self.pieces()? {

@@ -4,6 +4,7 @@ use anyhow::Context as _;
 use flamelake_analysis::report::{CallRow, Report};
 use flamelake_config::without_passwords;
 use flamelake_model::function_series::FunctionValue;
+use flamelake_runtime::boxed;
 use url::form_urlencoded::Serializer;
 
 use crate::{CallError, Client};
@@ -106,6 +107,7 @@ fn format_time(ms: i64) -> String {
 
 impl Client {
     /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
+    #[boxed]
     pub async fn readings(&self, request: &ReadingsRequest) -> Result<Report, CallError> {
         let post = self.request(reqwest::Method::POST, READINGS_PATH).header(reqwest::header::CONTENT_TYPE, FORM_TYPE);
         let response = post.body(request.form()).send().await.map_err(|error| self.connection_error(error))?;

@@ -1,5 +1,6 @@
 //! The pushes that a server has recently refused, for messages that explain why a query finds nothing.
 
+use flamelake_runtime::boxed;
 use serde::Deserialize;
 
 use crate::Client;
@@ -52,6 +53,7 @@ impl Refusal {
 
 impl Client {
     /// Fetches the tenant's recent refusals. They only add to a message, so any failure gives an empty list.
+    #[boxed]
     pub async fn refusals(&self) -> Refusals {
         let text = self.get_text(&DISCARDED_PATH[1..]).await.unwrap_or_default();
         serde_json::from_str(&text).unwrap_or_default()

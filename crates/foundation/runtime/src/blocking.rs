@@ -1,15 +1,39 @@
 //! Moves long-running work off the threads that serve sockets.
 
+use std::any::Any;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 
 /// Runs `work` on a blocking thread. On a single-threaded runtime, it runs as an ordinary task instead. Nothing runs in parallel there,
 /// which keeps simulations and tests deterministic.
 ///
 /// # Panics
 /// If called outside a runtime.
-#[expect(clippy::disallowed_methods, reason = "this is the door itself")]
-pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingTask<T> {
+    BlockingTask(spawn_erased(Box::new(move || Box::new(work()))), PhantomData)
+}
+
+type AnyOutput = Box<dyn Any + Send>;
+
+/// The result of [`spawn_blocking`]. The work goes on if this is dropped.
+#[derive(Debug)]
+pub struct BlockingTask<T>(JoinHandle<AnyOutput>, PhantomData<fn() -> T>);
+
+impl<T: 'static> Future for BlockingTask<T> {
+    type Output = Result<T, JoinError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(context).map_ok(|output| *output.downcast().expect("the work returns this type"))
+    }
+}
+
+/// Tokio compiles its whole life cycle for each type of task, so all work has one type.
+#[expect(clippy::disallowed_methods, reason = "all other code calls this function instead")]
+fn spawn_erased(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => tokio::spawn(async move { work() }),
         _ => tokio::task::spawn_blocking(work),

@@ -17,8 +17,11 @@ pub mod fair;
 mod readiness;
 mod signals;
 
+/// Makes an async function return a boxed future. Without it, each crate that awaits the function compiles it again, with all that it
+/// awaits. Put it on large async functions that other crates call.
+pub use async_recursion::async_recursion as boxed;
 pub use backoff::Backoff;
-pub use blocking::spawn_blocking;
+pub use blocking::{BlockingTask, spawn_blocking};
 pub use causes::with_causes;
 pub use cores::cores;
 pub use failure::SupervisorError;

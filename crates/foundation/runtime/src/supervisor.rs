@@ -8,9 +8,11 @@ use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::mpsc;
-use tokio::task::{AbortHandle, JoinError};
+use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
@@ -75,12 +77,11 @@ impl Supervisor {
         E: std::error::Error + Send + 'static,
     {
         let (stop, done) = (CancellationToken::new(), CancellationToken::new());
-        let task = tokio::spawn(panic_if_injected(name, run(stop.clone())));
+        let work: BoxFuture<'static, _> = Box::pin(run(stop.clone()).map_err(|error| with_causes(&error)));
+        let task = tokio::spawn(panic_if_injected(name, work));
         let abort = task.abort_handle();
         let watcher = Watcher { part: name, stop: stop.clone(), done: done.clone(), report: self.report.clone() };
-        tokio::spawn(
-            async move { watcher.ended(task.await.map(|result| result.map_err(|error| with_causes(&error)))) },
-        );
+        tokio::spawn(watcher.watch(task));
         self.push(name, within, Work::Task { stop, done, abort });
     }
 
@@ -153,7 +154,8 @@ struct Watcher {
 }
 
 impl Watcher {
-    fn ended(self, outcome: Result<Result<(), String>, JoinError>) {
+    async fn watch(self, task: JoinHandle<Result<(), String>>) {
+        let outcome = task.await;
         let part = self.part;
         let error = match outcome {
             Ok(Ok(())) if self.stop.is_cancelled() => None,

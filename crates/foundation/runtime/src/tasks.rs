@@ -6,6 +6,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::OnceLock;
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -23,6 +24,10 @@ pub struct Tasks {
 impl Tasks {
     /// Spawns a task. It counts as a failure if the task panics, or returns before `stop` is cancelled.
     pub fn spawn(&self, name: &'static str, stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(name, stop, work.boxed());
+    }
+
+    fn spawn_boxed(&self, name: &'static str, stop: &CancellationToken, work: BoxFuture<'static, ()>) {
         let (stop, failed) = (stop.clone(), self.failed.clone());
         let task = async move {
             let error = match AssertUnwindSafe(panic_if_injected(name, work)).catch_unwind().await {

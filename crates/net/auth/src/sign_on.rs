@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use serde::{Deserialize, Serialize};
@@ -166,6 +167,7 @@ impl SignOn {
     }
 
     /// Starts a sign-in by redirecting the browser to the provider.
+    #[boxed]
     pub async fn login(&self, params: LoginParams, headers: &HeaderMap) -> Result<Response<()>, StatusError> {
         // Accept only a path on this server, so that a crafted link cannot redirect the user to another site.
         let is_own = params.to.starts_with('/')
@@ -200,6 +202,7 @@ impl SignOn {
 
     /// Completes a sign-in when the provider redirects back. Sets the session cookie, or redirects to the waiting command with a code for
     /// the session.
+    #[boxed]
     pub async fn callback(&self, params: CallbackParams, headers: &HeaderMap) -> Result<Response<()>, StatusError> {
         let (sign_in_cookie, sign_in) = sign_in_cookies(headers)
             .filter_map(|(name, sealed)| Some((name, self.sealer.open::<PendingSignIn>(SIGN_IN_PURPOSE, sealed)?)))

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::{Backoff, boxed};
 use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
@@ -97,17 +97,20 @@ impl Membership {
     }
 
     /// Publishes a new lifecycle state.
+    #[boxed]
     pub async fn set_state(&self, state: State) -> Result<(), RingError> {
         self.registrar.update(|own| own.state = state).await
     }
 
     /// Publishes an announcement in the place of the last one.
+    #[boxed]
     pub async fn announce(&self, announcement: &Announcement) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
     }
 
     /// Stops or resumes accepting writes. Returns since when the member has been read-only, in Unix milliseconds; a repeated call keeps the
     /// earlier time.
+    #[boxed]
     pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let now = self.registrar.now_ms();
         self.registrar
@@ -119,11 +122,13 @@ impl Membership {
     }
 
     /// Removes this process from the ring. After an error, it remains a member that is not alive.
+    #[boxed]
     pub async fn leave(self) -> Result<(), RingError> {
         self.end(true).await
     }
 
     /// Prepares for a restart: the process remains a member, but revokes its lease so that others see at once that it is down.
+    #[boxed]
     pub async fn pause(self) -> Result<(), RingError> {
         self.end(false).await
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_runtime::SupervisorError;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::{SupervisorError, boxed};
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -43,12 +43,14 @@ impl Ring {
     ///
     /// # Errors
     /// Fails if the configuration is invalid or etcd rejects the credentials.
+    #[boxed]
     pub async fn open(config: RingConfig, deps: RingDeps) -> Result<Self, RingError> {
         let store = open_member_store(&config, &deps.clock)?;
         Self::with_store(store, config, deps).await
     }
 
     /// Like [`open`](Self::open), with a store that the caller supplies.
+    #[boxed]
     pub async fn with_store(
         store: Arc<dyn MemberStore>,
         config: RingConfig,
@@ -70,6 +72,7 @@ impl Ring {
     }
 
     /// Registers this process. It takes over an older registration with the same id, including its tokens.
+    #[boxed]
     pub async fn join(&self, instance: Instance, state: State) -> Result<Membership, RingError> {
         let (shared, store) = (Arc::clone(&self.handle.shared), Arc::clone(&self.handle.store));
         Membership::join(shared, store, instance, state).await
@@ -167,6 +170,7 @@ impl RingHandle {
     ///
     /// # Errors
     /// Fails if the member is unknown or alive, if `accept_loss` is required and not set, or if the store is unavailable.
+    #[boxed]
     pub async fn forget(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member has the id {id}")))?;
@@ -207,6 +211,7 @@ impl RingHandle {
 
     /// Removes a member whose log has been recovered. Returns `false` if the member has registered again or is alive, or if the ring has
     /// changed. The caller should then check again.
+    #[boxed]
     pub async fn remove_recovered(&self, member: &Member) -> Result<bool, RingError> {
         let view = View::from(self.store.list().await?);
         let same = view.members.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation);

@@ -12,6 +12,7 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use flamelake_model::StatusError;
+use flamelake_runtime::boxed;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::FutureExt as _;
@@ -85,6 +86,7 @@ pub(crate) async fn leave_async_thread() {
 }
 
 /// A middleware that compresses large responses of plain routes with gzip on a blocking thread. It leaves all others as they are.
+#[boxed]
 pub async fn compress(request: Request, next: Next) -> Response {
     let wants_gzip = accepts_gzip(request.headers());
     let response = next.run(request).await;

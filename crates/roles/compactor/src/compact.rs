@@ -12,6 +12,7 @@ use flamelake_block::meta::{BlockMeta, Ulid, VERSION_PERIODS};
 use flamelake_catalog::{CatalogError, CatalogState, CommitOutcome, FORMAT_SHARDS, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpace;
+use flamelake_runtime::boxed;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 use tracing::{error, info, warn};
@@ -39,6 +40,7 @@ impl Compactor {
     /// Merges a tenant's blocks until the plan is empty, and returns the number of committed merges.
     ///
     /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
+    #[boxed]
     pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
         Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
     }
@@ -130,6 +132,7 @@ impl Compactor {
     }
 
     /// Like [`run_job`](Self::run_job), but can divide the rows among shards or by time. One commit adds all of them.
+    #[boxed]
     pub async fn run_task(&self, tenant: &TenantId, state: &CatalogState, task: &Task) -> Result<bool, MergeError> {
         let (job, started) = (&task.job, self.deps.clock.monotonic());
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
@@ -200,6 +203,7 @@ impl Compactor {
     }
 
     /// Runs one round of merges for all owned tenants. A tenant that fails is retried in the next round.
+    #[boxed]
     pub async fn compact_all(&self) {
         self.merge_round().await;
     }

@@ -17,6 +17,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::Request;
 use flamelake_model::TenantId;
+use flamelake_runtime::boxed;
 use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
@@ -30,6 +31,7 @@ use crate::error::DeleteError;
 
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. It also sets the fence if all ingesters respond.
+    #[boxed]
     pub async fn create_delete(&self, tenant: &TenantId, request: &DeleteRequest) -> Result<DeleteStatus, DeleteError> {
         let max = self.config.deletes_pending_max;
         if self.pending_deletes(tenant).await?.len() >= max {
@@ -52,11 +54,13 @@ impl Compactor {
     }
 
     /// The status of a delete, or `None` if the id is unknown.
+    #[boxed]
     pub async fn show_delete(&self, tenant: &TenantId, id: Ulid) -> Result<Option<DeleteStatus>, DeleteError> {
         Folder::new(&self.deps.bucket, tenant, id).status().await
     }
 
     /// The newest `count` deletes, newest first.
+    #[boxed]
     pub async fn list_deletes(&self, tenant: &TenantId, count: usize) -> Result<Vec<DeleteStatus>, DeleteError> {
         let mut out = Vec::new();
         for id in Folder::list(&self.deps.bucket, tenant).await?.keys().rev().take(count) {
@@ -66,6 +70,7 @@ impl Compactor {
     }
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
+    #[boxed]
     pub async fn work_on_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
         let (mut pending, mut failed) = (0, None);
         for id in self.pending_deletes(tenant).await? {
@@ -131,6 +136,7 @@ impl Compactor {
     }
 
     /// Works on the tenants for which this process has accepted deletes. With `all`, it also covers the owned tenants that have any.
+    #[boxed]
     pub async fn delete_round(&self, all: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();

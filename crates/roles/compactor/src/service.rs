@@ -9,6 +9,7 @@ use flamelake_catalog::{CatalogError, CatalogStore, GraceCondition, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, FreeSpace};
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
@@ -148,6 +149,7 @@ impl Compactor {
     }
 
     /// Runs one round of retention and sweeping for the owned tenants. A tenant that fails is retried in the next round.
+    #[boxed]
     pub async fn clean_all(&self) {
         let failures = self.metrics.cleanup_failures_total.get();
         let tenants = match self.owned_tenants().await {

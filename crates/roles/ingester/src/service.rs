@@ -9,7 +9,7 @@ use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, I
 use flamelake_journal::{JournalConfig, LogId, OldEpoch};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_runtime::SupervisorError;
+use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
 
 use crate::append;
@@ -44,6 +44,7 @@ pub struct Ingester {
 impl Ingester {
     /// Replays the logs of older epochs, opens a new log, and starts the background tasks. `id` is the name of this ingester's folder of
     /// logs. On a full disk, it starts without a log and opens one when space becomes free.
+    #[boxed]
     pub async fn start(
         id: &str,
         config: IngesterConfig,
@@ -72,6 +73,7 @@ impl Ingester {
 
     /// Refuses new pushes, closes the log, and commits all rows to blocks. Use it for an ingester that will not come back. Queries still
     /// work afterwards.
+    #[boxed]
     pub async fn finish(&self) -> Result<(), IngesterError> {
         // Flush most rows first, while the log still accepts the pushes that are in flight.
         flush_all(&self.shared).await?;
@@ -83,6 +85,7 @@ impl Ingester {
 
     /// Calls [`finish`](Self::finish), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
     /// blocks.
+    #[boxed]
     pub async fn finish_without_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());
         self.finish().await?;
@@ -105,6 +108,7 @@ impl Ingester {
 
     /// Recovers the logs under every name other than `own`. Only for a single server, which wrote them itself before `ring.instance-id`
     /// changed.
+    #[boxed]
     pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
         for name in self.logged_ingesters().await?.iter().filter(|name| *name != own) {
             if recovery::has_segments(&self.deps.logs, name).await? {
@@ -119,6 +123,7 @@ impl Ingester {
     ///
     /// The rows go through a separate head with a quarter of this ingester's memory limit. The call can be repeated, and the lost ingester
     /// may come back meanwhile, because the catalog lets only one process commit each row.
+    #[boxed]
     pub async fn recover_peer(&self, id: &str) -> Result<(), IngesterError> {
         let (own, peer_state) = (&self.shared, self.peer_state());
         let logs = recovery::recover(&peer_state, &self.deps.logs, id, LogOwner::Peer).await?;
@@ -154,6 +159,7 @@ impl Ingester {
     }
 
     /// Refuses new pushes, waits for those in flight, and closes the log. Rows that are not in blocks stay in the log for the next start.
+    #[boxed]
     pub async fn stop(&self) {
         self.shared.stopping.cancel();
         self.shared.tasks.join().await;

@@ -25,6 +25,8 @@ pub(crate) use flamelake_model::Answer;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs};
 use flamelake_runtime::clock::SharedClock;
+use futures::TryFutureExt as _;
+use futures::future::BoxFuture;
 use prometheus::Registry;
 use tracing::Instrument as _;
 
@@ -141,12 +143,24 @@ impl Querier {
 
     /// Queues a call and runs it within `querier.timeout`. Records its duration by method and outcome. Dropping the future cancels the
     /// call.
-    pub(crate) async fn run<T>(
+    pub(crate) async fn run<T: Send>(
         &self,
         caller: &Caller,
         method: &'static str,
-        call: impl Future<Output = Result<T, StatusError>>,
+        call: impl Future<Output = Result<T, StatusError>> + Send,
     ) -> Result<T, StatusError> {
+        let mut answer = None;
+        self.run_boxed(caller, method, Box::pin(call.map_ok(|value| answer = Some(value)))).await?;
+        Ok(answer.expect("a call that succeeds stores its answer"))
+    }
+
+    /// Without type parameters, this is compiled once instead of for each method.
+    async fn run_boxed(
+        &self,
+        caller: &Caller,
+        method: &'static str,
+        call: BoxFuture<'_, Result<(), StatusError>>,
+    ) -> Result<(), StatusError> {
         let started = self.shared.clock.monotonic();
         let in_turn = async {
             let _turn = self.shared.admission.enter(&caller.tenants, self.limits(caller).concurrency).await?;

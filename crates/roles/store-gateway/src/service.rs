@@ -9,6 +9,7 @@ use flamelake_debuginfo::Symboliser;
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::fair::FairTurns;
 use flamelake_runtime::memory::MemoryPressure;
@@ -59,6 +60,7 @@ impl StoreGateway {
 
     /// Preloads the indexes of blocks that are likely to be queried, in the given order, until half of the cache is full. Returns the
     /// number loaded. Call it after startup, and after blocks have moved between store-gateways.
+    #[boxed]
     pub async fn warm_up(&self, blocks: Vec<(TenantId, Ulid)>) -> usize {
         warm_up::warm_up(&self.shared, blocks).await
     }

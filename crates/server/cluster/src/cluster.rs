@@ -7,6 +7,7 @@ use std::time::Duration;
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, Registrar};
 use flamelake_ring::{Instance, MemberId, Ring, RingError, RingHandle, Role, State};
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
 
@@ -159,6 +160,7 @@ impl Cluster {
     }
 
     /// Stops accepting pushes and changes the state to `LEAVING`, so that other members send their work elsewhere.
+    #[boxed]
     pub async fn retire(&self) {
         self.gate.close();
         run_with_timeout(
@@ -217,6 +219,7 @@ impl Cluster {
 
     /// Commits the ingester's rows, closes its log, leaves the ring, and keeps answering queries for `linger`. Returns `false` on failure.
     /// The process then stays a member, and its next start or a peer reads its log.
+    #[boxed]
     pub async fn leave(&self, ingester: Option<&Arc<Ingester>>, linger: Duration) -> bool {
         if let Some(ingester) = ingester
             && !run_with_timeout(

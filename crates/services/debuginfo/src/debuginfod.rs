@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_config::without_passwords;
 use flamelake_model::TenantId;
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::mpsc;
 
@@ -118,6 +119,7 @@ impl Debuginfod {
     }
 
     /// Fetches the queued build ids one at a time, until all senders have been dropped.
+    #[boxed]
     pub async fn run(mut self) {
         while let Some((tenant, id)) = self.queue.recv().await {
             let outcome = match self.fetch(&tenant, &id).await {

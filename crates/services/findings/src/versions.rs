@@ -5,6 +5,7 @@ use flamelake_analysis::watch::{HISTORY_MS, ReleasePlan, Span, Subject};
 use flamelake_api::roles::Urgency;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, label_name};
+use flamelake_runtime::boxed;
 
 use crate::inspection::hold_trial;
 use crate::reader::{Inventory, compute, is_watched};
@@ -15,6 +16,7 @@ const SIDE_MAX_MS: i64 = 7 * HISTORY_MS;
 
 impl Findings {
     /// Returns `None` unless the sides are two versions of one watched service, with enough history.
+    #[boxed]
     pub async fn judge_versions(
         &self,
         tenant: &TenantId,

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_analysis::finding::Verdict;
 use flamelake_api::roles::SilenceQuery;
 use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError, TenantId};
+use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -47,6 +48,7 @@ struct Notes {
 
 impl Findings {
     /// Watches the tenants that this process owns, until `stop` is cancelled.
+    #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let rounds = async {
             let (mut agenda, mut pause) = (Agenda::default(), self.interval);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_model::{Answer, Labels, StatusError};
+use flamelake_runtime::boxed;
 
 use crate::ast::{Expr, Query, Span};
 use crate::document::{Document, QueryResult};
@@ -56,6 +57,7 @@ pub struct Sample {
 }
 
 /// Evaluates a query and writes the result in the format of Prometheus' HTTP API, with at most `limit` series.
+#[boxed]
 pub async fn answer(
     source: &dyn SeriesSource,
     question: QueryRequest,
@@ -65,6 +67,7 @@ pub async fn answer(
 }
 
 /// Evaluates an instant query and returns the elements of its result.
+#[boxed]
 pub async fn samples(source: &dyn SeriesSource, question: QueryRequest) -> Result<Answer<Vec<Sample>>, StatusError> {
     let kind = question.query.root.kind();
     if kind != Kind::Vector {

@@ -15,6 +15,7 @@ use flamelake_api::roles::MergeStacktraces;
 use flamelake_config::{ByteSize, LimitsSource};
 use flamelake_model::{Answer, ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::metrics::Metric as _;
 use prometheus::{IntCounterVec, Registry};
@@ -115,6 +116,7 @@ impl AsyncQueries {
     }
 
     /// Deletes expired results until `stop` is cancelled. Then cancels this process's queries and marks them as stopped.
+    #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let sweeping = async {
             loop {

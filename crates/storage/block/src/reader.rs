@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{Coded, ErrorCode, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, pause};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
 use tokio::sync::OnceCell;
 
@@ -128,6 +128,7 @@ struct PartitionCache {
 
 impl BlockReader {
     /// Reads `block.json` and checks it.
+    #[boxed]
     pub async fn open(bucket: Bucket, tenant: &TenantId, ulid: Ulid) -> Result<Self, ReadError> {
         let folder = block_folder(tenant, ulid);
         let file = || META_FILE.to_owned();
@@ -185,6 +186,7 @@ impl BlockReader {
     }
 
     /// Returns the series of a partition, sorted by labels. They are decoded once and cached.
+    #[boxed]
     pub async fn series(&self, part: u16) -> Result<Arc<[SeriesEntry]>, ReadError> {
         Ok(Arc::clone(&self.series_index(part).await?.entries))
     }
@@ -234,6 +236,7 @@ impl BlockReader {
     }
 
     /// Whether the samples of a partition may have span or trace ids.
+    #[boxed]
     pub async fn has_ids(&self, part: u16) -> Result<bool, ReadError> {
         let rows = self.rows(part, Table::Samples)?;
         if rows.is_empty() {
@@ -244,6 +247,7 @@ impl BlockReader {
     }
 
     /// Returns the symbols of a partition. Each level of detail is decoded once and cached, unless the reader's cache is full.
+    #[boxed]
     pub async fn symbols(&self, part: u16, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(part)?;
         if let Some(more) = kept.locations.get() {
@@ -262,6 +266,7 @@ impl BlockReader {
 
     /// Calls `sink` with the name and source file of each function of a partition, sorted by name. Reads two columns of one table and does
     /// not cache them.
+    #[boxed]
     pub async fn functions(
         &self,
         part: u16,

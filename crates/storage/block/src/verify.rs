@@ -2,6 +2,7 @@
 
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
+use flamelake_runtime::boxed;
 
 use crate::checksum;
 use crate::meta::{BlockMeta, FileMeta};
@@ -12,6 +13,7 @@ use crate::writer::block_folder;
 ///
 /// # Errors
 /// Fails if the block does not exist, its `block.json` cannot be read, or the object store is unavailable.
+#[boxed]
 pub async fn verify_block(
     bucket: &Bucket,
     tenant: &TenantId,

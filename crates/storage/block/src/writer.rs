@@ -185,7 +185,11 @@ impl BlockWriter {
 
     /// Adds a partition. This is CPU-bound, so do not call it on an async thread.
     pub fn write_partition<'a>(&mut self, partition: impl Into<PartitionStream<'a>>) -> Result<(), WriteError> {
-        let PartitionStream { service_name, symbols, used_stacks, samples, series } = partition.into();
+        self.write_stream(partition.into())
+    }
+
+    fn write_stream(&mut self, partition: PartitionStream<'_>) -> Result<(), WriteError> {
+        let PartitionStream { service_name, symbols, used_stacks, samples, series } = partition;
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
         if self.partitions.len() >= PARTITIONS_MAX {
             return Err(too_large("more than 65,535 partitions"));

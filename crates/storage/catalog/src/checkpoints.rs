@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flamelake_model::TenantId;
+use flamelake_runtime::boxed;
 
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
@@ -18,6 +19,7 @@ impl CatalogStore {
     }
 
     /// Writes a checkpoint of the newest state, and returns its version.
+    #[boxed]
     pub async fn checkpoint(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
         // Without the listing, the state could belong to a chain that was lost.
         let confirmed = self.load_confirmed(tenant, &mut Vec::new(), ListingPolicy::Now).await?;

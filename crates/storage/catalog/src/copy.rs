@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_model::TenantId;
+use flamelake_runtime::boxed;
 
 use crate::audit::ChainHealth;
 use crate::chain::{Chain, CommitIds};
@@ -18,6 +19,7 @@ const ATTEMPTS_MAX: u32 = 16;
 
 impl CatalogStore {
     /// Returns the state that a server would use, and the blocks that it would keep for an operator. Damage is repaired in memory only.
+    #[boxed]
     pub async fn read_repaired(
         &self,
         tenant: &TenantId,
@@ -38,6 +40,7 @@ impl CatalogStore {
     }
 
     /// Returns what [`write_copy`](Self::write_copy) has stored, or `None` if that is damaged. Version 0 means that nothing was stored.
+    #[boxed]
     pub async fn read_copy(&self, tenant: &TenantId) -> Result<Option<CatalogState>, CatalogError> {
         let Chain { state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         Ok(damage.is_empty().then_some(state))
@@ -49,6 +52,7 @@ impl CatalogStore {
     }
 
     /// Makes `state` the whole catalog. No server may use this storage, and the files of all blocks must be there.
+    #[boxed]
     pub async fn write_copy(&self, tenant: &TenantId, state: &CatalogState) -> Result<(), CatalogError> {
         self.inner.bucket.put(&keys::checkpoint(tenant, state.version), state.to_checkpoint().into()).await?;
         let others =

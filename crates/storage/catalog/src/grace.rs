@@ -8,6 +8,7 @@ use std::time::Duration;
 use flamelake_block::meta::{Ulid, with_checksum};
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
+use flamelake_runtime::boxed;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -65,6 +66,7 @@ struct StoredWaits {
 impl CatalogStore {
     /// Records that exactly the blocks in `seen` are in the condition now, and returns how long each has been in it. Any other block starts
     /// from zero the next time. For a newly seen block, its value in `seen` becomes [`GraceProgress::is_sudden`].
+    #[boxed]
     pub async fn observe(
         &self,
         tenant: &TenantId,

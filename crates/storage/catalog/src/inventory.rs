@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, FileMeta, META_FILE, Ulid};
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
+use flamelake_runtime::boxed;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
@@ -85,6 +86,7 @@ impl Inventory {
 
 impl CatalogStore {
     /// Returns the blocks that have at least one file, whether the catalog lists them or not.
+    #[boxed]
     pub async fn stored_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         Ok(self.take_inventory(tenant).await?.blocks().collect())
     }

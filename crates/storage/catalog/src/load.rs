@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::Moment;
 use futures::future::{BoxFuture, join_all};
 
@@ -32,22 +33,26 @@ pub(crate) enum ListingPolicy {
 impl CatalogStore {
     /// Returns the newest state, confirmed by a request that was sent after this call began. If nothing has changed, that is one small
     /// request.
+    #[boxed]
     pub async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfDue).await?.state)
     }
 
     /// Like [`load`](Self::load), but always compares with a listing, which shows whether versions in the middle of the chain were lost.
+    #[boxed]
     pub async fn load_listed(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
     /// Like [`load`](Self::load), but continues a cached state without the periodic listing, and so does not notice a lost catalog. It is
     /// for polling, where the listings would cause most of the cost.
+    #[boxed]
     pub async fn load_unlisted(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
     /// Like [`load_unlisted`](Self::load_unlisted), but notices a lost catalog with a second small request instead of a listing.
+    #[boxed]
     pub async fn load_checked(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.load_unlisted(tenant).await?;
         let is_stored = match self.read_link(tenant, state.version).await? {

@@ -12,6 +12,7 @@ use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
 use flamelake_block::shard::Shard;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
+use flamelake_runtime::boxed;
 use futures::future::BoxFuture;
 use tracing::{error, warn};
 
@@ -59,6 +60,7 @@ pub struct Verification {
 
 impl CatalogStore {
     /// Compares the catalog with the blocks. Unlike a load, it writes nothing.
+    #[boxed]
     pub async fn verify(&self, tenant: &TenantId) -> Result<Verification, CatalogError> {
         let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
@@ -76,6 +78,7 @@ impl CatalogStore {
 
     /// Returns the complete blocks that `state` does not list and whose rows are in no live block. Either their flush has not committed
     /// yet, or their commit was lost. Takes a single request if no block is unlisted.
+    #[boxed]
     pub async fn uncommitted(
         &self,
         tenant: &TenantId,
@@ -90,6 +93,7 @@ impl CatalogStore {
     }
 
     /// Repairs a catalog that the caller knows to have lost commits. Returns the blocks that became live, and the new state.
+    #[boxed]
     pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<RepairOutcome, CatalogError> {
         self.repair_if_damaged(tenant, Some(evidence)).await
     }

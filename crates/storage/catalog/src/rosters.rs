@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
+use flamelake_runtime::boxed;
 
 use crate::inventory::StoredMeta;
 use crate::{CatalogError, CatalogStore, Roster};
 
 impl CatalogStore {
     /// Returns the partitions of a block, from the cache or with one request. Returns `None` if `block.json` is missing or damaged.
+    #[boxed]
     pub async fn roster(&self, tenant: &TenantId, block: Ulid) -> Result<Option<Roster>, CatalogError> {
         if let Some(roster) = self.inner.rosters.lock().get(tenant, block) {
             return Ok(Some(roster));

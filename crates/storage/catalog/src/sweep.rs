@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, META_FILE, Ulid};
 use flamelake_model::{Coded, ErrorCode, TenantId};
+use flamelake_runtime::boxed;
 use tracing::{info, warn};
 
 use crate::audit::{Audit, GarbageReason};
@@ -36,6 +37,7 @@ pub struct SweepReport {
 
 impl CatalogStore {
     /// Sweeps one tenant. It is safe to run at any time, and in several processes at once.
+    #[boxed]
     pub async fn sweep(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
         let mut report = Box::pin(self.sweep_blocks(tenant)).await?;
         report.commits = self.sweep_commits(tenant).await?;
@@ -47,6 +49,7 @@ impl CatalogStore {
 
     /// Removes expired blocks and destroys their files immediately, to free a nearly full disk. No query reads them. Returns the number of
     /// removed blocks.
+    #[boxed]
     pub async fn evict(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
         let commit = Commit { remove: expired.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
@@ -78,6 +81,7 @@ impl CatalogStore {
 
     /// Commits the results of a merge or rewrite in the place of its sources. If another commit has replaced a source, the results are
     /// destroyed at once, because they may hold rows that the other commit has deleted.
+    #[boxed]
     pub async fn replace(
         &self,
         tenant: &TenantId,

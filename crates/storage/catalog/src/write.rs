@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
+use flamelake_runtime::boxed;
 use futures::future::BoxFuture;
 
 use crate::cache::ConfirmedState;
@@ -80,6 +81,7 @@ impl CatalogStore {
     }
 
     /// Moves a tenant's catalog to format 2 for good. Call it only while that format is [allowed](Self::allowed_format).
+    #[boxed]
     pub async fn upgrade(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
         Ok(Arc::clone(outcome.state()))

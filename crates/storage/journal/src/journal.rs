@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_model::TenantId;
-use flamelake_runtime::{SupervisorError, Tasks};
+use flamelake_runtime::{SupervisorError, Tasks, boxed};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -107,6 +107,7 @@ struct OpenEpoch {
 impl Journal {
     /// Begins a new epoch and writes its empty segment 1, so that the epoch appears in listings. Replay
     /// [`older_epochs`](crate::older_epochs) first.
+    #[boxed]
     pub async fn start(
         store: Arc<dyn LogStore>,
         ingester: &str,
@@ -236,6 +237,7 @@ impl Journal {
     }
 
     /// Like [`delete_covered`](Self::delete_covered), for any epoch of this process, including ended ones.
+    #[boxed]
     pub async fn delete_covered_of(&self, log_name: &str, through: u64) -> Result<(), JournalError> {
         self.shared.mark_covered(log_name, through);
         let open = self.shared.open.lock().clone();

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use object_store::list::PaginatedListStore;
@@ -251,6 +252,7 @@ impl Bucket {
     }
 
     /// Reads a whole object.
+    #[boxed]
     pub async fn get(&self, key: &str) -> Result<Bytes, StorageError> {
         let path = self.path("get", key)?;
         let bytes = self.read("get", key, 0, || async { self.inner.store.get(&path).await?.bytes().await }).await?;
@@ -260,6 +262,7 @@ impl Bucket {
 
     /// Reads several byte ranges of one object, and returns them in the requested order. Nearby ranges are fetched with one request. A
     /// range beyond the end is an error.
+    #[boxed]
     pub async fn get_ranges(&self, key: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, StorageError> {
         let path = self.path("get_ranges", key)?;
         if self.inner.local {
@@ -284,6 +287,7 @@ impl Bucket {
 
     /// Like [`get_ranges`](Self::get_ranges), but uses the local cache if there is one. The object must never be overwritten, and
     /// `object_bytes` is its size. The caller must verify the bytes.
+    #[boxed]
     pub async fn get_immutable_ranges(
         &self,
         key: &str,
@@ -333,6 +337,7 @@ impl Bucket {
     }
 
     /// Returns the size and modification time of an object, or `None` if it does not exist. This is one cheap request: a stat or a HEAD.
+    #[boxed]
     pub async fn head(&self, key: &str) -> Result<Option<ObjectEntry>, StorageError> {
         let path = self.path("head", key)?;
         match self.request("head", key, 0, || self.inner.store.head(&path)).await {
@@ -343,6 +348,7 @@ impl Bucket {
     }
 
     /// Writes an object, replacing any existing one. Use it only for names that no other writer uses.
+    #[boxed]
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
         let path = self.path("put", key)?;
         let size = bytes.len();
@@ -376,6 +382,7 @@ impl Bucket {
 
     /// Starts a multipart upload, which replaces any existing object. It is invisible until [`Upload::finish`]. Use it only for names that
     /// no other writer uses.
+    #[boxed]
     pub async fn upload(&self, key: &str) -> Result<Upload, StorageError> {
         let path = self.path("upload", key)?;
         let store = self.inner.uploads.as_ref().unwrap_or(&self.inner.store);
@@ -384,6 +391,7 @@ impl Bucket {
     }
 
     /// Writes an object unless the name is taken. After an error, the object may or may not have been written.
+    #[boxed]
     pub async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<PutOutcome, StorageError> {
         if let Some(arbiter) = self.arbiter() {
             return self.create_by_arbiter(&*arbiter, key, bytes).await;
@@ -412,6 +420,7 @@ impl Bucket {
     }
 
     /// Deletes an object. Succeeds if it does not exist.
+    #[boxed]
     pub async fn delete(&self, key: &str) -> Result<(), StorageError> {
         let path = self.path("delete", key)?;
         match self.request("delete", key, 0, || self.inner.store.delete(&path)).await {
@@ -422,6 +431,7 @@ impl Bucket {
 
     /// Deletes many objects in no particular order, up to 1,000 per request if the store supports that. Missing objects are ignored. After
     /// an error, any subset may have been deleted.
+    #[boxed]
     pub async fn delete_all(&self, keys: &[String]) -> Result<(), StorageError> {
         for some in keys.chunks(DELETE_KEYS_MAX) {
             let paths = some.iter().map(|key| self.path("delete_all", key)).collect::<Result<Vec<_>, _>>()?;
@@ -449,6 +459,7 @@ impl Bucket {
     }
 
     /// Like [`list`](Self::list), but leaves out the keys up to and including `after`. A remote store then sends only the remaining pages.
+    #[boxed]
     pub async fn list_after(&self, prefix: &str, after: Option<&str>) -> Result<Vec<ObjectEntry>, StorageError> {
         let path = self.path("list", prefix.trim_end_matches('/'))?;
         let offset = after.map(|key| self.path("list", key)).transpose()?;
@@ -472,6 +483,7 @@ impl Bucket {
     }
 
     /// Lists the names of the folders directly below `prefix`, sorted.
+    #[boxed]
     pub async fn list_folders(&self, prefix: &str) -> Result<Vec<String>, StorageError> {
         let path = self.path("list_folders", prefix.trim_end_matches('/'))?;
         let list = || self.inner.store.list_with_delimiter(Some(&path));

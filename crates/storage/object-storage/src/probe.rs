@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::{boxed, with_causes};
 use futures::future::{join, join_all};
 
 use crate::{Bucket, PutOutcome, StorageError};
@@ -34,6 +34,7 @@ impl Bucket {
     ///
     /// A local folder on a full disk passes without being checked. Its data can still be read, and a folder that does not support hard
     /// links could not create anything anyway.
+    #[boxed]
     pub async fn probe_put_if_absent(&self) -> Result<(), StorageError> {
         let folder = format!("probe/{:032x}", rand::random::<u128>());
         let result = self.probe_in(&folder).await;
@@ -49,6 +50,7 @@ impl Bucket {
 
     /// Tests every feature that a server needs from a store. It bypasses the arbiter, so the result shows whether an arbiter is needed.
     /// Writes 5 MiB and deletes them again. Set `counts_versions` if a version id implies that old versions are kept, as on S3 and Azure.
+    #[boxed]
     pub async fn examine(&self, counts_versions: bool) -> Vec<Finding> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
@@ -104,6 +106,7 @@ impl Bucket {
 
     /// Whether the bucket keeps old versions, in which case it needs a lifecycle rule. The result is meaningless on Google Cloud Storage,
     /// which gives every object a version.
+    #[boxed]
     pub async fn keeps_versions(&self) -> Result<bool, StorageError> {
         let key = format!("probe/{:032x}/version", rand::random::<u128>());
         self.put(&key, Bytes::new()).await?;

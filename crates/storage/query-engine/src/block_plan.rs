@@ -11,6 +11,7 @@ use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::sample_ids::IdMatcher;
+use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 use futures::FutureExt as _;
@@ -49,6 +50,7 @@ impl BlockPlan {
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
+    #[boxed]
     pub async fn of_partitions(
         reader: &BlockReader,
         query: &PartialQuery,
@@ -100,6 +102,7 @@ impl BlockPlan {
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
+    #[boxed]
     pub async fn read_ahead(
         &self,
         reader: &BlockReader,
@@ -125,6 +128,7 @@ impl BlockPlan {
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
+    #[boxed]
     pub async fn samples(
         &self,
         reader: &BlockReader,

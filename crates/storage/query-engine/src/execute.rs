@@ -1,6 +1,7 @@
 //! The engine's entry point, which runs one query on one source.
 
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
+use flamelake_runtime::boxed;
 
 use crate::id_filter::IdSubset;
 use crate::process_filter::ProcessSubset;
@@ -12,6 +13,7 @@ use crate::{
 /// Answers a query from one source. Dropping the future cancels the query at its next pause or read.
 ///
 /// Fails with [`SourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
+#[boxed]
 pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result<PartialAnswer, SourceError> {
     let of_ids = IdSubset::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);

@@ -4,6 +4,7 @@
 //! Names are opaque to this module. Keys and values are described in `docs/design/ring.md#format-version-1`.
 
 use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
+use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 
 use super::{EtcdStore, RESPONSE_BYTES_MAX};
@@ -29,6 +30,7 @@ impl EtcdNames {
     }
 
     /// Binds the name unless it is already bound, and returns its holder. After an error, the name may or may not be bound.
+    #[boxed]
     pub async fn bind(&self, name: &str, holder: &str) -> Result<String, StoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
@@ -51,6 +53,7 @@ impl EtcdNames {
     }
 
     /// Frees the name if it is bound to `holder`.
+    #[boxed]
     pub async fn release(&self, name: &str, holder: &str) -> Result<(), StoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
@@ -64,6 +67,7 @@ impl EtcdNames {
     }
 
     /// Returns the first 10,000 names with their holders.
+    #[boxed]
     pub async fn list(&self) -> Result<Vec<(String, String)>, StoreError> {
         let answer = self.store.call("list names", |client| {
             let root = self.root.clone();

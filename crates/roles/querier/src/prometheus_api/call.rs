@@ -46,7 +46,7 @@ impl Prometheus {
     }
 
     /// Queues and runs a request, within both its own `timeout` parameter and the server's timeout.
-    pub(super) async fn run<T>(
+    pub(super) async fn run<T: Send>(
         &self,
         call: &Call,
         method: &'static str,

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_model::rows::{ProfileRow, SampleColumns};
-use flamelake_runtime::pause;
+use flamelake_runtime::{boxed, pause};
 use flamelake_symbols::SymbolDetail;
 use futures::future::try_join_all;
 
@@ -138,6 +138,7 @@ impl BlockReader {
 
     /// Prefetches the rows of `parts` (ascending) that can be located from `block.json` alone, from all needed tables at once. The samples
     /// of a time range can be located only afterwards: see [`plan_samples`](Self::plan_samples).
+    #[boxed]
     pub async fn read_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
         self.fetch_all_ahead(self.table_rows(parts, needs)?).await
     }
@@ -198,6 +199,7 @@ impl BlockReader {
     }
 
     /// Reads and caches the series and profiles of all partitions, so that later queries can start with the samples.
+    #[boxed]
     pub async fn load_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
         let needs = Needs { profiles: true, ..Needs::default() };
@@ -213,6 +215,7 @@ impl BlockReader {
 
     /// Prefetches the index for a query whose labels decide which partitions and samples it needs. The index consists of series, profiles
     /// and rollups. If there are very many profiles, only the series are fetched, because they narrow down the profiles.
+    #[boxed]
     pub async fn read_index_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
         let index = Needs { symbols: None, functions: false, ..needs };
         // Skip partitions whose series are cached: the series already show which profiles are worth fetching.

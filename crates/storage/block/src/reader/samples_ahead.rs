@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::SampleColumns;
+use flamelake_runtime::boxed;
 
 use super::ahead::{Needs, ReadAhead, SampleNeeds, TableRows, push, try_reserve};
 use super::cached_samples::by_run;
@@ -46,6 +47,7 @@ impl SamplePlan {
     }
 
     /// Returns the longest prefix of `parts` (ascending) whose samples can be fetched within `bytes_max`, but at least one partition.
+    #[boxed]
     pub async fn prefix_that_fits<'p>(
         &self,
         reader: &BlockReader,
@@ -65,6 +67,7 @@ impl SamplePlan {
     }
 
     /// Fetches the missing samples of `parts` (ascending).
+    #[boxed]
     pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAhead, ReadError> {
         reader.fetch_all_ahead(self.table_rows(reader, parts).await?).await
     }
@@ -105,6 +108,7 @@ impl BlockReader {
     }
 
     /// Finds the missing samples of some series of some partitions (ascending) within `[from, to]` ns, and makes room to cache them.
+    #[boxed]
     pub async fn plan_samples(
         &self,
         wanted: &[(u16, &[u32])],

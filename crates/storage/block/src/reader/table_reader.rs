@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 
 use arrow_array::{Array, RecordBatch};
 use flamelake_model::rows::SampleColumns;
+use flamelake_runtime::boxed;
 use parking_lot::Mutex;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
@@ -48,6 +49,7 @@ struct Plan {
 }
 
 impl TableReader {
+    #[boxed]
     pub(super) async fn open(file: Arc<BlockFile>) -> Result<Self, ReadError> {
         let is_kept = file.meta.bytes <= KEPT_FILE_BYTES_MAX;
         let fetched = if is_kept { file.fetch([0..file.meta.bytes]).await? } else { file.footer().await? };
@@ -77,6 +79,7 @@ impl TableReader {
     }
 
     /// Prefetches the bytes that [`read`](Self::read) needs for these rows or any subset of them.
+    #[boxed]
     pub(super) async fn fetch_ahead(
         &self,
         columns: &[&str],
@@ -105,6 +108,7 @@ impl TableReader {
     }
 
     /// Reads some columns of some rows, given as ascending, disjoint ranges. The result has exactly the requested rows, in order.
+    #[boxed]
     pub(super) async fn read(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<Columns<'_>, ReadError> {
         let names: Vec<String> = columns.iter().map(|name| (*name).to_owned()).collect();
         let wanted: u64 = rows.iter().map(|range| range.end - range.start).sum();

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use flamelake_runtime::boxed;
 
 use crate::{Bucket, PutOutcome, StorageError};
 
@@ -125,6 +126,7 @@ impl Bucket {
 
     /// Cleans up after crashed processes: releases names whose objects exist, and deletes staged objects older than `grace`. Returns both
     /// counts. Does nothing if the bucket has no arbiter.
+    #[boxed]
     pub async fn sweep_arbiter(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;

@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::spawn_blocking;
+use flamelake_runtime::{boxed, spawn_blocking};
 use moka::sync::Cache;
 use prometheus::Registry;
 use tracing::warn;
@@ -112,6 +112,7 @@ impl LocalCache {
     }
 
     /// Removes expired pages periodically. Runs until it is dropped.
+    #[boxed]
     pub async fn run(self) {
         loop {
             self.inner.clock.sleep(SWEEP_EVERY).await;

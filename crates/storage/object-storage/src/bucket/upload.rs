@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use flamelake_runtime::boxed;
 use object_store::{MultipartUpload, WriteMultipart};
 
 use crate::bucket::Bucket;
@@ -35,6 +36,7 @@ impl Upload {
     /// Appends bytes. Pieces of 5 MiB are best, because they are not copied. Waits while too many parts are in flight.
     ///
     /// An error may also come from an earlier part. The upload is then unusable, so [abort](Self::abort) it.
+    #[boxed]
     pub async fn write(&mut self, part: Bytes) -> Result<(), StorageError> {
         let bytes = part.len();
         let room = self.parts.wait_for_capacity(PARTS_IN_FLIGHT_MAX);
@@ -45,6 +47,7 @@ impl Upload {
     }
 
     /// Completes the upload. On success, the whole object exists.
+    #[boxed]
     pub async fn finish(self) -> Result<(), StorageError> {
         let Self { bucket, key, parts } = self;
         let in_flight = (PARTS_IN_FLIGHT_MAX * PART_BYTES) as u64;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 
 use anyhow::{Context as _, bail, ensure};
+use flamelake_runtime::boxed;
 use tempfile::NamedTempFile;
 use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
@@ -60,6 +61,7 @@ impl DuckDb {
     }
 
     /// Runs the setup script and a statement, and prints the result.
+    #[boxed]
     pub async fn run(&self, script: &str, statement: &str, output: Format) -> anyhow::Result<()> {
         let file = write_script(script)?;
         let mut command = match self {
@@ -98,6 +100,7 @@ impl DuckDb {
     }
 
     /// Runs the setup script and opens an interactive prompt.
+    #[boxed]
     pub async fn shell(&self, script: &str) -> anyhow::Result<()> {
         let file = write_script(script)?;
         let mut command = match self {
